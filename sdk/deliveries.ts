@@ -8,7 +8,7 @@ import { checkSchemas, type SchemaOptions } from "./schemas/schema.ts";
 
 export { DeliveryService, SubscriptionService };
 export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
-export { RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
+export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { toApiJson } from "./deliveries/json.ts";
 export { encodeWebhook, type WebhookRequest } from "./deliveries/webhook-request.ts";
 export {

@@ -24,7 +24,7 @@ export {
 } from "./cloudevents/plain-event.ts";
 export type { TypedEvent } from "./cloudevents/typed-event.ts";
 export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
-export { RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
+export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { type PlainTail } from "./lazy.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";
 export type { EventSchemas } from "./schemas/schema.ts";

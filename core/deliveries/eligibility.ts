@@ -23,13 +23,15 @@ export interface Candidate extends QueueTimes {
   readonly stored: StoredEvent | undefined;
   /** When its age starts, in milliseconds since 1970. */
   readonly ageFrom: number;
+  /** Its time is still to come, as when storing has just created it with a delay. */
+  readonly isEarly: boolean;
   /** For a tenant's delivery, the tenant and the event type for which it was created. */
   readonly owner:
     | { readonly tenant: string; readonly type: string | null; readonly isPublic: boolean }
     | undefined;
 }
 
-/** Whether a delivery must wait for its subscription's running cancellation or undo. */
+/** Whether a delivery must wait for its subscription's running cancellation, undo or catch-up. */
 export type MustWait = (delivery: QueueTimes, stored: StoredEvent) => boolean;
 
 /** Says whether a delivery may be attempted now, must wait, or ends without an attempt. */
@@ -54,11 +56,12 @@ export function checkEligibility(
   )
     return { state: "FAILED", failureReason: "EVENT_REMOVED" };
   if (stored.eraseTime !== undefined) return EVENT_ERASED;
-  if (mustWait?.(delivery, stored)) return "wait";
+  if (delivery.isEarly || mustWait?.(delivery, stored)) return "wait";
   return isTooOld(delivery, limit) ? EXPIRED : "attempt";
 }
 
-function isTooOld({ ageFrom }: Pick<Candidate, "ageFrom">, { maxAgeMs, now }: AgeLimit): boolean {
+/** Whether a delivery has passed the maximum age at a time. */
+export function isTooOld({ ageFrom }: Pick<Candidate, "ageFrom">, { maxAgeMs, now }: AgeLimit): boolean {
   return maxAgeMs !== undefined && now - ageFrom > maxAgeMs;
 }
 

@@ -16,6 +16,7 @@ export type ConditionCode =
   | "FAILING"
   | "RECENT_FAILURES"
   | "SLOW"
+  | "CATCHING_UP"
   | "AWAITING_CANCELLATION"
   | "HEALTHY";
 
@@ -44,6 +45,11 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
   FAILING: define("problem", "Failing", "Failed deliveries are sent again only on request."),
   RECENT_FAILURES: define("problem", "Recent failures", FAILED),
   SLOW: define("problem", "Slow", "The endpoint gets fewer requests until it responds faster."),
+  CATCHING_UP: define(
+    "note",
+    "Catching up",
+    "The events from its start time on are being queued. If it is ordered, nothing is sent until then.",
+  ),
   AWAITING_CANCELLATION: define(
     "note",
     "Awaiting cancellation",

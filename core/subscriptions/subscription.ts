@@ -7,6 +7,8 @@ export interface SubscriptionSpec {
   readonly filter: string;
   readonly ordered: boolean;
   readonly retry: RetryPolicy;
+  /** A new delivery is due this long after its event was accepted or recorded. Default 0. */
+  readonly delayMs?: number;
   readonly destination: Destination;
 }
 
@@ -149,6 +151,9 @@ export function isSameUrl(a: PushSettings, b: PushSettings): boolean {
 }
 
 const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
+
+/** The longest delay of a subscription, and the longest postponement of a delivery. */
+export const MAX_DELAY_MS: number = 90 * 24 * HOUR;
 
 /** 17 retries over about five days. */
 export const DEFAULT_RETRY_DELAYS_MS: readonly number[] = [

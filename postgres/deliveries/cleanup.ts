@@ -28,6 +28,7 @@ import {
 } from "../schema/tables/deliveries.ts";
 import { extendByHolds, findHold } from "../restores/hold.ts";
 import { IS, IS_LEASE_EXPIRED } from "../schema/delivery-states.ts";
+import { isInBacklogSince } from "../subscriptions/backlog.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { expire } from "./expiry.ts";
@@ -39,7 +40,7 @@ import { wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** How long deliveries are kept, in milliseconds. */
 export interface DeliveryRetention {
-  /** An unfinished delivery fails as EXPIRED after this long. */
+  /** A delivery fails as EXPIRED after this long in the backlog. */
   readonly expiryMs: number;
   /** Also applies to coalesced deliveries. */
   readonly deliveredMs: number;
@@ -123,17 +124,15 @@ export async function applyRetention(
     .offset(RETENTION_PAGE - 1)
     .limit(1);
   const inPage = and(gt(subscriptions.key, after), last && lte(subscriptions.key, last.key));
-  const isExpired = and(
-    olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, await extendByHolds(db, retention.expiryMs)),
-    sql.raw(`not ${IS.leased}`),
-  )!;
+  const cutoff = `now() - ${await extendByHolds(db, retention.expiryMs)} * interval '1 ms'`;
+  const isExpired = sql.raw(`${isInBacklogSince(cutoff)} and queued_at < ${cutoff} and not ${IS.leased}`);
   const expireBatch = async (locked: LockedQueue): Promise<number> =>
     expire(locked, store, await selectBatch(locked, isExpired));
   await drain(db, await subscriptionsWith(db, isExpired, inPage), expireBatch, signal);
 
   for (const isOld of [
-    olderThan(["DELIVERED", "COALESCED"], deliveries.finishedAt, retention.deliveredMs),
-    olderThan(["FAILED", "CANCELLED"], deliveries.finishedAt, retention.failedMs),
+    olderThan(["DELIVERED", "COALESCED"], retention.deliveredMs),
+    olderThan(["FAILED", "CANCELLED"], retention.failedMs),
   ])
     await drain(db, await subscriptionsWith(db, isOld, inPage), (locked) => purge(locked, isOld), signal);
 
@@ -148,14 +147,14 @@ export async function applyRetention(
   return last?.key ?? 0;
 }
 
-/** No time of a delivery is before its creation, so the condition on created_at changes nothing but lets the index serve. */
-function olderThan(
-  states: DeliveryState[],
-  time: typeof deliveries.finishedAt | typeof deliveries.queuedAt,
-  ms: number,
-): SQL {
+/** No delivery ends before its creation, so the condition on created_at changes nothing but lets the index serve. */
+function olderThan(states: DeliveryState[], ms: number): SQL {
   const cutoff = sql`now() - ${ms} * interval '1 ms'`;
-  return and(inArray(deliveries.state, states), lt(deliveries.createdAt, cutoff), lt(time, cutoff))!;
+  return and(
+    inArray(deliveries.state, states),
+    lt(deliveries.createdAt, cutoff),
+    lt(deliveries.finishedAt, cutoff),
+  )!;
 }
 
 function deliveriesOfSubscription(db: Database, condition?: SQL) {

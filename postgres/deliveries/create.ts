@@ -16,6 +16,8 @@ export interface Match {
   readonly stored: StoredEvent;
   /** When the event was stored, in microseconds since 1970. Default: in this transaction. If it is given, the age of the deliveries starts now. */
   readonly storedAt?: bigint;
+  /** If it is given, the deliveries go before all others, and count as queued at this time. */
+  readonly firstSince?: bigint | undefined;
   readonly recipients: readonly Recipient[];
 }
 
@@ -26,17 +28,19 @@ interface Row extends Omit<Match, "recipients"> {
 
 const ROWS_PER_STATEMENT = 5_000;
 
-// unnest keeps the order of the arrays, so positions follow the order of the events.
+// unnest keeps the order of the arrays, so positions follow the order of the events. Those that go first are negative.
 const INSERT = `
-insert into delivery.delivery
-  (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type, age_from)
+insert into delivery.delivery (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key,
+  data_size, event_type, age_from, not_before, due_at, queued_at, position)
 select subscription, source, event_id, occurred_at, coalesce(stored_at, now()), event_hash::uuid, order_key, coalesce_key::uuid,
-  data_size, event_type, case when stored_at is null then age_from else now() end
+  data_size, event_type, greatest(case when stored_at is null then age_from else now() end, not_before), not_before,
+  greatest(coalesce(first_since, now()), not_before), coalesce(first_since, now()),
+  nextval('delivery.position') - case when first_since is null then 0 else 1::int8 << 62 end
 from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (select $4::timestamptz[]),
     (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]),
-    (select $10::text[]), (select $11::timestamptz[]))
+    (select $10::text[]), (select $11::timestamptz[]), (select $12::timestamptz[]), (select $13::timestamptz[]))
   as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type,
-    age_from)
+    age_from, not_before, first_since)
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
 const INSERT_RETURNING = `
@@ -136,6 +140,10 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
     recipient.tenant === null ? undefined : stored.event.type,
   );
   const ageStarts = column(({ stored }) => BigInt(stored.ageFrom ?? stored.acceptTime) * 1_000n);
+  const delayEnds = rows.map(({ recipient: { delayMs } }, index) =>
+    delayMs ? ageStarts[index]! + BigInt(delayMs) * 1_000n : undefined,
+  );
+  const firstTimes = column(({ firstSince }) => firstSince);
   return {
     name: isReturning ? "deliveries.create-returning" : "deliveries.create",
     text: isReturning ? INSERT_RETURNING : INSERT,
@@ -151,6 +159,8 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
       encodeArray("int4", sizes),
       encodeArray("text", types),
       encodeArray("timestamptz", ageStarts),
+      encodeArray("timestamptz", delayEnds),
+      encodeArray("timestamptz", firstTimes),
     ],
   };
 }

@@ -41,6 +41,7 @@ export function selectRules(key: string): string {
 /** SQL: a {@link GateRow}, from the row `delivery` joined to {@link selectRules}. Its names differ from those of an event. */
 export const GATE_COLUMNS: string = `${QUEUED_COLUMNS}, coalesce_key, event_type, ${microsSql("queued_at")} as queued_at,
   ${microsSql("delivery.stored_at")} as delivery_stored_at, ${microsSql(AGE_START)} as age_from, ${IS_PRIVATE} as is_private,
+  (due_at > clock_timestamp()) is true as is_early,
   ${IS_ISOLATED} as is_isolated, revision, owner, max_age_ms, recovery, (select ${microsSql("statement_timestamp()")}) as read_at`;
 
 /** What the gate needs to know of a delivery and its subscription. Times are in microseconds since 1970. */
@@ -51,6 +52,7 @@ export interface GateRow extends QueuedRow {
   readonly queued_at: string;
   readonly delivery_stored_at: string;
   readonly age_from: string;
+  readonly is_early: boolean;
   readonly is_private: boolean;
   readonly is_isolated: boolean;
   /** Null if the subscription has been removed. */
@@ -58,7 +60,7 @@ export interface GateRow extends QueuedRow {
   /** The subscription's tenant. */
   readonly owner: string | null;
   readonly max_age_ms: number | null;
-  /** The running cancellation or undo for which the subscription's deliveries may have to wait. */
+  /** The running cancellation, undo or catch-up for which the subscription's deliveries may have to wait. */
   readonly recovery: string | null;
   readonly read_at: string;
 }
@@ -85,6 +87,7 @@ export function admit(
     queuedAt: BigInt(row.queued_at),
     storedAt: BigInt(row.delivery_stored_at),
     ageFrom: Number(row.age_from) / 1_000,
+    isEarly: row.is_early,
     isIsolated: row.is_isolated,
     owner:
       row.owner === null ? undefined : { tenant: row.owner, type: row.event_type, isPublic: !row.is_private },

@@ -67,3 +67,21 @@ export function unparkNext(
     values: [freed.map(({ key }) => key), freed.map(({ orderKey }) => orderKey)],
   });
 }
+
+const INHERIT = CHANGE.inheritSchedule(`(
+  select next.id, least(max(ended.not_before), now()) from delivery.delivery as ended, lateral (
+    select id, position from delivery.delivery
+    where subscription = ended.subscription and order_key = ended.order_key and not ${IS.finished} order by position limit 1
+  ) as next
+  where ended.id = any($1::int8[]) and ended.position < next.position group by next.id)`);
+
+/** SQL: whether a delivery needs {@link passOnSchedules} once it has finished. */
+export const HAS_HELD_KEY = "(order_key is not null and not_before is not null)";
+
+/**
+ * Tells the next delivery of each key until when these finished ones were scheduled. After a postponement of 40 days, it would
+ * otherwise seem to have been in the backlog all that time, and expire.
+ */
+export function passOnSchedules(tx: Tx, ids: readonly string[]): void {
+  if (ids.length > 0) tx.defer({ text: INHERIT, values: [ids] });
+}

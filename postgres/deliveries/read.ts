@@ -21,6 +21,7 @@ import {
   type SubscriptionSet,
 } from "../subscriptions/restriction.ts";
 import { eventHash } from "../schema/keys.ts";
+import { SCHEDULED_UNTIL } from "../subscriptions/backlog.ts";
 import { MAX_ATTEMPTS_KEPT } from "./attempt-history.ts";
 
 /** A delivery, with what is shown of its subscription. */
@@ -28,6 +29,8 @@ export type DeliveryView = typeof deliveries.$inferSelect & {
   readonly subscriptionId: string;
   readonly subscriptionUid: string;
   readonly isPull: boolean;
+  /** Null unless it is scheduled. */
+  readonly scheduledUntil: bigint | null;
 };
 
 /** Which deliveries to list. */
@@ -218,18 +221,19 @@ export const VIEW_FIELDS = {
     subscriptionUid: subscriptions.uid,
     isPull: sql<boolean>`${subscriptions.destination} ->> 'kind' = 'pull'`,
   },
+  scheduledUntil: sql.raw(SCHEDULED_UNTIL).mapWith(deliveries.notBefore),
   deletedAt: subscriptions.deletedAt,
 };
 
-interface ViewRow {
+interface ViewRow extends Pick<DeliveryView, "scheduledUntil"> {
   readonly delivery: typeof deliveries.$inferSelect;
   readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull">;
   readonly deletedAt: bigint | null;
 }
 
 /** Workers cancel a deleted subscription's deliveries in batches. Until then they are shown as they will be. */
-export function toView({ delivery, names, deletedAt }: ViewRow): DeliveryView {
-  const view = { ...delivery, ...names };
+export function toView({ delivery, names, scheduledUntil, deletedAt }: ViewRow): DeliveryView {
+  const view = { ...delivery, ...names, scheduledUntil };
   if (deletedAt === null || delivery.finishedAt !== null) return view;
   return {
     ...view,
@@ -238,5 +242,6 @@ export function toView({ delivery, names, deletedAt }: ViewRow): DeliveryView {
     finishedAt: deletedAt,
     dueAt: null,
     leasedAt: null,
+    scheduledUntil: null,
   };
 }

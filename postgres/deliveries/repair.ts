@@ -8,17 +8,16 @@ import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY, requeue } from "./transitions.ts";
 
-const RETRY_NOW = CHANGE.bringForward(
-  "array(select id from delivery.delivery where id = $1 and subscription = $2)",
-  "now()",
-);
+const NAMED = "array(select id from delivery.delivery where id = $1 and subscription = $2)";
 
-/** Queues a finished delivery again, or makes a waiting one due now. Returns false if it is a tenant's, of a private type. */
+/** Queues a finished delivery again, or makes a waiting one due now, even if it is scheduled. Returns false if it is a tenant's, of a private type. */
 export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<boolean> {
   const text = `select from delivery.delivery where id = $1 and ${IS_PRIVATE}`;
   if ((await locked.tx.query({ text, values: [id] })).rowCount === 1) return false;
-  if ((await requeue(locked, [id])) === 1) return true;
-  await locked.tx.query({ text: RETRY_NOW, values: [id, locked.subscription.key] });
+  const values = [id, locked.subscription.key];
+  locked.tx.defer({ text: CHANGE.cancelSchedule(NAMED), values });
+  if ((await requeue(locked, [id])) === 0)
+    locked.tx.defer({ text: CHANGE.bringForward(NAMED, "now()"), values });
   return true;
 }
 

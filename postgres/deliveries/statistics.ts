@@ -3,6 +3,7 @@ import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
+import { BACKLOG_SINCE, selectBacklog } from "../subscriptions/backlog.ts";
 import { RECENT_FAILURES_SINCE } from "../subscriptions/condition.ts";
 import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
 import { WORKERS } from "./workers.ts";
@@ -13,7 +14,7 @@ export interface StateStatistics {
   readonly subscriptions: number;
   /** Circuits that are open or half open. */
   readonly openCircuits: number;
-  /** Unfinished deliveries, up to {@link MAX_COUNTED_DELIVERIES}. */
+  /** Unfinished deliveries that are not scheduled, up to {@link MAX_COUNTED_DELIVERIES}. */
   readonly backlog: number;
   /** The age of the oldest of them; 0 if there is none. */
   readonly oldestSeconds: number;
@@ -21,32 +22,27 @@ export interface StateStatistics {
   readonly failed: number;
 }
 
-const oldestIn = (state: string): string =>
-  `(select min(created_at) from delivery.delivery where subscription = key and state = '${state}')`;
-
 // Each subquery is a lookup by index, so that no table is read through, however many subscriptions tenants have.
 const STATISTICS = `
 with own as materialized (
-  select key, state,
+  select key, state, ordered,
     (select true from delivery.delivery where subscription = key and due_at is not null limit 1) as is_busy,
     (select circuit ->> 'state' <> 'CLOSED' from delivery.queue where subscription = key) as is_open,
     (select true from delivery.failure_summary where subscription = key) as has_failed
   from delivery.subscription where tenant is null and deleted_at is null
 ), busy as (
-  select key, state from own where is_busy
+  select key, state, ordered from own where is_busy
 ), totals as (
   select state, count(*) as subscriptions, count(*) filter (where is_open) as open_circuits from own group by state
 )
 select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coalesce(open_circuits, 0)::int4 as "openCircuits", (
     select count(*)::int4 from (
-      select from busy, lateral (
-        select from delivery.delivery where subscription = key and state in ('PENDING', 'RETRYING') offset 0
-      ) as unfinished
-      where busy.state = wanted limit ${MAX_COUNTED_DELIVERIES}
+      select from busy as subscription, lateral (${selectBacklog(MAX_COUNTED_DELIVERIES)}) as backlog
+      where subscription.state = wanted limit ${MAX_COUNTED_DELIVERIES}
     ) as counted
   ) as backlog, (
-    select greatest(0, date_part('epoch', now() - min(least(${oldestIn("PENDING")}, ${oldestIn("RETRYING")}))))
-    from busy where busy.state = wanted
+    select greatest(0, date_part('epoch', now() - min(${BACKLOG_SINCE})))
+    from busy as subscription where subscription.state = wanted
   ) as "oldestSeconds", (
     select count(*)::int4 from (
       select from own, lateral (

@@ -10,7 +10,7 @@ import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { addChanges } from "../subscriptions/notices.ts";
 import { trimAttempts } from "./attempt-history.ts";
 import { recordFailures } from "./failures.ts";
-import { unparkNext } from "./ordering.ts";
+import { HAS_HELD_KEY, passOnSchedules, unparkNext } from "./ordering.ts";
 import { type DeliveryUpdate, type QueuedDelivery, type QueueUpdates } from "./updates.ts";
 import { type QueueLock } from "../subscriptions/queue.ts";
 
@@ -31,8 +31,8 @@ export const MAX_TEXT_BYTES = 4_096;
 
 // Not prepared, because a join that was planned for a small table may read all of it.
 const UPDATE = `${CHANGE.applyTransitions(`unnest(
-  $1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[], $9::int4[], $10::text[])`)}
-returning delivery.id`;
+  $1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::float8[], $8::timestamptz[], $9::int4[], $10::text[])`)}
+returning delivery.id, ${HAS_HELD_KEY} as has_held_key`;
 
 // A queue has been failing since the first attempt after its last success.
 const RECORD_ATTEMPTS = `
@@ -61,7 +61,7 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
   );
   if (all.length === 0) return 0;
   const column = <T>(valueOf: (update: DeliveryUpdate) => T): T[] => all.map(({ update }) => valueOf(update));
-  const { rows } = await tx.query<{ id: string }>({
+  const { rows } = await tx.query<{ id: string; has_held_key: boolean }>({
     text: UPDATE,
     values: [
       column(({ delivery }) => delivery.id),
@@ -86,6 +86,10 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
     all.flatMap(({ subscription: { key }, update: { delivery } }) =>
       delivery.orderKey === null ? [] : { key, orderKey: delivery.orderKey },
     ),
+  );
+  passOnSchedules(
+    tx,
+    rows.flatMap((row) => (row.has_held_key ? row.id : [])),
   );
   return changed.size;
 }

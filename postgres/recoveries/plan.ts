@@ -142,7 +142,9 @@ async function planEvents(
     sequence: stored.position.offset,
     mayRepeat: mayRepeat(event),
   }));
-  return { items, next, read: { events: keys.length, payloadBytes: payloadBytesOf(found) } };
+  // A new subscription can only have lost the deliveries of new events to retention, and those were finished.
+  const owed = range.isCatchUp ? items.filter((item) => !item.mayRepeat) : items;
+  return { items: owed, next, read: { events: keys.length, payloadBytes: payloadBytesOf(found) } };
 }
 
 function payloadBytesOf(events: readonly EventRef[]): number {

@@ -264,6 +264,7 @@ async function send(
   // A type may have become private since the plan was made.
   const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
   const found = await loadRecoverable(tx, store, { ...recovery, visibility }, items);
+  const firstSince = recovery.isCatchUp && subscription.ordered ? recovery.startedAt : undefined;
   // New and existing deliveries take turns, so that together they keep the order of the plan.
   for (const run of runsOf(found, ({ existing }) => existing === undefined)) {
     const ids = run.flatMap(({ existing }) => existing?.id ?? []);
@@ -271,7 +272,7 @@ async function send(
     else
       await createDeliveries(
         tx,
-        run.map(({ stored, storedAt }) => ({ stored, storedAt, recipients: [subscription] })),
+        run.map(({ stored, storedAt }) => ({ stored, storedAt, firstSince, recipients: [subscription] })),
       );
   }
   return addToCounts(recovery, found);

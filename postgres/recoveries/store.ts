@@ -13,7 +13,7 @@ export type RecoveryRow = typeof recoveries.$inferSelect;
 
 /** What to recover or cancel. The range is of event times or times of failure, and a null `until` means no limit. */
 export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFailureTime" | "filter"> &
-  Partial<Pick<RecoveryRow, "startedAt" | "logEnds" | "passStartedAt">>;
+  Partial<Pick<RecoveryRow, "startedAt" | "logEnds" | "passStartedAt" | "isCatchUp">>;
 
 /** See RecoveryCounts in proto/weir/v1/delivery.proto. */
 export type RecoveryCounts = Pick<

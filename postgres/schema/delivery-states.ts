@@ -41,10 +41,12 @@ function update(ids: string, from: string, set: string): string {
 
 const leaseEnd = (ms: string): string => `statement_timestamp() + ${ms}::float8 * interval '1 ms'`;
 
-const RELEASE = "leased_at = null, due_at = queued_at";
+/** A delayed or postponed delivery keeps its time through every change but `cancelSchedule`. */
+const notEarly = (time: string): string => `greatest(${time}, not_before)`;
+
+const RELEASE = `leased_at = null, due_at = ${notEarly("queued_at")}`;
 const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
-const REOPEN =
-  "state = 'PENDING', failure_reason = null, schedule_start = attempt_count, due_at = now(), finished_at = null";
+const REOPEN = `state = 'PENDING', failure_reason = null, schedule_start = attempt_count, due_at = ${notEarly("now()")}, finished_at = null`;
 const MAY_REOPEN = `${IS.finished} and not is_erased`;
 
 /**
@@ -55,11 +57,11 @@ export const CHANGE = {
   park: (ids: string): string => update(ids, IS.waiting, "due_at = null"),
 
   /** It keeps its place in the queue, or every delivery of a busy key would wait for the whole backlog. */
-  unpark: (ids: string): string => update(ids, IS.parked, "due_at = queued_at"),
+  unpark: (ids: string): string => update(ids, IS.parked, `due_at = ${notEarly("queued_at")}`),
 
-  /** Makes waiting deliveries due no later than `time`. */
+  /** Makes waiting deliveries due no later than `time`, unless they are scheduled for later. */
   bringForward: (ids: string, time: string): string =>
-    update(ids, IS.waiting, `due_at = least(due_at, ${time})`),
+    update(ids, IS.waiting, `due_at = least(due_at, ${notEarly(time)})`),
 
   /** `time` identifies the leases. The later deliveries of a run can be parked. */
   lease: (
@@ -89,6 +91,19 @@ export const CHANGE = {
   /** Like `release`, but the deliveries join no other run until they have had an attempt. */
   expireRun: (ids: string): string => update(ids, IS.inRun, `${RELEASE}, suspicion = 'RUN_EXPIRED'`),
 
+  /** Ends leases without an attempt, and schedules the deliveries for `time`. Their handlers have not crashed. */
+  postpone: (ids: string, time: string): string =>
+    update(ids, IS.leased, `leased_at = null, suspicion = null, due_at = ${time}, not_before = ${time}`),
+
+  /** Ends a delay or postponement now. `bringForward` or `requeue` must follow. */
+  cancelSchedule: (ids: string): string =>
+    update(ids, "not_before > now()", `not_before = now(), age_from = least(${AGE_START}, now())`),
+
+  /** Notes until when deliveries waited behind scheduled ones. Each of `rows` has an id and a past time. */
+  inheritSchedule: (rows: string): string => `
+    update delivery.delivery set not_before = waited.time from ${rows} as waited (id, time)
+    where delivery.id = waited.id and ${unindexed("greatest(created_at, not_before) < waited.time")}`,
+
   beginCancelling: (ids: string): string =>
     update(ids, IS.leased, `failure_reason = '${CANCELLED.failureReason}'`),
 
@@ -114,7 +129,7 @@ export const CHANGE = {
   /** Makes finished deliveries that meet `condition` wait at the end of the queue, in the order of `ids`, with a new age. */
   requeue: (ids: string, condition: string): string => `
     with new as materialized (select id, nextval('delivery.position') as position from unnest(${ids}) as id)
-    update delivery.delivery set ${REOPEN}, position = new.position, queued_at = now(), age_from = now()
+    update delivery.delivery set ${REOPEN}, position = new.position, queued_at = now(), age_from = ${notEarly("now()")}
     from new where delivery.id = new.id and ${MAY_REOPEN} and ${condition}`,
 
   /** Like `requeue`, but each keeps its age, and its place among those of its order key. */

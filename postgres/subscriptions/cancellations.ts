@@ -16,7 +16,7 @@ import { FILTERED, type LogEnds } from "../schema/tables/recoveries.ts";
 /** SQL: the id of the running recovery for which deliveries of the row `subscription` may have to wait, or null. */
 export const AWAITED_RECOVERY: string = `(
   select id from delivery.recovery where recovery.subscription = subscription.key and recovery.state = 'RUNNING'
-    and (mode in ('CANCEL', 'CANCEL${FILTERED}') or ordered and mode in ('UNDO_CANCEL', 'UNDO_CANCEL${FILTERED}')))`;
+    and (mode in ('CANCEL', 'CANCEL${FILTERED}') or ordered and (is_catch_up or mode in ('UNDO_CANCEL', 'UNDO_CANCEL${FILTERED}'))))`;
 
 /** What came before a cancellation. */
 export interface Cutoff {
@@ -66,8 +66,8 @@ interface Row {
 }
 
 /**
- * Reads which deliveries must wait for an {@link AWAITED_RECOVERY}: those that a cancellation covers. All wait for an undo,
- * because any of them may have the order key of one that it has yet to bring back.
+ * Reads which deliveries must wait for an {@link AWAITED_RECOVERY}: those that a cancellation covers. All wait for an undo
+ * or a catch-up, because any of them may have the order key of one that it has yet to queue.
  */
 export async function readMustWait(db: Pick<Tx, "query">, recovery: string): Promise<MustWait> {
   const [row] = (await db.query<Row>({ text: CANCELLATION, values: [recovery] })).rows;

@@ -3,6 +3,7 @@ import { type ConditionCode, CONDITIONS, NOT_PULLED_MINUTES } from "#core/subscr
 
 import { and, type SQL, sql } from "../db/drizzle.ts";
 import { IS } from "../schema/delivery-states.ts";
+import { BACKLOG_SINCE, isKeyFreeSince } from "./backlog.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
 import { unsignableAmong } from "./missing-keys.ts";
 import { type Restriction, shownBy } from "./restriction.ts";
@@ -17,17 +18,15 @@ const DELIVERIES = "delivery.delivery where delivery.subscription = subscription
 const IS_PULL = "subscription.destination ->> 'kind' = 'pull'";
 const IDLE_SINCE = `now() - interval '${NOT_PULLED_MINUTES} min'`;
 
-/** SQL: when the oldest unfinished delivery was created. */
-export const OLDEST_PENDING: SQL = sql.raw(`least(
-  (select min(created_at) from ${DELIVERIES} and state = 'PENDING'),
-  (select min(created_at) from ${DELIVERIES} and state = 'RETRYING'))`);
+const OLDEST_PENDING = sql.raw(BACKLOG_SINCE);
 
 // Pulls are not recorded, but each leaves a lease and then an attempt. A few of Weir's own events do not count, or the
 // event that resolves this warning would raise the next one.
 const IS_NOT_PULLED = `${IS_PULL}
   and greatest(subscription.updated_at, queue.last_success_at, failure_summary.last_error_at) < ${IDLE_SINCE}
   and (select bool_or(source <> '${WEIR_SOURCE}') or count(*) = 100 from (
-    select source from ${DELIVERIES} and due_at < ${IDLE_SINCE} order by due_at limit 100) as due) is true
+    select source from (select * from ${DELIVERIES} and due_at < ${IDLE_SINCE} order by due_at limit 10000) as delivery
+    where ${isKeyFreeSince(IDLE_SINCE)} limit 100) as due) is true
   and (select max(due_at) > now() from ${DELIVERIES} and ${IS.leased}) is not true
   and ${AWAITED_RECOVERY} is null`;
 
@@ -68,6 +67,7 @@ export function conditionOf(among: SQL, restriction: Restriction): SQL<Condition
       case when ${sql.raw(IS_PULL)} then 'HANDLER_FAILING' when ${failedAt} is null then 'RETRYING' else 'FAILING' end
     when ${hasRecentFailures} then 'RECENT_FAILURES'
     when queue.lane = 'SLOW' then 'SLOW'
+    when subscription.key in (select subscription from delivery.recovery where state = 'RUNNING' and is_catch_up) then 'CATCHING_UP'
     when ${sql.raw(AWAITS_CANCELLATION)} and ${OLDEST_PENDING} is not null then 'AWAITING_CANCELLATION'
     else 'HEALTHY' end`;
 }

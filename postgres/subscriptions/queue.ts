@@ -94,6 +94,7 @@ const EARLIEST = "greatest(now(), (select spent_until from admin.tenant_budget w
 const RETRY_ALL = CHANGE.bringForward(
   `array(
   select id from delivery.delivery where subscription = $1 and due_at > ${EARLIEST} and ${IS.waiting} and state = 'RETRYING'
+    and due_at is distinct from not_before
   order by due_at desc limit ${MAX_RETRIED_AT_ONCE})`,
   EARLIEST,
 );

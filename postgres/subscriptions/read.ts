@@ -2,12 +2,14 @@ import { type ConditionCode } from "#core/subscriptions/condition.ts";
 import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import { and, count, eq, gt, isNull, type SQL, sql } from "../db/drizzle.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { conditionOf, isFailed, lastFailure, needsAttention, OLDEST_PENDING } from "./condition.ts";
+import { conditionOf, isFailed, lastFailure, needsAttention } from "./condition.ts";
 import { MISSING_KEY, type MissingKey } from "./missing-keys.ts";
 import { type SubscriptionRow } from "./queue.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
+import { BACKLOG_SINCE, countUnfinished, type UnfinishedCounts } from "./backlog.ts";
 import {
   EVERY_TENANT,
   isIn,
@@ -18,7 +20,7 @@ import {
 } from "./restriction.ts";
 
 /** A subscription with what is known of its health. */
-export interface SubscriptionView {
+export interface SubscriptionView extends UnfinishedCounts {
   readonly subscription: SubscriptionRow;
   readonly queue: typeof queues.$inferSelect;
   readonly failures: typeof failureSummaries.$inferSelect | null;
@@ -29,15 +31,29 @@ export interface SubscriptionView {
   readonly missingKey: MissingKey | null;
   /** Counting deliveries stopped at this number. */
   readonly countLimit: number;
-  /** Unfinished deliveries. */
-  readonly backlog: number;
-  /** When the oldest of them was created. */
+  /** When the oldest delivery in the backlog joined it. */
   readonly oldestPending: bigint | null;
   /** Failed deliveries. */
   readonly failed: number;
   /** When the latest of them failed. */
   readonly lastFailure: bigint | null;
+  readonly catchUp: CatchUp | null;
 }
+
+/** How far a subscription has caught up from its start time. The numbers are in decimal. */
+export interface CatchUp {
+  /** The id of its recovery. */
+  readonly recovery: string;
+  /** The event time that reading has reached, in microseconds since 1970. Null once everything is read. */
+  readonly readTime: string | null;
+  readonly queued: string;
+}
+
+// A plan's cursor begins with an event time.
+const CATCH_UP = `(
+  select json_build_object('recovery', id::text, 'queued', created::text,
+    'readTime', case when not planned then coalesce(cursor ->> 0, ${microsSql("since")}::text) end)
+  from delivery.recovery where recovery.subscription = subscription.key and recovery.state = 'RUNNING' and is_catch_up)`;
 
 /** Which subscriptions to list. See ListSubscriptionsRequest. */
 export interface SubscriptionQuery extends SubscriptionSet {
@@ -61,16 +77,30 @@ const ITS_FAILURES = eq(failureSummaries.subscription, subscriptions.key);
 export function withoutDeliveries(
   subscription: SubscriptionRow,
   queue: SubscriptionView["queue"],
+  catchUp: CatchUp | null,
 ): SubscriptionView {
   const counts = {
     countLimit: MAX_COUNTED_DELIVERIES,
     backlog: 0,
+    isBacklogCapped: false,
+    scheduled: 0,
+    isScheduledCapped: false,
     oldestPending: null,
     failed: 0,
     lastFailure: null,
   };
-  const condition = subscription.state === "ACTIVE" ? "HEALTHY" : subscription.state;
-  return { subscription, queue, condition, failures: null, worker: null, missingKey: null, ...counts };
+  const condition =
+    subscription.state !== "ACTIVE" ? subscription.state : catchUp ? "CATCHING_UP" : "HEALTHY";
+  return {
+    subscription,
+    queue,
+    condition,
+    catchUp,
+    failures: null,
+    worker: null,
+    missingKey: null,
+    ...counts,
+  };
 }
 
 /** Returns a subscription without its health, or undefined if there is none. */
@@ -133,13 +163,16 @@ export function listConditions(db: Database, signal: AbortSignal): Promise<reado
     .orderBy(subscriptions.tenant, subscriptions.id);
 }
 
-/** Returns these subscriptions as the operator sees them, with a low limit on counting. */
+/** Returns these subscriptions as the operator sees them, with a low limit on counting. It does not count scheduled deliveries. */
 export function readForStatus(
   db: Database,
   rows: readonly ConditionRow[],
   signal: AbortSignal,
 ): Promise<readonly SubscriptionView[]> {
-  return selectViews(db, isOneOf(rows), OPERATOR, rows.length, signal, MAX_COUNTED_FOR_STATUS);
+  return selectViews(db, isOneOf(rows), OPERATOR, rows.length, signal, {
+    maxCounted: MAX_COUNTED_FOR_STATUS,
+    countsScheduled: false,
+  });
 }
 
 /** Counts the subscriptions that {@link listSubscriptions} returns on all its pages. */
@@ -211,7 +244,10 @@ async function selectViews(
   restriction: Restriction,
   size: number,
   signal: AbortSignal | undefined,
-  maxCounted: number = restriction.tenant === undefined ? MAX_COUNTED_DELIVERIES : MAX_COUNTED_FOR_TENANT,
+  {
+    maxCounted = restriction.tenant === undefined ? MAX_COUNTED_DELIVERIES : MAX_COUNTED_FOR_TENANT,
+    countsScheduled = true,
+  }: { maxCounted?: number; countsScheduled?: boolean } = {},
 ): Promise<readonly SubscriptionView[]> {
   if (size === 0) return [];
   const countLimit = Math.floor(maxCounted / size);
@@ -225,8 +261,9 @@ async function selectViews(
       condition: conditionOf(selection, restriction),
       worker: sql<string | null>`case when ${queues.leaseUntil} > now() then ${queues.owner} end`,
       missingKey: sql<MissingKey | null>`${sql.raw(restriction.tenant === undefined ? MISSING_KEY : "null")}`,
-      backlog: countIn(sql`state in ('PENDING', 'RETRYING')`),
-      oldestPending: sql`${OLDEST_PENDING}`.mapWith(deliveries.createdAt),
+      unfinished: sql<UnfinishedCounts>`${sql.raw(countUnfinished(countLimit, countsScheduled ? countLimit : 0))}`,
+      catchUp: sql<CatchUp | null>`${sql.raw(CATCH_UP)}`,
+      oldestPending: sql.raw(BACKLOG_SINCE).mapWith(deliveries.createdAt),
       failed: countIn(isFailed(restriction)),
       lastFailure: lastFailure(restriction).mapWith(deliveries.createdAt),
     })
@@ -235,5 +272,5 @@ async function selectViews(
     .leftJoin(failureSummaries, ITS_FAILURES)
     .where(selection)
     .orderBy(subscriptions.id);
-  return rows.map((row) => ({ ...row, countLimit }));
+  return rows.map(({ unfinished, ...row }) => ({ ...row, ...unfinished, countLimit }));
 }

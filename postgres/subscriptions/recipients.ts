@@ -23,13 +23,13 @@ import { KIND } from "../schema/destination.ts";
 // subscriptions have one lock and are cached. Tenants' are locked by tenant and read for each batch.
 
 /** What creating a delivery needs to know of its subscription. */
-export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered"> {
+export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered" | "delayMs"> {
   readonly destination: Pick<PushDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
 }
 
 type Row = Recipient & Pick<Subscription, "id" | "filter">;
 
-const COLUMNS = `key, id, tenant, filter, ordered,
+const COLUMNS = `key, id, tenant, filter, ordered, delay_ms::float8 as "delayMs",
   json_build_object('kind', ${KIND}, 'coalesce', destination -> 'coalesce') as destination`;
 
 /** Storing queues up behind a change that waits for its lock, so the change gives up quickly. */

@@ -10,7 +10,7 @@ import { changeRecipients } from "./recipients.ts";
 import { announceSubscriptionChange } from "./wakeups.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { forgetOpenedCircuit } from "./failures.ts";
-import { type SubscriptionView, withoutDeliveries } from "./read.ts";
+import { type CatchUp, type SubscriptionView, withoutDeliveries } from "./read.ts";
 import { isIn, isNamed, type SubscriptionRef } from "./restriction.ts";
 
 /** Every storing transaction may create a delivery for each of the operator's subscriptions, so their number has a limit. */
@@ -25,6 +25,7 @@ export interface SubscriptionValues extends SubscriptionSpec {
  * Creates a subscription. Every event stored after this resolves is fanned out to it.
  *
  * @param disabledReason creates it disabled, unless it is empty.
+ * @param startCatchUp runs in the same transaction.
  * @returns "exists" if the id is in use, and "limit" if its owner has `limit` subscriptions already.
  */
 export async function createSubscription(
@@ -33,6 +34,7 @@ export async function createSubscription(
   values: SubscriptionValues,
   limit: number,
   disabledReason: string = "",
+  startCatchUp?: (locked: LockedQueue) => Promise<CatchUp>,
 ): Promise<SubscriptionView | "exists" | "limit"> {
   const { id, restriction } = ref;
   const owner = ownerOf(id);
@@ -54,7 +56,8 @@ export async function createSubscription(
       .values({ ...values, ...disabled, id, createdAt: now, updatedAt: now })
       .returning();
     const [queue] = await orm(tx).insert(queues).values({ id: row!.key }).returning();
-    return withoutDeliveries(row!, queue!);
+    const catchUp = await startCatchUp?.({ tx, subscription: row!, queue: queue! });
+    return withoutDeliveries(row!, queue!, catchUp ?? null);
   });
   announceSubscriptionChange(db);
   return result;
@@ -85,7 +88,7 @@ export async function updateSubscription(
   locked: LockedQueue,
   values: Partial<SubscriptionValues>,
 ): Promise<SubscriptionRow> {
-  const { destination, filter, retry } = locked.subscription;
+  const { destination, filter, delayMs, retry } = locked.subscription;
   const next = values.destination ?? destination;
   if (
     isPush(destination) &&
@@ -93,8 +96,12 @@ export async function updateSubscription(
     (!isSameUrl(destination, next) || destination.missingCredentials !== undefined)
   )
     await resetHealth(locked);
-  // Workers of Weir 0.6 cache the maximum age beside the filter.
-  if ((values.filter ?? filter) !== filter || (values.retry ?? retry).maxAgeMs !== retry.maxAgeMs)
+  // Storing caches the filter and the delay, and in Weir 0.6 the maximum age.
+  if (
+    (values.filter ?? filter) !== filter ||
+    (values.delayMs ?? delayMs) !== delayMs ||
+    (values.retry ?? retry).maxAgeMs !== retry.maxAgeMs
+  )
     await changeRecipients(locked.tx, locked.subscription.tenant);
   return write(locked, values);
 }

@@ -149,13 +149,22 @@ export async function consume<Data>(
     return undefined;
   }
 
-  function onDeliveries({ deliveries, lease, mayPrefetch }: PullDeliveriesResponse, times: CallTimes): void {
+  function onDeliveries(
+    { deliveries, lease, mayPrefetch, acceptsAcks }: PullDeliveriesResponse,
+    times: CallTimes,
+  ): void {
     const receivedAt = performance.now();
-    const ackIds = deliveries.map(({ ackId }) => ackId);
-    const kept = leases.keep(ackIds, durationMs(lease!), times, (index, message) => {
-      const task = tasks[index]!;
-      if (onError === undefined) logLoss(task.name, message);
-      else task.call.report(new Error(message));
+    const kept = leases.keep({
+      ackIds: deliveries.map(({ ackId }) => ackId),
+      leaseMs: durationMs(lease!),
+      pull: times,
+      mayPostpone: acceptsAcks,
+      onLoss(index, message) {
+        const task = tasks[index]!;
+        if (onError === undefined) logLoss(task.name, message);
+        else task.call.report(new Error(message));
+      },
+      onRefusal: (index, error) => tasks[index]!.call.report(error),
     });
     const tasks: readonly Task[] = deliveries.map((pulled, index) => ({
       name: pulled.name,

@@ -2,6 +2,7 @@ import { brand } from "../brand.ts";
 import { checkKeys } from "../check-keys.ts";
 
 const MAX_DELAY_MS = 24 * 3_600_000;
+const MAX_POSTPONEMENT_MS = 90 * 24 * 3_600_000;
 
 /** A handler of `consume` throws this to give up. The delivery fails with the reason REJECTED, and is not retried. */
 export class RejectDelivery extends Error {
@@ -33,6 +34,44 @@ export class RetryDelivery extends Error {
     if (delayMs !== undefined && !(Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= MAX_DELAY_MS))
       throw new RangeError(`delayMs must be a number from 0 to ${MAX_DELAY_MS} (24 hours), not ${delayMs}`);
     this.delayMs = delayMs;
+  }
+}
+
+/**
+ * A handler of `consume` throws this to get the event again later. That uses no attempt, and is neither logged nor a failure.
+ * Later events of an ordered key wait. If the time is beyond the subscription's maximum age, the delivery expires at once.
+ */
+export class PostponeDelivery extends Error {
+  static {
+    brand(this, "PostponeDelivery");
+  }
+
+  override readonly name = "PostponeDelivery";
+  /** When the delivery is due again. Weir waits for at least a second. */
+  readonly until: Date;
+
+  /** Throws a TypeError unless it gets exactly one of the two options, and a RangeError beyond 90 days. */
+  constructor(
+    options:
+      | { readonly until: Date; readonly delayMs?: undefined }
+      | { readonly delayMs: number; readonly until?: undefined },
+  ) {
+    super("The handler postponed the delivery.");
+    const { until, delayMs } = { ...options } as { until?: Partial<Date>; delayMs?: unknown };
+    const time =
+      delayMs === undefined
+        ? until?.getTime?.()
+        : typeof delayMs === "number" && until === undefined
+          ? Date.now() + delayMs
+          : undefined;
+    if (time === undefined || Number.isNaN(time))
+      throw new TypeError(
+        "PostponeDelivery takes either { until } with a valid Date, or { delayMs } with a number.",
+      );
+    checkKeys(options, ["until", "delayMs"]);
+    if (time > Date.now() + MAX_POSTPONEMENT_MS)
+      throw new RangeError("A delivery can be postponed by at most 90 days.");
+    this.until = new Date(Math.max(time, 0));
   }
 }
 

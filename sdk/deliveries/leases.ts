@@ -1,10 +1,10 @@
-import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { durationFromMs, timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { type CallOptions, type Client, Code, ConnectError } from "@connectrpc/connect";
 import { type DeliveryService } from "../gen/weir/v1/delivery_pb.ts";
 import { backoffMs } from "../rpc/retry.ts";
 import { createTimers, pause, type Timer } from "../timers.ts";
 import { describeError } from "./describe-error.ts";
-import { RejectDelivery, ReleaseDelivery, RetryDelivery } from "./errors.ts";
+import { PostponeDelivery, RejectDelivery, ReleaseDelivery, RetryDelivery } from "./errors.ts";
 import { type EventLoopWatch } from "./event-loop.ts";
 import { explainLoss } from "./lost-leases.ts";
 import {
@@ -23,7 +23,7 @@ export interface Lease {
   /** Aborted if the lease is abandoned, or has ended by Weir's word or by the local clock. */
   readonly signal: AbortSignal;
   ack(): Promise<void>;
-  /** Nacks, rejects or releases the delivery, depending on what its handler threw. */
+  /** Nacks, rejects, postpones or releases the delivery, depending on what its handler threw. */
   fail(thrown: unknown): Promise<void>;
   /** Gives the delivery back without using an attempt. */
   release(): Promise<void>;
@@ -42,17 +42,25 @@ export interface CallTimes {
   readonly blockedMs: number;
 }
 
+/** The leases of one pull. The callbacks get an index into `ackIds`. */
+export interface PulledLeases {
+  readonly ackIds: readonly string[];
+  readonly leaseMs: number;
+  readonly pull: CallTimes;
+  /** False for a server of Weir 0.6, which would hand a postponed delivery out again at once. */
+  readonly mayPostpone: boolean;
+  /** Called once for each lease that is lost. */
+  readonly onLoss: (index: number, message: string) => void;
+  /** Called if a postponement is refused, and becomes a failed attempt. */
+  readonly onRefusal: (index: number, error: Error) => void;
+}
+
 /** The leases of one consumer. */
 export interface LeaseKeeper {
   /** The acknowledgements that Weir does not have yet. */
   readonly acks: ResultQueue;
-  /** Takes over the leases of a pull that has just returned. `onLoss` is called once for each that it loses. */
-  keep(
-    ackIds: readonly string[],
-    leaseMs: number,
-    pull: CallTimes,
-    onLoss: (index: number, message: string) => void,
-  ): Lease[];
+  /** Takes over the leases of a pull that has just returned. */
+  keep(pulled: PulledLeases): Lease[];
   /** Cancels the results that are being sent, whose promises may then never settle, and sends no more. */
   close(): void;
 }
@@ -106,11 +114,27 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
     return await service.nackDeliveries({ ...request, ...delay }, callOptions);
   }
 
-  async function fail(ackId: string, thrown: unknown, deadline: number): Promise<Receipt> {
-    if (thrown instanceof ReleaseDelivery) return await releases.add(ackId, deadline);
+  /** Resolves with the reason if Weir refuses, which must not stop the consumer as other permanent errors do. */
+  async function postpone(ackId: string, until: Date, callOptions: CallOptions): Promise<Response | string> {
+    try {
+      return await service.releaseDeliveries(
+        { subscription, ackIds: [ackId], dueTime: timestampFromDate(until) },
+        callOptions,
+      );
+    } catch (error) {
+      const { code, rawMessage } = ConnectError.from(error);
+      if (code === Code.InvalidArgument || code === Code.FailedPrecondition) return rawMessage;
+      throw error;
+    }
+  }
+
+  async function sendUntil(
+    deadline: number,
+    call: (callOptions: CallOptions) => Promise<Response>,
+  ): Promise<Receipt> {
     for (let failures = 0; performance.now() < deadline; failures += 1) {
       try {
-        const expired = await send((callOptions) => nackOrReject(ackId, thrown, callOptions));
+        const expired = await send(call);
         return expired.length === 0 ? "recorded" : failures === 0 ? "expired" : "unknown";
       } catch (error) {
         const retryAfterMs = isClosed ? undefined : onFailure(error);
@@ -122,7 +146,7 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
     return "unknown";
   }
 
-  const keep: LeaseKeeper["keep"] = (ackIds, leaseMs, pull, onLoss) => {
+  const keep: LeaseKeeper["keep"] = ({ ackIds, leaseMs, pull, mayPostpone, onLoss, onRefusal }) => {
     const held = new Map(ackIds.map((ackId) => [ackId, new AbortController()]));
     const allEnded = new AbortController();
     const intervalMs = leaseMs / EXTENSIONS_PER_LEASE;
@@ -190,6 +214,22 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
       if (!wasHeld || receipt === "recorded") return;
       const hasRunOut = performance.now() >= last.endsAt;
       if (receipt === "expired" || hasRunOut) report(ackId, last, hasRunOut);
+    }
+
+    function fail(ackId: string, thrown: unknown, deadline: number): Promise<Receipt> {
+      if (thrown instanceof ReleaseDelivery) return releases.add(ackId, deadline);
+      let error = thrown;
+      return sendUntil(deadline, async (callOptions) => {
+        if (error instanceof PostponeDelivery) {
+          const response = mayPostpone
+            ? await postpone(ackId, error.until, callOptions)
+            : "It needs Weir 0.7 or newer.";
+          if (typeof response !== "string") return response;
+          error = new Error(`The delivery cannot be postponed. ${response}`);
+          onRefusal(ackIds.indexOf(ackId), error as Error);
+        }
+        return await nackOrReject(ackId, error, callOptions);
+      });
     }
 
     // The leases began near the end of the pull, but its response may have waited while the event loop was blocked.

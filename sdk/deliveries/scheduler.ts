@@ -1,4 +1,5 @@
 import { type Timer, MAX_TIMER_MS } from "../timers.ts";
+import { PostponeDelivery } from "./errors.ts";
 import { type EventLoopWatch } from "./event-loop.ts";
 import { type HandlerCall } from "./handler.ts";
 import { type Lease } from "./leases.ts";
@@ -172,7 +173,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     abandoned.delete(name);
     const sent = settle(task, failure ? lease.fail(failure.error) : lease.ack());
     if (failure) {
-      call.report(failure.error);
+      if (!(failure.error instanceof PostponeDelivery)) call.report(failure.error);
       // Each failure is a call of its own, and keeping the slot limits their number.
       await sent;
     } else if (!lease.signal.aborted) succeeded.add(task);

@@ -42,6 +42,7 @@ export function toDeliveryMessage(
     failureReason: delivery.failureReason ?? "",
     attemptCount: delivery.attemptCount,
     nextAttemptTime: fromOptionalMicros(delivery.dueAt),
+    scheduleTime: fromOptionalMicros(delivery.scheduledUntil),
     attempts: messages,
     lastAttempt: messages.at(-1),
     eventType,

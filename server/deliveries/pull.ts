@@ -1,22 +1,28 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
+import { MAX_DELAY_MS } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
-import { type DeliveryService, type PullDeliveriesRequest } from "#gen/weir/v1/delivery_pb.ts";
+import {
+  type DeliveryService,
+  type PullDeliveriesRequest,
+  type ReleaseDeliveriesRequest,
+} from "#gen/weir/v1/delivery_pb.ts";
 import { truncateText } from "#postgres/db/encoding/text.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
-import { extend, fail, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
+import { extend, fail, postpone, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
 import { type LockedPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { valueOf } from "../rpc/errors.ts";
+import { readTimeRange } from "../rpc/fields/time-range.ts";
 import { shownTo, toDuration, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { wantsJson } from "../search/service.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 import { RETRY_DELAY_RANGE } from "../subscriptions/retry-policy.ts";
-import { LEASE_RANGE } from "../subscriptions/validation.ts";
+import { LEASE_RANGE, MAX_SKEW_MS } from "../subscriptions/validation.ts";
 import { workOf } from "../tenants/work.ts";
 import { type Puller, type PullRequest } from "./puller.ts";
 
@@ -37,7 +43,10 @@ const MAX_TENANT_NACK_BYTES = 128 * 1_024;
 const RELEASE_BYTES = 2 * WRITTEN_BYTES.delivery;
 
 /** The methods of DeliveryService for pull clients. */
-export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
+export function createPullMethods(
+  puller: Puller,
+  requireScheduling: (context: HandlerContext) => Promise<void>,
+): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   /** Applies `work` to the leases of a request, and reports those that were no longer current. */
   async function withLeases(
     request: { readonly subscription: string; readonly ackIds: readonly string[] },
@@ -109,13 +118,17 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
         return fail(locked, store, leases, { outcome: "REJECTED", error });
       }),
 
-    releaseDeliveries: (request, context) =>
-      withLeases(request, createViolationCollector(), context, async (locked, leases) => {
+    async releaseDeliveries(request, context) {
+      const dueAt = readDueTime(request, allowedRef(request.subscription, context));
+      if (dueAt !== undefined) await requireScheduling(context);
+      return withLeases(request, createViolationCollector(), context, async (locked, leases, store) => {
+        if (dueAt !== undefined) return postpone(locked, store, leases, dueAt);
         const released = await release(locked, leases);
         // Refusing it would cost the deliveries an attempt, so a tenant that overspends has its next pull refused instead.
         workOf(context).record({ bytes: released.length * RELEASE_BYTES });
         return released;
-      }),
+      });
+    },
 
     extendLeases(request, context) {
       const violations = createViolationCollector();
@@ -147,6 +160,22 @@ function readPull(request: PullDeliveriesRequest): PullRequest {
         maxRunLength: acceptsRuns ? maxRunLength || MAX_COUNT : 1,
       };
   return valueOf(violations.result(() => ({ demand, acks, waitMs })));
+}
+
+/** Returns milliseconds since 1970. */
+function readDueTime({ dueTime }: ReleaseDeliveriesRequest, ref: SubscriptionRef): number | undefined {
+  if (dueTime === undefined) return undefined;
+  const violations = createViolationCollector();
+  const time = Number(readTimeRange({ since: dueTime }, violations, "due_time").since) / 1_000;
+  if (ownerOf(ref.id) !== undefined)
+    violations.add(
+      "due_time",
+      "INVALID_REQUEST",
+      "A tenant's deliveries cannot be postponed. Nack with a delay instead.",
+    );
+  else if (time > Date.now() + MAX_DELAY_MS + MAX_SKEW_MS)
+    violations.add("due_time", "INVALID_REQUEST", "Must be at most 90 days from now.");
+  return valueOf(violations.result(() => time));
 }
 
 /** Reads a subscription's name. Throws SCOPE_MISSING, whether or not it exists, if the token is for other ones. */

@@ -12,9 +12,9 @@ import { createHoldCheck } from "../restores/check.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { workOf } from "../tenants/work.ts";
+import { createFeatureCheck } from "./feature-check.ts";
 import { createPullQueues } from "./pull-queues.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
-import { createRunGate } from "./run-gate.ts";
 
 export interface PullOptions {
   readonly database: Database;
@@ -65,7 +65,8 @@ export function pullCapacityReached(): ConnectError {
 
 export function createPuller({ database, store, withPermit, waiters, stopping }: PullOptions): Puller {
   const rejectIfHeld = createHoldCheck();
-  const areRunsSupported = createRunGate(database);
+  // An older process would charge each delivery of an expired run an attempt.
+  const areRunsSupported = createFeatureCheck(database, "runs of an ordered key");
   const usePullQueue = createPullQueues(database);
 
   function withQueue<T>(

@@ -43,7 +43,7 @@ import { failedPrecondition, found } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { EARLIEST, readCancel, readRecover, type RecoveryRequest } from "./requests.ts";
-import { warnOfCancellation, warnOfUndo } from "./warnings.ts";
+import { BACKFILL_OUT_OF_ORDER, CATCH_UP_GAP, warnOfCancellation, warnOfUndo } from "./warnings.ts";
 
 type Methods =
   | "recoverDeliveries"
@@ -108,6 +108,11 @@ export function createRecoveryMethods(
       if (range.mode === "UNDO_CANCEL") undone.push(...page.items.map(({ sequence }) => sequence));
       cursor = page.next;
     } while (cursor !== undefined && performance.now() < endsAt);
+    const warnings =
+      undone.length === 0 ? [] : warnOfUndo(await findUndoEffects(database.pool, subscription, undone));
+    const mayQueue = cursor !== undefined || counts.created + counts.mayRepeat + counts.retried > 0n;
+    if (subscription.ordered && (range.mode === "MISSING" || range.mode === "ALL") && mayQueue)
+      warnings.push(BACKFILL_OUT_OF_ORDER);
     const startedBy = isOperator ? callerOf(context).principal : "";
     return {
       recovery: create(RecoverySchema, {
@@ -116,8 +121,7 @@ export function createRecoveryMethods(
         dryRun: true,
         counts,
         startedBy,
-        warnings:
-          undone.length === 0 ? [] : warnOfUndo(await findUndoEffects(database.pool, subscription, undone)),
+        warnings,
       }),
       truncated: cursor !== undefined,
     };
@@ -241,6 +245,8 @@ function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Rec
     // The text can come from the database or the event store.
     error: (tenant === undefined ? error : error && "A step failed, and will be retried.") ?? "",
     hasUnstoredEvents,
+    catchUp: recovery.isCatchUp,
+    warnings: recovery.isCatchUp && recovery.state === "CANCELLED" ? [CATCH_UP_GAP] : [],
     waitingFor: isRunning ? describeWait(recovery, tenant === undefined) : "",
   });
 }

@@ -30,6 +30,14 @@ export function warnOfUndo({ tooOld, overtaken, isTruncated }: UndoEffects): str
   ].filter((warning) => warning !== false);
 }
 
+/** What a plan says if it queues past events of an ordered subscription. */
+export const BACKFILL_OUT_OF_ORDER =
+  "These join the end of the queue, so they arrive after any later event of their key that is queued or was sent. To get past events in order, create a new subscription with a start time (weir subscriptions create --ordered --since).";
+
+/** What a catch-up says once it was stopped. */
+export const CATCH_UP_GAP =
+  "This leaves a gap: the past events that were not queued yet are not delivered, and new events go on without them. A backfill sends them out of order. To keep the order, delete the subscription and create it again.";
+
 function count(value: number | bigint): string {
   return value.toLocaleString("en-US");
 }

@@ -93,6 +93,7 @@ function adviceFor({ subscription: { id }, condition, backlog, failed }: Subscri
   // Without a backlog there is no probe that could close the circuit.
   if (condition === "DISABLED" || (condition === "CIRCUIT_OPEN" && backlog === 0))
     return `Once the endpoint works, run: weir subscriptions resume ${id}`;
+  if (condition === "CATCHING_UP") return `To see how far it is, run: weir subscriptions get ${id}`;
   if (condition === "AWAITING_CANCELLATION") return `To see why, run: weir deliveries recoveries ${id}`;
   const list = `weir deliveries list ${id}`;
   if (failed === 0) return `To see its deliveries, run: ${list}`;

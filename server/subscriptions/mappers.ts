@@ -3,7 +3,7 @@ import { type HandlerContext } from "@connectrpc/connect";
 import { describeFailure, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { describeMissingKey } from "#core/deliveries/misconfiguration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
-import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { formatChildName, formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { driverOf } from "#destinations/index.ts";
 import {
@@ -31,12 +31,13 @@ const SEVERITIES = {
 
 /** The fields of a subscription that a user writes. Credentials are left empty. */
 export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
-  const { description, filter, ordered, retry, destination } = spec;
+  const { description, filter, ordered, retry, delayMs, destination } = spec;
   return create(SubscriptionSchema, {
     name: formatSubscriptionName(id),
     description,
     filter,
     ordered,
+    delay: delayMs ? toDuration(delayMs) : undefined,
     retry: toRetryMessage(retry),
     destination: isPush(destination)
       ? driverOf(destination.kind).toMessage(destination)
@@ -88,12 +89,21 @@ function toHealthMessage(
   view: SubscriptionView,
   context: HandlerContext,
 ): MessageInitShape<typeof SubscriptionHealthSchema> {
-  const { subscription, queue, failures, missingKey, backlog, failed, countLimit } = view;
+  const { subscription, queue, failures, missingKey, backlog, failed, countLimit, catchUp } = view;
   const lastErrorAt = failures?.lastErrorAt ?? null;
   const holdUntil = queue.circuit?.holdUntil ?? 0;
   return {
     backlog: BigInt(backlog),
-    backlogCapped: backlog >= countLimit,
+    backlogCapped: view.isBacklogCapped,
+    scheduled: BigInt(view.scheduled),
+    scheduledCapped: view.isScheduledCapped,
+    ...(catchUp !== null && {
+      catchUp: {
+        recovery: formatChildName("recoveries", subscription.id, BigInt(catchUp.recovery)),
+        readTime: catchUp.readTime === null ? undefined : fromMicros(BigInt(catchUp.readTime)),
+        queued: BigInt(catchUp.queued),
+      },
+    }),
     failed: BigInt(failed),
     failedCapped: failed >= countLimit,
     lastFailureTime: fromOptionalMicros(view.lastFailure),

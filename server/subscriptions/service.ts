@@ -10,10 +10,12 @@ import { type Plain } from "#destinations/driver.ts";
 import { type Destinations, driverOf } from "#destinations/index.ts";
 import {
   type Subscription,
+  SubscriptionHealthSchema,
   SubscriptionSchema,
   type SubscriptionService,
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { RecoveryLimitError, startCatchUp } from "#postgres/recoveries/catch-up.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
@@ -29,7 +31,7 @@ import {
 } from "#postgres/subscriptions/store.ts";
 
 import { auditKey } from "../audit/interceptor.ts";
-import { requireScope } from "../auth/auth.ts";
+import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -51,6 +53,7 @@ import {
   checkExtraSecret,
   checkSecret,
   type ReadSubscription,
+  readStartTime,
   readSubscription,
 } from "./validation.ts";
 import { fillDefaults } from "./webhook-defaults.ts";
@@ -61,8 +64,11 @@ export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantL
   readonly outboundFor: Destinations["outboundFor"];
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
+  /** Rejects a call while an older process would ignore a start time or a delay. */
+  readonly requireScheduling: (context: HandlerContext) => Promise<void>;
 }
 
+const OPERATOR_LIMITS = { subscriptions: MAX_SUBSCRIPTIONS, recoveries: Infinity };
 const DAY_MS = 86_400_000;
 /** An update without an etag starts again if the subscription changed while it was being prepared. */
 const UPDATE_TRIES = 5;
@@ -71,7 +77,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
+  const { database, withPermit, outboundFor, setup, findSample, tenantLimits, requireScheduling } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -145,19 +151,31 @@ export function createSubscriptionService(
       const { spec } = read;
       checkSecret(given, spec, violations);
       checkDisabledReason(disabledReason, violations);
+      const since = readStartTime(request.startTime, violations);
       valueOf(violations.result(() => spec));
+      if (spec.delayMs || since !== undefined) await requireScheduling(context);
       if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
-      if (validateOnly) return { subscription: { ...toSpecMessage(id, spec), disabledReason } };
+      if (validateOnly) {
+        const health =
+          request.startTime && create(SubscriptionHealthSchema, { catchUp: { readTime: request.startTime } });
+        return { subscription: { ...toSpecMessage(id, spec), disabledReason, health } };
+      }
       return withPermit(context, async () => {
-        const limit = owner === undefined ? MAX_SUBSCRIPTIONS : (await tenantLimits(owner)).subscriptions;
+        const { subscriptions: limit, recoveries } =
+          owner === undefined ? OPERATOR_LIMITS : await tenantLimits(owner);
         const created = await createSubscription(
           database,
           ref,
           { ...spec, ...stored },
           limit,
           disabledReason,
-        );
+          since === undefined
+            ? undefined
+            : (locked) => startCatchUp(locked, since, callerOf(context).principal, recoveries),
+        ).catch((error: unknown) => {
+          throw error instanceof RecoveryLimitError ? tenantLimitReached("recoveries", recoveries) : error;
+        });
         if (created === "exists") throw alreadyExists(id);
         if (created === "limit")
           throw owner === undefined ? limitReached() : tenantLimitReached("subscriptions", limit);
@@ -179,6 +197,7 @@ export function createSubscriptionService(
         if (isOutdated(changes.etag, current)) break;
         const { read, before } = readUpdate(current, changes, updateMask?.paths, context);
         const { spec } = read;
+        if (spec.delayMs && spec.delayMs !== current.delayMs) await requireScheduling(context);
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;

@@ -19,7 +19,7 @@ const MAX_TIMEOUT_MS = 30_000;
  * @param storedFilter the filter before an update, which stays valid.
  */
 export function checkTenantLimits(
-  { filter, retry, destination }: SubscriptionSpec,
+  { filter, retry, delayMs, destination }: SubscriptionSpec,
   check: Check,
   storedFilter?: string,
 ): void {
@@ -28,6 +28,7 @@ export function checkTenantLimits(
     check("filter", checkTenantFilter(parsed.value, filter !== storedFilter));
   if (retry.delaysMs.length > MAX_RETRIES)
     check("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
+  if (delayMs) check("delay", "A tenant's subscription cannot have a delay. Remove it.");
   if (!isPush(destination)) return;
   if (destination.timeoutMs > MAX_TIMEOUT_MS)
     check(`${destination.kind}.timeout`, `Must be at most ${MAX_TIMEOUT_MS / 1_000} s.`);

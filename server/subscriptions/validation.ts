@@ -1,17 +1,21 @@
+import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { allowedFieldsOf } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
-import { isPush, PUSH_KINDS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { isPush, MAX_DELAY_MS, PUSH_KINDS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { type ViolationCollector } from "#core/violations.ts";
 import { type FieldChecks, type Outbound, type Plain } from "#destinations/driver.ts";
 import { driverOf } from "#destinations/index.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { type DurationRange, readDuration } from "../rpc/fields/durations.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
+import { readTimeRange } from "../rpc/fields/time-range.ts";
 import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
 
 export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
+/** How far a client's clock may be ahead of the server's. */
+export const MAX_SKEW_MS = 300_000;
 const MAX_NOTE_BYTES = 1_024;
 
 /** A checked subscription. */
@@ -42,21 +46,24 @@ export function readSubscription(
   violations: ViolationCollector,
   before?: { readonly filter: string; readonly plain: Plain | undefined },
 ): ReadSubscription {
-  const { check } = fieldChecks(violations, "subscription");
+  const { check, duration } = fieldChecks(violations, "subscription");
   const { description, filter, ordered, destination } = message;
   check("description", checkNote(description));
   if (filter !== before?.filter) checkFilter(filter, outbound.tenant, violations);
   if (destination.case === undefined)
     check("destination", `Set either "${PUSH_KINDS.join('", "')}" or "pull".`);
   const retry = readRetry(message.retry, fieldChecks(violations, "subscription.retry"));
+  const delayMs = Math.ceil(duration("delay", message.delay, { min: 0, max: MAX_DELAY_MS }) ?? 0);
   const fields = fieldChecks(violations, `subscription.${destination.case}`);
   const checked = (chosen: SubscriptionSpec["destination"]): SubscriptionSpec => {
-    const spec = { description, filter, ordered, retry, destination: chosen };
+    const spec = { description, filter, ordered, retry, delayMs, destination: chosen };
     if (outbound.tenant !== undefined) checkTenantLimits(spec, check, before?.filter);
     return spec;
   };
   if (destination.case === undefined || destination.case === "pull") {
     const { lease, coalesce = false } = destination.value ?? {};
+    if (coalesce && delayMs > 0)
+      check("delay", "A delay cannot be combined with coalescing. Use one or the other.");
     const leaseMs = fields.duration("lease", lease, LEASE_RANGE) ?? 30_000;
     return { spec: checked({ kind: "pull", leaseMs, coalesce }) };
   }
@@ -96,6 +103,21 @@ export function checkExtraSecret(
 export function checkDisabledReason(reason: string, violations: ViolationCollector): void {
   const problem = checkNote(reason);
   if (problem !== undefined) violations.add("disabled_reason", "INVALID_REQUEST", problem);
+}
+
+/** Checks the `start_time` field of a request, and returns it in microseconds since 1970. */
+export function readStartTime(
+  time: Timestamp | undefined,
+  violations: ViolationCollector,
+): bigint | undefined {
+  const { since } = readTimeRange({ since: time }, violations, "start_time");
+  if (since !== undefined && since / 1_000n > Date.now() + MAX_SKEW_MS)
+    violations.add(
+      "start_time",
+      "INVALID_REQUEST",
+      "Must not be in the future. To leave out the events before a time, put it in the filter.",
+    );
+  return since;
 }
 
 function checkNote(text: string): string | undefined {

@@ -184,6 +184,19 @@ function declareTests(): void {
     },
   );
 
+  test("beside the release, a start time, a delay and a postponement are refused", async () => {
+    const { subscriptions, deliveries } = current!.clients;
+    const subscription = { destination: { case: "pull", value: {} } } as const;
+    for (const call of [
+      () => subscriptions.createSubscription({ subscriptionId: "past", subscription, startTime: {} }),
+      () => current!.pull({}, { delay: { seconds: 1n } }),
+      () =>
+        subscriptions.updateSubscription({ subscription: { name: hooks[0]!.name, delay: { seconds: 1n } } }),
+      async () => deliveries.releaseDeliveries({ subscription: (await current!.pull()).name, dueTime: {} }),
+    ])
+      await expect(call()).rejects.toThrow("while an older version of Weir is running");
+  });
+
   test("beside the release, a pull gets no run", async () => {
     const queue = await current!.pull({}, { ordered: true });
     await queue.publish("a", "b");

@@ -5,7 +5,7 @@ import { microsSql } from "../../db/encoding/columns.ts";
 import { type Statement } from "../../db/pipeline.ts";
 import { CHANGE, unindexed } from "../../schema/delivery-states.ts";
 import { IS_ISOLATED } from "../gate.ts";
-import { unparkFirstOf } from "../ordering.ts";
+import { HAS_HELD_KEY, passOnSchedules, unparkFirstOf } from "../ordering.ts";
 import { recordUpdates } from "../transitions.ts";
 import { type DeliveryUpdate, QUEUED_COLUMNS, type QueuedRow, toQueuedDelivery } from "../updates.ts";
 import { LEASE_DURATION_MS, type PullLease } from "./leases.ts";
@@ -26,7 +26,7 @@ export interface Acknowledged {
 const ACKNOWLEDGE = `
 with current as materialized (
   select found.* from unnest($2::int8[], $3::timestamptz[]) as lease (delivery, time), lateral (
-    select ${QUEUED_COLUMNS}, ${IS_ISOLATED} as is_isolated,
+    select ${QUEUED_COLUMNS}, ${IS_ISOLATED} as is_isolated, ${HAS_HELD_KEY} as has_held_key,
       ${microsSql("leased_at")} as leased_at, ${LEASE_DURATION_MS} as duration_ms
     from delivery.delivery where id = lease.delivery and ${unindexed("subscription = $1 and leased_at = lease.time")} offset 0
   ) as found
@@ -38,6 +38,7 @@ const UNPARK = unparkFirstOf(`(
 
 interface Row extends QueuedRow {
   readonly is_isolated: boolean;
+  readonly has_held_key: boolean;
   readonly leased_at: string;
   readonly duration_ms: number;
 }
@@ -71,6 +72,10 @@ export function recordAcks(
     tx,
     [{ subscription, isPull: true, updates: [...updates.values()] }],
     new Set(updates.keys()),
+  );
+  passOnSchedules(
+    tx,
+    rows.flatMap((row) => (row.has_held_key ? row.delivery : [])),
   );
   return {
     acknowledged: Array.from(updates, ([id, { attempt }]) => ({ id, leasedAt: attempt!.time })),

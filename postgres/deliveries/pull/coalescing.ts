@@ -11,7 +11,7 @@ const MAX_COALESCED_AT_ONCE = 2_000;
 
 const LATEST = `
 select latest.* from unnest($2::uuid[]) as key, lateral (
-  select id, attempt_count > 0 or ${IS.leased} as was_handed_out from delivery.delivery
+  select id, attempt_count > 0 or ${IS.leased} or (not_before > now()) is true as was_handed_out from delivery.delivery
   where subscription = $1 and coalesce_key = key and (finished_at is null or attempt_count > 0)
   order by stored_at desc, id desc limit 1
 ) as latest`;

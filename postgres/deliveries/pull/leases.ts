@@ -5,7 +5,7 @@ import {
   LEASE_EXPIRED,
   withDelay,
 } from "#core/deliveries/delivery.ts";
-import { expireLateRetry } from "#core/deliveries/eligibility.ts";
+import { expireLateRetry, isTooOld } from "#core/deliveries/eligibility.ts";
 import { afterExpiry } from "#core/deliveries/isolation.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
@@ -15,6 +15,7 @@ import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED } from "../../schema/delivery-s
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { type QueueLock } from "../../subscriptions/queue.ts";
 import { type EventSource } from "../due.ts";
+import { expire } from "../expiry.ts";
 import { markUserEvents } from "../failures.ts";
 import { unparkNext } from "../ordering.ts";
 import { applyUpdates, finish, QUEUED_DELIVERY } from "../transitions.ts";
@@ -30,7 +31,11 @@ export interface PullLease {
   readonly leasedAt: bigint;
 }
 
+const IDS = "$1::int8[]";
+
 const MAX_EXPIRED_AT_ONCE = 1_000;
+/** A handler that keeps naming a past time must not get its event in a busy loop. */
+const MIN_POSTPONEMENT_MS = 1_000;
 
 /** SQL: how long a leased delivery has been held. */
 export const LEASE_DURATION_MS = "date_part('epoch', least(due_at, clock_timestamp()) - leased_at) * 1000";
@@ -65,14 +70,43 @@ export async function release(
   leases: readonly PullLease[],
 ): Promise<readonly PullLease[]> {
   const current = await findCurrent(locked, leases);
-  await giveBack(locked, current, CHANGE.release);
+  await giveBack(locked, current, CHANGE.release(IDS));
   return current;
 }
 
+/**
+ * Like {@link release}, but the deliveries are not due before `time`, in milliseconds since 1970. Those that would be too old by
+ * then expire.
+ */
+export async function postpone(
+  locked: QueueLock,
+  store: EventSource,
+  leases: readonly PullLease[],
+  time: number,
+): Promise<readonly PullLease[]> {
+  const { key, retry } = locked.subscription;
+  const current = await findCurrent(locked, leases);
+  if (current.length === 0) return current;
+  const dueAt = Math.ceil(Math.max(time, current[0]!.now + MIN_POSTPONEMENT_MS));
+  const { late = [], kept = [] } = Object.groupBy(current, (delivery) =>
+    !delivery.isCancelling && isTooOld(delivery, { maxAgeMs: retry.maxAgeMs, now: dueAt }) ? "late" : "kept",
+  );
+  await expire(locked, store, late);
+  await giveBack(locked, kept, CHANGE.postpone(IDS, "$2::timestamptz"), new Date(dueAt));
+  // The handler works, although its next success may be days away.
+  locked.tx.defer({
+    text: "update delivery.queue set failing_since = null where subscription = $1",
+    values: [key],
+  });
+  return current;
+}
+
+/** Ends leases with a statement that has {@link IDS} as its first parameter. Deliveries that are being cancelled are finished instead. */
 async function giveBack(
   locked: QueueLock,
   leased: readonly Leased[],
-  change: typeof CHANGE.release,
+  text: string,
+  ...values: unknown[]
 ): Promise<void> {
   const {
     tx,
@@ -84,7 +118,7 @@ async function giveBack(
     CANCELLED,
   );
   const kept = leased.filter(({ isCancelling }) => !isCancelling);
-  tx.defer({ text: change("$1::int8[]"), values: [kept.map(({ id }) => id)] });
+  tx.defer({ text, values: [kept.map(({ id }) => id), ...values] });
   // An undo can have put an earlier delivery back, which has waited for the lease.
   unparkNext(
     tx,
@@ -100,7 +134,7 @@ export async function extend(
 ): Promise<readonly PullLease[]> {
   const current = await findCurrent(locked, leases);
   locked.tx.defer({
-    text: CHANGE.extendLease("$1::int8[]", "$2"),
+    text: CHANGE.extendLease(IDS, "$2"),
     values: [current.map(({ id }) => id), leaseMs],
   });
   return current;
@@ -138,7 +172,7 @@ export async function expireLeases(locked: QueueLock, store: EventSource): Promi
   // A run ends as a whole. Otherwise a later delivery could be acknowledged, and an earlier one be repeated after it.
   const orderKeys = expired.filter(({ isInRun }) => isInRun).map(({ orderKey }) => orderKey);
   if (orderKeys.length > 0)
-    await giveBack(locked, await readRuns(locked.tx, { key, orderKeys }), CHANGE.expireRun);
+    await giveBack(locked, await readRuns(locked.tx, { key, orderKeys }), CHANGE.expireRun(IDS));
   const single = expired.filter(({ isInRun }) => !isInRun);
   await endLeases(locked, store, single, { outcome: "RETRYABLE", error: LEASE_EXPIRED }, (delivery) =>
     afterExpiry({ ...delivery, nextExpiryMs: nextExpiries.get(delivery.id) ?? Infinity }, retry, leaseMs),

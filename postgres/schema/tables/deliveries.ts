@@ -10,6 +10,7 @@ import { type Lane } from "#core/deliveries/lane.ts";
 import { type SubscriptionSpec, type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import {
+  bigint,
   boolean,
   customType,
   doublePrecision,
@@ -44,6 +45,7 @@ export const subscriptions = schema.table("subscription", {
   filter: text().notNull(),
   ordered: boolean().notNull(),
   retry: jsonb().$type<SubscriptionSpec["retry"]>().notNull(),
+  delayMs: bigint("delay_ms", { mode: "number" }).notNull().default(0),
   destination: destinationColumn().notNull(),
   secrets: bytea(),
   state: text().$type<SubscriptionState>().notNull().default("ACTIVE"),
@@ -103,6 +105,7 @@ export const deliveries = schema.table("delivery", {
   finishedAt: timestampMicros("finished_at"),
   isErased: boolean("is_erased").notNull().default(false),
   ageFrom: timestampMicros("age_from"),
+  notBefore: timestampMicros("not_before"),
   suspicion: text().$type<Suspicion>(),
 });
 

@@ -37,6 +37,7 @@ export const recoveries = schema.table("recovery", {
   since: timestampMicros().notNull(),
   until: timestampMicros(),
   byFailureTime: boolean("by_failure_time").notNull().default(false),
+  isCatchUp: boolean("is_catch_up").notNull().default(false),
   /** Unused, but Weir 0.6 names it in its statements. */
   steps: int8().notNull().default(0n),
   cursor: jsonb().$type<readonly string[]>(),

@@ -9,6 +9,9 @@ export interface Settings {
   readonly ordered: boolean;
   readonly maxAge: number | undefined;
   readonly delays: readonly number[];
+  readonly delay?: number;
+  /** The keys of the events that are stored before it is created with a start time. */
+  readonly history?: readonly number[];
 }
 
 /** How long a pull lease lasts. */
@@ -27,7 +30,7 @@ export interface Event {
 
 /** A cancellation or recovery, of all events or those of one type. */
 export interface Job {
-  readonly mode: "CANCEL" | "UNDO_CANCEL" | "FAILED" | "ALL";
+  readonly mode: "CANCEL" | "UNDO_CANCEL" | "FAILED" | "ALL" | "MISSING" | "CATCH_UP";
   readonly type: Event["type"] | undefined;
 }
 
@@ -50,9 +53,10 @@ export type Command =
   | { readonly do: "end attempt"; readonly nth: number; readonly outcome: Outcome }
   | ({ readonly do: "start job"; readonly steps: number } & Job)
   | { readonly do: "take steps"; readonly count: number }
-  | { readonly do: "wait"; readonly hours: number }
+  | { readonly do: "postpone"; readonly nth: number; readonly hours: number }
+  | { readonly do: "wait" | "set delay"; readonly hours: number }
   | { readonly do: "repeat" | "retry" | "erase" | "release"; readonly nth: number }
-  | { readonly do: "stop job" | "pause" | "resume" | "expire" | "restart" };
+  | { readonly do: "stop job" | "pause" | "resume" | "expire" | "restart" | "count" };
 
 const of = fc.constantFrom;
 const plain = { noNullPrototype: true };
@@ -73,10 +77,12 @@ function command<const Name extends Command["do"], Fields>(
   return { weight, arbitrary: fc.record<Fields>(fields).map((values) => ({ do: name, ...values })) };
 }
 
-/** Every combination of ordering, maximum age and retry schedule. */
+/** Every combination of ordering, maximum age, retry schedule, delay and start time. */
 export function anySettings(kind: Settings["kind"]): fc.Arbitrary<Settings> {
   const [maxAge, delays] = [of(undefined, undefined, 1.9, 4.9), of<readonly number[]>([2.5], [0.5, 2.5], [])];
-  return fc.record({ kind: of(kind), ordered: fc.boolean(), maxAge, delays }, plain);
+  const delay = kind === "coalescing pull" ? of(0) : of(0, 0, 0.95, 1.95);
+  const history = of<readonly number[]>([], [], [0, 1, 0, 0]);
+  return fc.record({ kind: of(kind), ordered: fc.boolean(), maxAge, delays, delay, history }, plain);
 }
 
 export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(
@@ -97,7 +103,7 @@ export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(
     }),
     command(8, "end attempt", { nth, outcome: of("SUCCEEDED", "RETRYABLE", "RETRYABLE", "REJECTED") }),
     command(6, "start job", {
-      mode: of("CANCEL", "CANCEL", "UNDO_CANCEL", "UNDO_CANCEL", "FAILED", "ALL"),
+      mode: of("CANCEL", "CANCEL", "UNDO_CANCEL", "UNDO_CANCEL", "FAILED", "ALL", "MISSING"),
       type: of(undefined, "bad"),
       steps: of(0, Infinity),
     }),
@@ -106,6 +112,9 @@ export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(
     command(1, "repeat", { nth }),
     command(2, "retry", { nth }),
     command(2, "release", { nth }),
+    command(3, "postpone", { nth, hours: of(0.95, 2.95) }),
+    command(1, "set delay", { hours: of(0, 0, 2.95) }),
+    command(2, "count", {}),
     command(1, "erase", { nth }),
     command(1, "stop job", {}),
     command(1, "pause", {}),

@@ -8,8 +8,9 @@ import { openDatabase } from "../../postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { type Clock, CLOCK_SETTINGS, installClock } from "./clock.ts";
 import { anyCommands, anySettings, type Command, type Event, KEYS, type Settings } from "./commands.ts";
-import { Model, type Status } from "./model.ts";
-import { createRealSubscription } from "./real.ts";
+import { type Status } from "./model-state.ts";
+import { Model } from "./model.ts";
+import { createRealSubscription, HOUR } from "./real.ts";
 import { MAX_ROUNDS } from "./receivers.ts";
 
 const KINDS = ["push", "pull", "coalescing pull"] as const;
@@ -73,9 +74,14 @@ async function run(
   settings: Settings,
   commands: readonly Command[],
 ): Promise<readonly Status[]> {
-  await using real = await createRealSubscription(db, clock, settings);
-  const model = new Model(settings);
-  const published: Event[] = [];
+  const published = (settings.history ?? []).map((key, index): Event => ({
+    id: `e${index}`,
+    key,
+    type: "good",
+    waited: 0,
+  }));
+  await using real = await createRealSubscription(db, clock, settings, published);
+  const model = new Model(settings, published);
   let failuresInARow = 0;
 
   const compare = async (): Promise<void> =>
@@ -143,6 +149,18 @@ async function run(
         model.release(delivery);
         return real.receiver.release(delivery.id);
       }
+      case "postpone": {
+        const delivery = pick(model.inFlight, command.nth);
+        if (delivery === undefined || real.receiver.postpone === undefined) return;
+        model.postpone(delivery, command.hours);
+        return real.receiver.postpone(delivery.id, clock.now() + command.hours * HOUR);
+      }
+      case "set delay":
+        if (settings.kind === "coalescing pull") return;
+        model.setDelay(command.hours);
+        return real.setDelay(command.hours);
+      case "count":
+        return assert.deepEqual(await real.count(), model.count());
       case "start job":
         if (model.job !== undefined) return;
         model.startJob(command);

@@ -1,71 +1,23 @@
 import assert from "node:assert/strict";
 
 import { type Event, type Job, LEASE, type Outcome, type Settings } from "./commands.ts";
+import {
+  canChange,
+  CHANGED_BY,
+  type Delivery,
+  isUnfinished,
+  type LogRecord,
+  matches,
+  type RunningJob,
+  type Status,
+} from "./model-state.ts";
 
 // What the guides and docs/reference/delivery-limits.md promise of one subscription. It shares no code with Weir.
 //
 // Most commands have one right result. But Weir may choose when to expire or coalesce a delivery, and how much one step of a
 // job does. So `observe` accepts such a change if a rule allows it, and the `assert` methods say by when it is due.
 
-/** A delivery's state, or its reason if it has one. "CANCELLING" is a pull lease that was cancelled, and goes on. */
-export type Status =
-  | ("PENDING" | "RETRYING" | "CANCELLING")
-  | ("DELIVERED" | "COALESCED" | "CANCELLED" | "EVENT_ERASED")
-  | (typeof FAILED)[number];
-
-const FAILED = ["REJECTED", "RETRIES_EXHAUSTED", "EXPIRED"] as const;
-
 const EXTRA_ATTEMPTS = 3;
-
-const CHANGED_BY: Readonly<Record<Job["mode"], readonly Status[]>> = {
-  CANCEL: ["PENDING", "RETRYING"],
-  UNDO_CANCEL: ["CANCELLED"],
-  FAILED,
-  ALL: [...FAILED, "DELIVERED"],
-};
-
-interface Delivery extends Event {
-  status: Status;
-  place: number;
-  ageFrom: number;
-  dueAt: number;
-  /** Its failed attempts since it was last queued. */
-  failures: number;
-  wasAttempted?: boolean;
-  /** Set if its last attempt was a lease that expired. */
-  suspicion?: "run expired" | "suspected" | "isolated" | undefined;
-  isErased?: boolean;
-  attempt?: Attempt | undefined;
-}
-
-interface Attempt {
-  readonly startedAt: number;
-  readonly isInRun: boolean;
-  /** The delivery was retried or recovered meanwhile, and is owed another attempt however this one ends. */
-  isSuperseded?: boolean;
-  /** The subscription was changed meanwhile, so a failure causes no wait. */
-  isOutdated?: boolean;
-  /** It is a retry from before an undo, so a failure does not count. */
-  isOfOldSchedule?: boolean;
-}
-
-interface LogRecord {
-  readonly event: Event;
-  readonly ageFrom: number;
-}
-
-interface RunningJob extends Job {
-  /** The ids of the events whose deliveries it has yet to change. */
-  readonly owed: Set<string>;
-  /** The records that must be stored before it completes. */
-  readonly awaited: readonly LogRecord[];
-}
-
-const isUnfinished = ({ status }: Delivery): boolean =>
-  ["PENDING", "RETRYING", "CANCELLING"].includes(status);
-const matches = (job: Job, { type }: Event): boolean => (job.type ?? type) === type;
-const canChange = (job: Job, delivery: Delivery): boolean =>
-  matches(job, delivery) && !delivery.isErased && CHANGED_BY[job.mode].includes(delivery.status);
 
 export class Model {
   /** In the order in which their events were stored. */
@@ -77,9 +29,13 @@ export class Model {
   private lastExpiry = -Infinity;
   private places = 0;
   private isPaused = false;
+  private delay: number;
 
-  constructor(settings: Settings) {
+  constructor(settings: Settings, history: readonly Event[]) {
     this.settings = settings;
+    this.delay = settings.delay ?? 0;
+    for (const event of history) this.add(event, 0).status = "MISSING";
+    if (history.length > 0) this.startJob({ mode: "CATCH_UP", type: undefined });
   }
 
   get inFlight(): readonly Delivery[] {
@@ -93,9 +49,7 @@ export class Model {
   store(key: number, count: number): void {
     const batch = this.unstored.filter(({ event }) => event.key === key).slice(0, count);
     this.unstored = this.unstored.filter((record) => !batch.includes(record));
-    for (const { event, ageFrom } of batch)
-      if (this.find(event.id) === undefined)
-        this.deliveries.push({ ...event, ...this.freshSchedule(), ageFrom, place: this.places++ });
+    for (const { event, ageFrom } of batch) if (this.find(event.id) === undefined) this.add(event, ageFrom);
   }
 
   wait(hours: number): void {
@@ -104,7 +58,21 @@ export class Model {
 
   pause(): void {
     this.isPaused = true;
-    if (!this.isPulled) for (const { attempt } of this.inFlight) attempt!.isOutdated = true;
+    this.change();
+  }
+
+  setDelay(hours: number): void {
+    this.delay = hours;
+    this.change();
+  }
+
+  count(): { backlog: number; scheduled: number } {
+    const unfinished = this.deliveries.filter(isUnfinished).toSorted((a, b) => a.place - b.place);
+    const scheduled = unfinished.filter(({ key, notBefore }) => {
+      const first = this.settings.ordered ? unfinished.find((other) => other.key === key) : undefined;
+      return Math.max(notBefore, first?.notBefore ?? 0) > this.now;
+    }).length;
+    return { backlog: unfinished.length - scheduled, scheduled };
   }
 
   resume(): void {
@@ -119,6 +87,9 @@ export class Model {
   }
 
   retry(delivery: Delivery): void {
+    if (delivery.status === "MISSING") return;
+    delivery.notBefore = this.now;
+    delivery.ageFrom = Math.min(delivery.ageFrom, this.now);
     if (isUnfinished(delivery)) delivery.dueAt = this.now;
     else if (!delivery.isErased) this.queueAgain(delivery);
   }
@@ -163,6 +134,14 @@ export class Model {
     if (delivery.status === "CANCELLING") delivery.status = "CANCELLED";
   }
 
+  postpone(delivery: Delivery, hours: number): void {
+    this.release(delivery);
+    delivery.suspicion = undefined;
+    if (!isUnfinished(delivery)) return;
+    if (this.isTooOld(delivery, this.now + hours)) delivery.status = "EXPIRED";
+    else delivery.notBefore = this.now + hours;
+  }
+
   /** A lease that has run out is a failed attempt unless it is in a run, from when a pull or a worker notices it. */
   expireLeases(by: "pull" | "worker"): void {
     if (!this.isPulled || (by === "pull" && this.isPaused)) return;
@@ -195,8 +174,9 @@ export class Model {
   observeStep(statuses: ReadonlyMap<string, Status>): void {
     const job = this.job!;
     for (const delivery of this.deliveries) {
-      if (statuses.get(delivery.id) === delivery.status || !canChange(job, delivery)) continue;
-      if (job.mode === "UNDO_CANCEL") this.undo(delivery);
+      if ((statuses.get(delivery.id) ?? "MISSING") === delivery.status || !canChange(job, delivery)) continue;
+      if (delivery.status === "MISSING") this.backfill(delivery, job);
+      else if (job.mode === "UNDO_CANCEL") this.undo(delivery);
       else if (job.mode !== "CANCEL") this.queueAgain(delivery);
       else if (this.isWithheld(delivery))
         delivery.status = this.isLeased(delivery) ? "CANCELLING" : "CANCELLED";
@@ -205,9 +185,13 @@ export class Model {
 
   /** Compares Weir's deliveries with the model's, and checks the attempts that it has begun. Both are by event id. */
   observe(statuses: ReadonlyMap<string, Status>, begun: readonly (readonly string[])[]): void {
-    assert.equal(statuses.size, this.deliveries.length, "Each stored event must have one delivery.");
+    assert.equal(
+      statuses.size,
+      this.deliveries.filter(({ status }) => status !== "MISSING").length,
+      "Each stored event must have one delivery.",
+    );
     for (const delivery of this.deliveries) {
-      const status = statuses.get(delivery.id);
+      const status = statuses.get(delivery.id) ?? "MISSING";
       if (status === "EXPIRED" && this.isWaiting(delivery) && this.isTooOld(delivery))
         delivery.status = status;
       if (status === "COALESCED" && this.isWaiting(delivery) && this.isReplaced(delivery))
@@ -270,10 +254,12 @@ export class Model {
     if (delivery.attempt !== undefined) return "it is in flight already";
     if (this.isPaused) return "the subscription is paused";
     if (delivery.dueAt > this.now) return "its retry is not due";
+    if (delivery.notBefore > this.now) return "it is scheduled";
     if (this.isWithheld(delivery)) return "a running cancellation covers it";
     if (delivery.suspicion === "isolated" && this.isIsolating) return "another isolated delivery is leased";
     if (!this.settings.ordered) return undefined;
     if (this.job?.mode === "UNDO_CANCEL") return "an undo is running";
+    if (this.job?.mode === "CATCH_UP") return "the past is not queued yet";
     const ahead = this.deliveries.find(
       (other) =>
         other.key === delivery.key &&
@@ -303,6 +289,7 @@ export class Model {
         (later) =>
           later.wasAttempted ||
           this.isLeased(later) ||
+          (isUnfinished(later) && later.notBefore > this.now) ||
           (isUnfinished(later) && !this.isWithheld(later) && !this.isTooOld(later)),
       );
   }
@@ -327,13 +314,40 @@ export class Model {
     return this.settings.kind !== "push";
   }
 
+  private change(): void {
+    if (!this.isPulled) for (const { attempt } of this.inFlight) attempt!.isOutdated = true;
+  }
+
+  private add(event: Event, acceptedAt: number): Delivery {
+    const time = acceptedAt + this.delay;
+    this.deliveries.push({
+      ...event,
+      ...this.freshSchedule(),
+      ageFrom: time,
+      notBefore: time,
+      place: this.places++,
+    });
+    return this.deliveries.at(-1)!;
+  }
+
+  /** Past events were accepted at the time 0, and have the first places. */
+  private backfill(delivery: Delivery, { mode }: Job): void {
+    const { place } = delivery;
+    delivery.notBefore = this.delay;
+    this.queueAgain(delivery);
+    if (mode === "CATCH_UP") delivery.place = place;
+  }
+
   private undo(delivery: Delivery): void {
     if (delivery.attempt !== undefined && delivery.failures > 0) delivery.attempt.isOfOldSchedule = true;
     Object.assign(delivery, this.freshSchedule());
   }
 
   private queueAgain(delivery: Delivery): void {
-    Object.assign(delivery, this.freshSchedule(), { place: this.places++, ageFrom: this.now });
+    Object.assign(delivery, this.freshSchedule(), {
+      place: this.places++,
+      ageFrom: Math.max(this.now, delivery.notBefore),
+    });
     if (delivery.attempt !== undefined) delivery.attempt.isSuperseded = true;
   }
 

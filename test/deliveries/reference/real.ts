@@ -14,23 +14,26 @@ import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
 import { retryDelivery } from "#postgres/deliveries/repair.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
+import { startCatchUp } from "#postgres/recoveries/catch-up.ts";
 import { listRunning, takeStep } from "#postgres/recoveries/steps.ts";
 import { cancelRecovery, startRecovery } from "#postgres/recoveries/store.ts";
 import { withQueue } from "#postgres/subscriptions/queue.ts";
+import { getSubscription } from "#postgres/subscriptions/read.ts";
 import {
   createSubscription,
   deleteSubscription,
   pauseSubscription,
   resumeSubscription,
+  updateSubscription,
 } from "#postgres/subscriptions/store.ts";
 
 import { sketchEvent } from "../../postgres/fixture.ts";
 import { type Clock } from "./clock.ts";
 import { type Event, type Job, KEYS, LEASE, type Settings } from "./commands.ts";
-import { type Status } from "./model.ts";
+import { type Status } from "./model-state.ts";
 import { createPullClient, createWebhook, type Receiver } from "./receivers.ts";
 
-const HOUR = 3_600_000;
+export const HOUR = 3_600_000;
 const GROUP = "persist";
 const WEBHOOK: Destination = {
   kind: "webhook",
@@ -54,6 +57,8 @@ export interface RealSubscription extends AsyncDisposable {
   /** By event id. */
   statuses(): Promise<ReadonlyMap<string, Status>>;
   wait(hours: number): Promise<void>;
+  setDelay(hours: number): Promise<unknown>;
+  count(): Promise<{ readonly backlog: number; readonly scheduled: number }>;
   pause(): Promise<unknown>;
   resume(): Promise<unknown>;
   accept(event: Event): void;
@@ -72,7 +77,8 @@ export interface RealSubscription extends AsyncDisposable {
 export async function createRealSubscription(
   db: Database,
   clock: Clock,
-  { kind, ordered, maxAge, delays }: Settings,
+  { kind, ordered, maxAge, delays, delay = 0 }: Settings,
+  history: readonly Event[],
 ): Promise<RealSubscription> {
   await clock.reset();
   const [topic, startedAt, store] = [randomUUID(), new Date(), createEventStore(db)];
@@ -89,64 +95,92 @@ export async function createRealSubscription(
     filter: `source = "/${topic}"`,
     ordered,
     retry,
+    delayMs: Math.round(delay * HOUR),
     destination,
     secrets: null,
   };
-  const created = await createSubscription(db, { id: topic, restriction: { tenant: undefined } }, values, 1);
-  assert(typeof created !== "string");
-  const { key, uid } = created.subscription;
-  const receiver =
-    kind === "push"
-      ? createWebhook(db, store, key, clock)
-      : createPullClient(db, store, { key, uid, ordered, isolatedTurnAt: 0 });
   const claimAll = () =>
     Promise.all(KEYS.map((partition) => takeOver(db, { group: GROUP, topic, partition, owner: "a" })));
   const log = KEYS.map(() => ({ records: [] as StoredEvent[], stored: 0 }));
   const rows = async () =>
     (await db.pool.query<{ id: string; event_id: string; status: Status }>(DELIVERIES, [key])).rows;
   let claims = await claimAll();
-  let job = 0n;
+
+  function accept({ id, key: partition, type, waited }: Event): void {
+    const { records } = log[partition]!;
+    const attributes = {
+      source: `/${topic}`,
+      id,
+      type,
+      subject: `key ${partition}`,
+      time: startedAt.toISOString(),
+    };
+    const position = { topic, partition, offset: BigInt(records.length) };
+    records.push({
+      ...sketchEvent({ ...attributes, ...position, acceptTime: clock.now() }),
+      ...(waited > 0 && { ageFrom: clock.now() - waited * HOUR }),
+    });
+  }
+
+  async function storeEvents(partition: number, count: number, to?: Receiver): Promise<void> {
+    const part = log[partition]!;
+    const events = part.records.slice(part.stored, part.stored + count);
+    if (events.length === 0) return;
+    part.stored += events.length;
+    const batch = { events, deadLetters: [], skips: [], nextOffset: BigInt(part.stored) };
+    await commitBatches(db, store, [{ claim: claims[partition]!, batch }], {
+      scheduler: to?.scheduler,
+    });
+    await to?.flush?.();
+  }
+
+  for (const event of history) {
+    accept(event);
+    await storeEvents(event.key, 1);
+  }
+  const [ref, since] = [
+    { id: topic, restriction: { tenant: undefined } },
+    BigInt(startedAt.getTime()) * 1_000n,
+  ];
+  const created = await createSubscription(
+    db,
+    ref,
+    values,
+    1,
+    "",
+    history.length === 0 ? undefined : (locked) => startCatchUp(locked, since, "alice", 1),
+  );
+  assert(typeof created !== "string");
+  const { key, uid } = created.subscription;
+  const receiver =
+    kind === "push"
+      ? createWebhook(db, store, key, clock)
+      : createPullClient(db, store, { key, uid, ordered, isolatedTurnAt: 0 });
+  let job = BigInt(created.catchUp?.recovery ?? 0);
 
   return {
     receiver,
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
     wait: (hours) => clock.advance(hours * HOUR),
+    setDelay: (hours) =>
+      withQueue(db, key, (locked) => updateSubscription(locked, { delayMs: Math.round(hours * HOUR) })),
+    async count() {
+      const { backlog, scheduled } = (await getSubscription(db, ref))!;
+      return { backlog, scheduled };
+    },
     pause: () => withQueue(db, key, pauseSubscription),
     resume: () => withQueue(db, key, resumeSubscription),
-    accept({ id, key: partition, type, waited }) {
-      const { records } = log[partition]!;
-      const attributes = {
-        source: `/${topic}`,
-        id,
-        type,
-        subject: `key ${partition}`,
-        time: startedAt.toISOString(),
-      };
-      const position = { topic, partition, offset: BigInt(records.length) };
-      records.push({
-        ...sketchEvent({ ...attributes, ...position, acceptTime: clock.now() }),
-        ...(waited > 0 && { ageFrom: clock.now() - waited * HOUR }),
-      });
-    },
-    async store(partition, count) {
-      const part = log[partition]!;
-      const events = part.records.slice(part.stored, part.stored + count);
-      if (events.length === 0) return;
-      part.stored += events.length;
-      const batch = { events, deadLetters: [], skips: [], nextOffset: BigInt(part.stored) };
-      await commitBatches(db, store, [{ claim: claims[partition]!, batch }], {
-        scheduler: receiver.scheduler,
-      });
-      await receiver.flush?.();
-    },
+    accept,
+    store: (partition, count) => storeEvents(partition, count, receiver),
     async startJob({ mode, type }) {
+      assert(mode !== "CATCH_UP");
       const offsets = Object.fromEntries(
         log.map(({ records }, partition) => [partition, String(records.length)]),
       );
       const range = {
         mode,
         filter: type === undefined ? "" : `type = "${type}"`,
-        since: BigInt(startedAt.getTime()) * 1_000n,
+        since,
         until: null,
         byFailureTime: false,
         ...(mode === "CANCEL" && { logEnds: { group: GROUP, topic, offsets } }),
@@ -164,8 +198,8 @@ export async function createRealSubscription(
     },
     stopJob: () => cancelRecovery(db, job),
     async retry({ id }) {
-      const delivery = (await rows()).find((row) => row.event_id === id)!;
-      await withQueue(db, key, (locked) => retryDelivery(locked, BigInt(delivery.id)));
+      const delivery = (await rows()).find((row) => row.event_id === id);
+      if (delivery) await withQueue(db, key, (locked) => retryDelivery(locked, BigInt(delivery.id)));
     },
     async erase({ id, key: partition }) {
       const stored = log[partition]!.records.find(({ event }) => event.id === id)!;

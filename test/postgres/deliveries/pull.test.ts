@@ -17,7 +17,7 @@ let clock: Clock;
 beforeAll(async () => {
   const resources = new AsyncDisposableStack();
   const { url } = resources.use(await createTestDatabase());
-  db = resources.use(openDatabase(url, { settings: { ...PULL_SETTINGS, ...CLOCK_SETTINGS } }));
+  db = resources.use(openDatabase(url, { poolSize: 1, settings: { ...PULL_SETTINGS, ...CLOCK_SETTINGS } }));
   clock = await installClock(db);
   return () => resources.disposeAsync();
 });
@@ -48,7 +48,10 @@ it.each([
     const first = await queue.pull(demand);
     using roundTrips = vi.spyOn(pg.Client.prototype, "query");
     expect(show(await queue.pull(demand, first))).toBe(next);
-    expect(roundTrips).toHaveBeenCalledTimes(2);
+    // Storing sends its notification in the background.
+    expect(
+      roundTrips.mock.calls.filter(([query]) => (query as unknown as pg.QueryConfig).name !== "notify"),
+    ).toHaveLength(2);
     expect(await queue.states()).toContain("a DELIVERED");
   },
 );

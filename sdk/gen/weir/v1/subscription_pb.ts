@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/subscription.proto.
  */
 export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSLiBAoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5Ei8KBXN0YXRlGAggASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZUIEmOcYARIdCg9kaXNhYmxlZF9yZWFzb24YCSABKAlCBJjnGAESNgoMZGlzYWJsZV90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARIxCgZoZWFsdGgYCyABKAsyGy53ZWlyLnYxLlN1YnNjcmlwdGlvbkhlYWx0aEIEmOcYARI1CgtjcmVhdGVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESNQoLdXBkYXRlX3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEgwKBGV0YWcYDiABKAkSNwoJY29uZGl0aW9uGBUgASgLMh4ud2Vpci52MS5TdWJzY3JpcHRpb25Db25kaXRpb25CBJjnGAFCDQoLZGVzdGluYXRpb24icgoVU3Vic2NyaXB0aW9uQ29uZGl0aW9uEgwKBGNvZGUYASABKAkSLAoIc2V2ZXJpdHkYAiABKA4yGi53ZWlyLnYxLkNvbmRpdGlvblNldmVyaXR5Eg0KBXRpdGxlGAMgASgJEg4KBmRldGFpbBgEIAEoCSLIBQoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARI3CgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIHgAEBmOcYAxImCgZmb3JtYXQYAyABKA4yFi53ZWlyLnYxLldlYmhvb2tGb3JtYXQSKwoJc2lnbmF0dXJlGAQgASgOMhIud2Vpci52MS5TaWduYXR1cmVCBJjnGAISGAoKcHVibGljX2tleRgFIAEoCUIEmOcYARIqCgd0aW1lb3V0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYByABKAUSFgoObWF4X3Blcl9zZWNvbmQYCCABKAUSEQoJaGFuZHNoYWtlGAkgASgIEhAKCHRlbXBsYXRlGAogASgJEhIKCnNlY3JldF91cmwYCyABKAgSJAoFb2F1dGgYDCABKAsyFS53ZWlyLnYxLldlYmhvb2tPQXV0aBIgCgN0bHMYDSABKAsyEy53ZWlyLnYxLldlYmhvb2tUbHMSIQoTbWlzc2luZ19jcmVkZW50aWFscxgOIAMoCUIEmOcYARIwCg9leHRyYV9zaWduYXR1cmUYDyABKAsyFy53ZWlyLnYxLkV4dHJhU2lnbmF0dXJlEjkKDWV2ZW50X2hlYWRlcnMYECADKAsyIi53ZWlyLnYxLldlYmhvb2suRXZlbnRIZWFkZXJzRW50cnkSEgoKdXNlcl9hZ2VudBgRIAEoCRIeChBkZWZhdWx0ZWRfZmllbGRzGBIgAygJQgSY5xgBGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGjMKEUV2ZW50SGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiewoORXh0cmFTaWduYXR1cmUSKAoGc2NoZW1lGAEgASgLMhgud2Vpci52MS5TaWduYXR1cmVTY2hlbWUSJQoGc2VjcmV0GAIgASgJQhWAAQGY5xgDoucYCmhhc19zZWNyZXQSGAoKaGFzX3NlY3JldBgDIAEoCEIEmOcYASKMAQoMV2ViaG9va09BdXRoEhYKCXRva2VuX3VybBgBIAEoCUIDgAEBEhEKCWNsaWVudF9pZBgCIAEoCRIeCg1jbGllbnRfc2VjcmV0GAMgASgJQgeAAQGY5xgDEg0KBXNjb3BlGAQgASgJEhAKCGF1ZGllbmNlGAUgASgJEhAKCHJlc291cmNlGAYgASgJInEKCldlYmhvb2tUbHMSDwoCY2EYASABKAlCA4ABARIfChJjbGllbnRfY2VydGlmaWNhdGUYAiABKAlCA4ABARIxCgpjbGllbnRfa2V5GAMgASgJQh2AAQGY5xgDoucYEmNsaWVudF9jZXJ0aWZpY2F0ZSLwAQoIU3FzUXVldWUSFgoJcXVldWVfdXJsGAEgASgJQgOAAQESDgoGcmVnaW9uGAIgASgJEhoKDWFjY2Vzc19rZXlfaWQYAyABKAlCA4ABARIiChFzZWNyZXRfYWNjZXNzX2tleRgEIAEoCUIHgAEBmOcYAxIqCgd0aW1lb3V0GAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYBiABKAUSFgoObWF4X3Blcl9zZWNvbmQYByABKAUSIQoTbWlzc2luZ19jcmVkZW50aWFscxgIIAMoCUIEmOcYASJICgRQdWxsEigKBWxlYXNlGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKCGNvYWxlc2NlGAIgASgIQgSY5xgCIpgBCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIEioKB21heF9hZ2UYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iiwQKElN1YnNjcmlwdGlvbkhlYWx0aBImCgdjaXJjdWl0GAEgASgOMhUud2Vpci52MS5DaXJjdWl0U3RhdGUSGwoEbGFuZRgCIAEoDjINLndlaXIudjEuTGFuZRIPCgdiYWNrbG9nGAMgASgDEjcKE29sZGVzdF9wZW5kaW5nX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDWZhaWxpbmdfc2luY2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjUKEWxhc3Rfc3VjY2Vzc190aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5iYWNrbG9nX2NhcHBlZBgHIAEoCBItCglob2xkX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBndvcmtlchgJIAEoCRIOCgZmYWlsZWQYCiABKAMSFQoNZmFpbGVkX2NhcHBlZBgLIAEoCBI1ChFsYXN0X2ZhaWx1cmVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKbGFzdF9lcnJvchgNIAEoCRIzCg9sYXN0X2Vycm9yX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrYBChlDcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EhcKD3N1YnNjcmlwdGlvbl9pZBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIVCg12YWxpZGF0ZV9vbmx5GAMgASgIEhMKBnNlY3JldBgEIAEoCUIDgAEBEg4KBnBhcmVudBgFIAEoCRIXCg9kaXNhYmxlZF9yZWFzb24YBiABKAkiWQoaQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SDgoGc2VjcmV0GAIgASgJIiYKFkdldFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJGChdHZXRTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKcAQoYTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg0KBXF1ZXJ5GAMgASgJEikKBXN0YXRlGAQgASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZRIPCgdmYWlsaW5nGAUgASgIEg4KBnBhcmVudBgGIAEoCSJ2ChlMaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlEiwKDXN1YnNjcmlwdGlvbnMYASADKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEgoKdG90YWxfc2l6ZRgDIAEoBSKBAQobR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSKQoFc2luY2UYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJyChxHZXRTdWJzY3JpcHRpb25TdGF0c1Jlc3BvbnNlEiUKB2J1Y2tldHMYASADKAsyFC53ZWlyLnYxLlN0YXRzQnVja2V0EisKCGludGVydmFsGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIsEBCgtTdGF0c0J1Y2tldBIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzdWNjZWVkZWQYAiABKAMSDgoGZmFpbGVkGAMgASgDEjMKEHR5cGljYWxfZHVyYXRpb24YBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMAoNc2xvd19kdXJhdGlvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ5ChlVcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJJChpVcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKBAQohVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJRCiJWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIk4KGURlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAIgASgIEgwKBGV0YWcYAyABKAkiSQoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKAoYUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSAoZUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIpChlSZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSQoaUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24ifwoTUm90YXRlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEioKB292ZXJsYXAYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoGc2VjcmV0GAMgASgJQgOAAQESGQoMZXh0cmFfc2VjcmV0GAQgASgJQgOAAQEijAEKFFJvdGF0ZVNlY3JldFJlc3BvbnNlEg4KBnNlY3JldBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhI3ChNvbGRfa2V5X2V4cGlyZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJKChdUZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkiPQoYVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlEiEKB2F0dGVtcHQYASABKAsyEC53ZWlyLnYxLkF0dGVtcHQihAEKFVByZXZpZXdXZWJob29rUmVxdWVzdBIhCgd3ZWJob29rGAEgASgLMhAud2Vpci52MS5XZWJob29rEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkSDgoGcGFyZW50GAQgASgJEhUKDXNraXBfZGVmYXVsdHMYBSABKAgiuAEKFlByZXZpZXdXZWJob29rUmVzcG9uc2USPQoHaGVhZGVycxgBIAMoCzIsLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZS5IZWFkZXJzRW50cnkSDAoEYm9keRgCIAEoCRIhCgd3ZWJob29rGAMgASgLMhAud2Vpci52MS5XZWJob29rGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBKq8BChFDb25kaXRpb25TZXZlcml0eRIiCh5DT05ESVRJT05fU0VWRVJJVFlfVU5TUEVDSUZJRUQQABIZChVDT05ESVRJT05fU0VWRVJJVFlfT0sQARIbChdDT05ESVRJT05fU0VWRVJJVFlfTk9URRACEh4KGkNPTkRJVElPTl9TRVZFUklUWV9XQVJOSU5HEAMSHgoaQ09ORElUSU9OX1NFVkVSSVRZX1BST0JMRU0QBCqWAQoRU3Vic2NyaXB0aW9uU3RhdGUSIgoeU1VCU0NSSVBUSU9OX1NUQVRFX1VOU1BFQ0lGSUVEEAASHQoZU1VCU0NSSVBUSU9OX1NUQVRFX0FDVElWRRABEh0KGVNVQlNDUklQVElPTl9TVEFURV9QQVVTRUQQAhIfChtTVUJTQ1JJUFRJT05fU1RBVEVfRElTQUJMRUQQAyp8CgxDaXJjdWl0U3RhdGUSHQoZQ0lSQ1VJVF9TVEFURV9VTlNQRUNJRklFRBAAEhgKFENJUkNVSVRfU1RBVEVfQ0xPU0VEEAESFgoSQ0lSQ1VJVF9TVEFURV9PUEVOEAISGwoXQ0lSQ1VJVF9TVEFURV9IQUxGX09QRU4QAyo6CgRMYW5lEhQKEExBTkVfVU5TUEVDSUZJRUQQABINCglMQU5FX0ZBU1QQARINCglMQU5FX1NMT1cQAiq4AQoNV2ViaG9va0Zvcm1hdBIeChpXRUJIT09LX0ZPUk1BVF9VTlNQRUNJRklFRBAAEh0KGVdFQkhPT0tfRk9STUFUX1NUUlVDVFVSRUQQARIZChVXRUJIT09LX0ZPUk1BVF9CSU5BUlkQAhIXChNXRUJIT09LX0ZPUk1BVF9USElOEAMSFwoTV0VCSE9PS19GT1JNQVRfSlNPThAEEhsKF1dFQkhPT0tfRk9STUFUX1RFTVBMQVRFEAUqUQoJU2lnbmF0dXJlEhkKFVNJR05BVFVSRV9VTlNQRUNJRklFRBAAEhIKDlNJR05BVFVSRV9ITUFDEAESFQoRU0lHTkFUVVJFX0VEMjU1MTkQAjLdCwoTU3Vic2NyaXB0aW9uU2VydmljZRJ6ChJDcmVhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScwoPR2V0U3Vic2NyaXB0aW9uEh8ud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXF1ZXN0GiAud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESeQoRTGlzdFN1YnNjcmlwdGlvbnMSIS53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBoiLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESggEKFEdldFN1YnNjcmlwdGlvblN0YXRzEiQud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QaJS53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnoKElVwZGF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhKVAQoaVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGUSKi53ZWlyLnYxLlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBorLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZSIekAIBiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnoKEkRlbGV0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ3ChFQYXVzZVN1YnNjcmlwdGlvbhIhLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0GiIud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSUmVzdW1lU3Vic2NyaXB0aW9uEiIud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmgKDFJvdGF0ZVNlY3JldBIcLndlaXIudjEuUm90YXRlU2VjcmV0UmVxdWVzdBodLndlaXIudjEuUm90YXRlU2VjcmV0UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ0ChBUZXN0U3Vic2NyaXB0aW9uEiAud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBohLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScAoOUHJldmlld1dlYmhvb2sSHi53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVxdWVzdBofLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
+  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKMBQoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5EigKBWRlbGF5GBYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KBXN0YXRlGAggASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZUIEmOcYARIdCg9kaXNhYmxlZF9yZWFzb24YCSABKAlCBJjnGAESNgoMZGlzYWJsZV90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARIxCgZoZWFsdGgYCyABKAsyGy53ZWlyLnYxLlN1YnNjcmlwdGlvbkhlYWx0aEIEmOcYARI1CgtjcmVhdGVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESNQoLdXBkYXRlX3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEgwKBGV0YWcYDiABKAkSNwoJY29uZGl0aW9uGBUgASgLMh4ud2Vpci52MS5TdWJzY3JpcHRpb25Db25kaXRpb25CBJjnGAFCDQoLZGVzdGluYXRpb24icgoVU3Vic2NyaXB0aW9uQ29uZGl0aW9uEgwKBGNvZGUYASABKAkSLAoIc2V2ZXJpdHkYAiABKA4yGi53ZWlyLnYxLkNvbmRpdGlvblNldmVyaXR5Eg0KBXRpdGxlGAMgASgJEg4KBmRldGFpbBgEIAEoCSLIBQoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARI3CgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIHgAEBmOcYAxImCgZmb3JtYXQYAyABKA4yFi53ZWlyLnYxLldlYmhvb2tGb3JtYXQSKwoJc2lnbmF0dXJlGAQgASgOMhIud2Vpci52MS5TaWduYXR1cmVCBJjnGAISGAoKcHVibGljX2tleRgFIAEoCUIEmOcYARIqCgd0aW1lb3V0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYByABKAUSFgoObWF4X3Blcl9zZWNvbmQYCCABKAUSEQoJaGFuZHNoYWtlGAkgASgIEhAKCHRlbXBsYXRlGAogASgJEhIKCnNlY3JldF91cmwYCyABKAgSJAoFb2F1dGgYDCABKAsyFS53ZWlyLnYxLldlYmhvb2tPQXV0aBIgCgN0bHMYDSABKAsyEy53ZWlyLnYxLldlYmhvb2tUbHMSIQoTbWlzc2luZ19jcmVkZW50aWFscxgOIAMoCUIEmOcYARIwCg9leHRyYV9zaWduYXR1cmUYDyABKAsyFy53ZWlyLnYxLkV4dHJhU2lnbmF0dXJlEjkKDWV2ZW50X2hlYWRlcnMYECADKAsyIi53ZWlyLnYxLldlYmhvb2suRXZlbnRIZWFkZXJzRW50cnkSEgoKdXNlcl9hZ2VudBgRIAEoCRIeChBkZWZhdWx0ZWRfZmllbGRzGBIgAygJQgSY5xgBGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGjMKEUV2ZW50SGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiewoORXh0cmFTaWduYXR1cmUSKAoGc2NoZW1lGAEgASgLMhgud2Vpci52MS5TaWduYXR1cmVTY2hlbWUSJQoGc2VjcmV0GAIgASgJQhWAAQGY5xgDoucYCmhhc19zZWNyZXQSGAoKaGFzX3NlY3JldBgDIAEoCEIEmOcYASKMAQoMV2ViaG9va09BdXRoEhYKCXRva2VuX3VybBgBIAEoCUIDgAEBEhEKCWNsaWVudF9pZBgCIAEoCRIeCg1jbGllbnRfc2VjcmV0GAMgASgJQgeAAQGY5xgDEg0KBXNjb3BlGAQgASgJEhAKCGF1ZGllbmNlGAUgASgJEhAKCHJlc291cmNlGAYgASgJInEKCldlYmhvb2tUbHMSDwoCY2EYASABKAlCA4ABARIfChJjbGllbnRfY2VydGlmaWNhdGUYAiABKAlCA4ABARIxCgpjbGllbnRfa2V5GAMgASgJQh2AAQGY5xgDoucYEmNsaWVudF9jZXJ0aWZpY2F0ZSLwAQoIU3FzUXVldWUSFgoJcXVldWVfdXJsGAEgASgJQgOAAQESDgoGcmVnaW9uGAIgASgJEhoKDWFjY2Vzc19rZXlfaWQYAyABKAlCA4ABARIiChFzZWNyZXRfYWNjZXNzX2tleRgEIAEoCUIHgAEBmOcYAxIqCgd0aW1lb3V0GAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYBiABKAUSFgoObWF4X3Blcl9zZWNvbmQYByABKAUSIQoTbWlzc2luZ19jcmVkZW50aWFscxgIIAMoCUIEmOcYASJICgRQdWxsEigKBWxlYXNlGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKCGNvYWxlc2NlGAIgASgIQgSY5xgCIpgBCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIEioKB21heF9hZ2UYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24i3AQKElN1YnNjcmlwdGlvbkhlYWx0aBImCgdjaXJjdWl0GAEgASgOMhUud2Vpci52MS5DaXJjdWl0U3RhdGUSGwoEbGFuZRgCIAEoDjINLndlaXIudjEuTGFuZRIPCgdiYWNrbG9nGAMgASgDEjcKE29sZGVzdF9wZW5kaW5nX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDWZhaWxpbmdfc2luY2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjUKEWxhc3Rfc3VjY2Vzc190aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5iYWNrbG9nX2NhcHBlZBgHIAEoCBItCglob2xkX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBndvcmtlchgJIAEoCRIOCgZmYWlsZWQYCiABKAMSFQoNZmFpbGVkX2NhcHBlZBgLIAEoCBI1ChFsYXN0X2ZhaWx1cmVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKbGFzdF9lcnJvchgNIAEoCRIzCg9sYXN0X2Vycm9yX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXNjaGVkdWxlZBgPIAEoAxIYChBzY2hlZHVsZWRfY2FwcGVkGBAgASgIEiIKCGNhdGNoX3VwGBEgASgLMhAud2Vpci52MS5DYXRjaFVwIloKB0NhdGNoVXASEAoIcmVjb3ZlcnkYASABKAkSLQoJcmVhZF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZxdWV1ZWQYAyABKAMi5gEKGUNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhUKDXZhbGlkYXRlX29ubHkYAyABKAgSEwoGc2VjcmV0GAQgASgJQgOAAQESDgoGcGFyZW50GAUgASgJEhcKD2Rpc2FibGVkX3JlYXNvbhgGIAEoCRIuCgpzdGFydF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJZChpDcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIOCgZzZWNyZXQYAiABKAkiJgoWR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkYKF0dldFN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIpwBChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSDQoFcXVlcnkYAyABKAkSKQoFc3RhdGUYBCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEg8KB2ZhaWxpbmcYBSABKAgSDgoGcGFyZW50GAYgASgJInYKGUxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2USLAoNc3Vic2NyaXB0aW9ucxgBIAMoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRISCgp0b3RhbF9zaXplGAMgASgFIoEBChtHZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInIKHEdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2USJQoHYnVja2V0cxgBIAMoCzIULndlaXIudjEuU3RhdHNCdWNrZXQSKwoIaW50ZXJ2YWwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iwQEKC1N0YXRzQnVja2V0EigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXN1Y2NlZWRlZBgCIAEoAxIOCgZmYWlsZWQYAyABKAMSMwoQdHlwaWNhbF9kdXJhdGlvbhgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIwCg1zbG93X2R1cmF0aW9uGAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uInkKGVVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrIkkKGlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIoEBCiFWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlcXVlc3QSKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrIlEKIlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iTgoZRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEhUKDXZhbGlkYXRlX29ubHkYAiABKAgSDAoEZXRhZxgDIAEoCSJJChpEZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIoChhQYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJIChlQYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIikKGVJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJJChpSZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJ/ChNSb3RhdGVTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKgoHb3ZlcmxhcBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhITCgZzZWNyZXQYAyABKAlCA4ABARIZCgxleHRyYV9zZWNyZXQYBCABKAlCA4ABASKMAQoUUm90YXRlU2VjcmV0UmVzcG9uc2USDgoGc2VjcmV0GAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEjcKE29sZF9rZXlfZXhwaXJlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkoKF1Rlc3RTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCSI9ChhUZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2USIQoHYXR0ZW1wdBgBIAEoCzIQLndlaXIudjEuQXR0ZW1wdCKEAQoVUHJldmlld1dlYmhvb2tSZXF1ZXN0EiEKB3dlYmhvb2sYASABKAsyEC53ZWlyLnYxLldlYmhvb2sSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCRIOCgZwYXJlbnQYBCABKAkSFQoNc2tpcF9kZWZhdWx0cxgFIAEoCCK4AQoWUHJldmlld1dlYmhvb2tSZXNwb25zZRI9CgdoZWFkZXJzGAEgAygLMiwud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlLkhlYWRlcnNFbnRyeRIMCgRib2R5GAIgASgJEiEKB3dlYmhvb2sYAyABKAsyEC53ZWlyLnYxLldlYmhvb2saLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEqrwEKEUNvbmRpdGlvblNldmVyaXR5EiIKHkNPTkRJVElPTl9TRVZFUklUWV9VTlNQRUNJRklFRBAAEhkKFUNPTkRJVElPTl9TRVZFUklUWV9PSxABEhsKF0NPTkRJVElPTl9TRVZFUklUWV9OT1RFEAISHgoaQ09ORElUSU9OX1NFVkVSSVRZX1dBUk5JTkcQAxIeChpDT05ESVRJT05fU0VWRVJJVFlfUFJPQkxFTRAEKpYBChFTdWJzY3JpcHRpb25TdGF0ZRIiCh5TVUJTQ1JJUFRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIdChlTVUJTQ1JJUFRJT05fU1RBVEVfQUNUSVZFEAESHQoZU1VCU0NSSVBUSU9OX1NUQVRFX1BBVVNFRBACEh8KG1NVQlNDUklQVElPTl9TVEFURV9ESVNBQkxFRBADKnwKDENpcmN1aXRTdGF0ZRIdChlDSVJDVUlUX1NUQVRFX1VOU1BFQ0lGSUVEEAASGAoUQ0lSQ1VJVF9TVEFURV9DTE9TRUQQARIWChJDSVJDVUlUX1NUQVRFX09QRU4QAhIbChdDSVJDVUlUX1NUQVRFX0hBTEZfT1BFThADKjoKBExhbmUSFAoQTEFORV9VTlNQRUNJRklFRBAAEg0KCUxBTkVfRkFTVBABEg0KCUxBTkVfU0xPVxACKrgBCg1XZWJob29rRm9ybWF0Eh4KGldFQkhPT0tfRk9STUFUX1VOU1BFQ0lGSUVEEAASHQoZV0VCSE9PS19GT1JNQVRfU1RSVUNUVVJFRBABEhkKFVdFQkhPT0tfRk9STUFUX0JJTkFSWRACEhcKE1dFQkhPT0tfRk9STUFUX1RISU4QAxIXChNXRUJIT09LX0ZPUk1BVF9KU09OEAQSGwoXV0VCSE9PS19GT1JNQVRfVEVNUExBVEUQBSpRCglTaWduYXR1cmUSGQoVU0lHTkFUVVJFX1VOU1BFQ0lGSUVEEAASEgoOU0lHTkFUVVJFX0hNQUMQARIVChFTSUdOQVRVUkVfRUQyNTUxORACMt0LChNTdWJzY3JpcHRpb25TZXJ2aWNlEnoKEkNyZWF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJzCg9HZXRTdWJzY3JpcHRpb24SHy53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlcXVlc3QaIC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJ5ChFMaXN0U3Vic2NyaXB0aW9ucxIhLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0GiIud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARKCAQoUR2V0U3Vic2NyaXB0aW9uU3RhdHMSJC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBolLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESegoSVXBkYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEpUBChpWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZRIqLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0Gisud2Vpci52MS5WYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlIh6QAgGK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSRGVsZXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEncKEVBhdXNlU3Vic2NyaXB0aW9uEiEud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QaIi53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ6ChJSZXN1bWVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISaAoMUm90YXRlU2VjcmV0Ehwud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXF1ZXN0Gh0ud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnQKEFRlc3RTdWJzY3JpcHRpb24SIC53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXF1ZXN0GiEud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJwCg5QcmV2aWV3V2ViaG9vaxIeLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXF1ZXN0Gh8ud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
 
 /**
  * A standing request for the events that match a filter.
@@ -92,6 +92,15 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   retry?: RetryPolicy | undefined;
 
   /**
+   * Each delivery is due this long after its event was accepted, or recorded in an outbox. At most 90 days. A change affects only
+   * new deliveries. It cannot be combined with coalescing, and a tenant's subscription cannot have one. A server of Weir 0.6
+   * ignores it, and leaves it out of its response.
+   *
+   * @generated from field: google.protobuf.Duration delay = 22;
+   */
+  delay?: Duration | undefined;
+
+  /**
    * Output only. Use PauseSubscription and ResumeSubscription to change it.
    *
    * @generated from field: weir.v1.SubscriptionState state = 8;
@@ -163,8 +172,8 @@ export const SubscriptionSchema: GenMessage<Subscription> = /*@__PURE__*/
 export type SubscriptionCondition = Message<"weir.v1.SubscriptionCondition"> & {
   /**
    * The first that applies of DISABLED, PAUSED_WITH_FAILURES, PAUSED, CREDENTIALS_MISSING, NOT_PULLED_WITH_FAILURES,
-   * NOT_PULLED, CIRCUIT_OPEN, THROTTLED, HANDLER_FAILING, FAILING, RETRYING, RECENT_FAILURES, SLOW, AWAITING_CANCELLATION
-   * and HEALTHY. Later versions may add codes.
+   * NOT_PULLED, CIRCUIT_OPEN, THROTTLED, HANDLER_FAILING, FAILING, RETRYING, RECENT_FAILURES, SLOW, CATCHING_UP,
+   * AWAITING_CANCELLATION and HEALTHY. Later versions may add codes.
    *
    * @generated from field: string code = 1;
    */
@@ -658,14 +667,14 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   lane: Lane;
 
   /**
-   * The number of unfinished deliveries.
+   * The number of unfinished deliveries that are not scheduled.
    *
    * @generated from field: int64 backlog = 3;
    */
   backlog: bigint;
 
   /**
-   * When the oldest unfinished delivery was queued.
+   * When the oldest of them was queued, or stopped being scheduled.
    *
    * @generated from field: google.protobuf.Timestamp oldest_pending_time = 4;
    */
@@ -692,7 +701,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
 
   /**
    * Counting stopped at a limit: the real backlog is larger. The limit is 1,000,000, or 100,000 for a tenant token. The
-   * subscriptions of one page share it.
+   * subscriptions of one page share it. For an ordered subscription with scheduled deliveries, it is 100,000 at most.
    *
    * @generated from field: bool backlog_capped = 7;
    */
@@ -748,6 +757,27 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
    * @generated from field: google.protobuf.Timestamp last_error_time = 14;
    */
   lastErrorTime?: Timestamp | undefined;
+
+  /**
+   * The number of scheduled deliveries: those that are delayed or postponed, or wait behind such a one with their key.
+   *
+   * @generated from field: int64 scheduled = 15;
+   */
+  scheduled: bigint;
+
+  /**
+   * Counting stopped at a limit: more deliveries are scheduled.
+   *
+   * @generated from field: bool scheduled_capped = 16;
+   */
+  scheduledCapped: boolean;
+
+  /**
+   * Set until the events from the subscription's start time on are queued.
+   *
+   * @generated from field: weir.v1.CatchUp catch_up = 17;
+   */
+  catchUp?: CatchUp | undefined;
 };
 
 /**
@@ -756,6 +786,41 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
  */
 export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 9);
+
+/**
+ * How far a subscription has caught up. Weir first reads the stored events in the order of their times, and then queues them.
+ *
+ * @generated from message weir.v1.CatchUp
+ */
+export type CatchUp = Message<"weir.v1.CatchUp"> & {
+  /**
+   * The name of the recovery that does it.
+   *
+   * @generated from field: string recovery = 1;
+   */
+  recovery: string;
+
+  /**
+   * The event time up to which it has read. Absent once it has read everything.
+   *
+   * @generated from field: google.protobuf.Timestamp read_time = 2;
+   */
+  readTime?: Timestamp | undefined;
+
+  /**
+   * The number of deliveries that it has queued.
+   *
+   * @generated from field: int64 queued = 3;
+   */
+  queued: bigint;
+};
+
+/**
+ * Describes the message weir.v1.CatchUp.
+ * Use `create(CatchUpSchema)` to create a new message.
+ */
+export const CatchUpSchema: GenMessage<CatchUp> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 10);
 
 /**
  * The request of CreateSubscription.
@@ -805,6 +870,15 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
    * @generated from field: string disabled_reason = 6;
    */
   disabledReason: string;
+
+  /**
+   * Also deliver the stored events whose time is this or later. It cannot be in the future. A recovery queues them, and counts
+   * against a tenant's limits. An ordered subscription sends nothing until then, and delivers them before all new events, in log
+   * order. A server of Weir 0.6 ignores this field, so first check that `validate_only` returns health.catch_up.
+   *
+   * @generated from field: google.protobuf.Timestamp start_time = 7;
+   */
+  startTime?: Timestamp | undefined;
 };
 
 /**
@@ -812,7 +886,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
  * Use `create(CreateSubscriptionRequestSchema)` to create a new message.
  */
 export const CreateSubscriptionRequestSchema: GenMessage<CreateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 10);
+  messageDesc(file_weir_v1_subscription, 11);
 
 /**
  * The response of CreateSubscription.
@@ -840,7 +914,7 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
  * Use `create(CreateSubscriptionResponseSchema)` to create a new message.
  */
 export const CreateSubscriptionResponseSchema: GenMessage<CreateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 11);
+  messageDesc(file_weir_v1_subscription, 12);
 
 /**
  * The request of GetSubscription.
@@ -861,7 +935,7 @@ export type GetSubscriptionRequest = Message<"weir.v1.GetSubscriptionRequest"> &
  * Use `create(GetSubscriptionRequestSchema)` to create a new message.
  */
 export const GetSubscriptionRequestSchema: GenMessage<GetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 12);
+  messageDesc(file_weir_v1_subscription, 13);
 
 /**
  * The response of GetSubscription.
@@ -882,7 +956,7 @@ export type GetSubscriptionResponse = Message<"weir.v1.GetSubscriptionResponse">
  * Use `create(GetSubscriptionResponseSchema)` to create a new message.
  */
 export const GetSubscriptionResponseSchema: GenMessage<GetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 13);
+  messageDesc(file_weir_v1_subscription, 14);
 
 /**
  * The request of ListSubscriptions.
@@ -938,7 +1012,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 14);
+  messageDesc(file_weir_v1_subscription, 15);
 
 /**
  * The response of ListSubscriptions.
@@ -973,7 +1047,7 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 15);
+  messageDesc(file_weir_v1_subscription, 16);
 
 /**
  * The request of GetSubscriptionStats.
@@ -1009,7 +1083,7 @@ export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsR
  * Use `create(GetSubscriptionStatsRequestSchema)` to create a new message.
  */
 export const GetSubscriptionStatsRequestSchema: GenMessage<GetSubscriptionStatsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 16);
+  messageDesc(file_weir_v1_subscription, 17);
 
 /**
  * The response of GetSubscriptionStats.
@@ -1037,7 +1111,7 @@ export type GetSubscriptionStatsResponse = Message<"weir.v1.GetSubscriptionStats
  * Use `create(GetSubscriptionStatsResponseSchema)` to create a new message.
  */
 export const GetSubscriptionStatsResponseSchema: GenMessage<GetSubscriptionStatsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 17);
+  messageDesc(file_weir_v1_subscription, 18);
 
 /**
  * The attempts that began in one interval.
@@ -1086,7 +1160,7 @@ export type StatsBucket = Message<"weir.v1.StatsBucket"> & {
  * Use `create(StatsBucketSchema)` to create a new message.
  */
 export const StatsBucketSchema: GenMessage<StatsBucket> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 18);
+  messageDesc(file_weir_v1_subscription, 19);
 
 /**
  * The request of UpdateSubscription.
@@ -1114,7 +1188,7 @@ export type UpdateSubscriptionRequest = Message<"weir.v1.UpdateSubscriptionReque
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 19);
+  messageDesc(file_weir_v1_subscription, 20);
 
 /**
  * The response of UpdateSubscription.
@@ -1135,7 +1209,7 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 20);
+  messageDesc(file_weir_v1_subscription, 21);
 
 /**
  * The request of ValidateSubscriptionUpdate.
@@ -1163,7 +1237,7 @@ export type ValidateSubscriptionUpdateRequest = Message<"weir.v1.ValidateSubscri
  * Use `create(ValidateSubscriptionUpdateRequestSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateRequestSchema: GenMessage<ValidateSubscriptionUpdateRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 21);
+  messageDesc(file_weir_v1_subscription, 22);
 
 /**
  * The response of ValidateSubscriptionUpdate.
@@ -1184,7 +1258,7 @@ export type ValidateSubscriptionUpdateResponse = Message<"weir.v1.ValidateSubscr
  * Use `create(ValidateSubscriptionUpdateResponseSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateResponseSchema: GenMessage<ValidateSubscriptionUpdateResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 22);
+  messageDesc(file_weir_v1_subscription, 23);
 
 /**
  * The request of DeleteSubscription.
@@ -1219,7 +1293,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 23);
+  messageDesc(file_weir_v1_subscription, 24);
 
 /**
  * The response of DeleteSubscription.
@@ -1240,7 +1314,7 @@ export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResp
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 24);
+  messageDesc(file_weir_v1_subscription, 25);
 
 /**
  * The request of PauseSubscription.
@@ -1261,7 +1335,7 @@ export type PauseSubscriptionRequest = Message<"weir.v1.PauseSubscriptionRequest
  * Use `create(PauseSubscriptionRequestSchema)` to create a new message.
  */
 export const PauseSubscriptionRequestSchema: GenMessage<PauseSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 25);
+  messageDesc(file_weir_v1_subscription, 26);
 
 /**
  * The response of PauseSubscription.
@@ -1282,7 +1356,7 @@ export type PauseSubscriptionResponse = Message<"weir.v1.PauseSubscriptionRespon
  * Use `create(PauseSubscriptionResponseSchema)` to create a new message.
  */
 export const PauseSubscriptionResponseSchema: GenMessage<PauseSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 26);
+  messageDesc(file_weir_v1_subscription, 27);
 
 /**
  * The request of ResumeSubscription.
@@ -1303,7 +1377,7 @@ export type ResumeSubscriptionRequest = Message<"weir.v1.ResumeSubscriptionReque
  * Use `create(ResumeSubscriptionRequestSchema)` to create a new message.
  */
 export const ResumeSubscriptionRequestSchema: GenMessage<ResumeSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 27);
+  messageDesc(file_weir_v1_subscription, 28);
 
 /**
  * The response of ResumeSubscription.
@@ -1324,7 +1398,7 @@ export type ResumeSubscriptionResponse = Message<"weir.v1.ResumeSubscriptionResp
  * Use `create(ResumeSubscriptionResponseSchema)` to create a new message.
  */
 export const ResumeSubscriptionResponseSchema: GenMessage<ResumeSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 28);
+  messageDesc(file_weir_v1_subscription, 29);
 
 /**
  * The request of RotateSecret.
@@ -1367,7 +1441,7 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
  * Use `create(RotateSecretRequestSchema)` to create a new message.
  */
 export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 29);
+  messageDesc(file_weir_v1_subscription, 30);
 
 /**
  * The response of RotateSecret.
@@ -1402,7 +1476,7 @@ export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
  * Use `create(RotateSecretResponseSchema)` to create a new message.
  */
 export const RotateSecretResponseSchema: GenMessage<RotateSecretResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 30);
+  messageDesc(file_weir_v1_subscription, 31);
 
 /**
  * The request of TestSubscription.
@@ -1437,7 +1511,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
  * Use `create(TestSubscriptionRequestSchema)` to create a new message.
  */
 export const TestSubscriptionRequestSchema: GenMessage<TestSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 31);
+  messageDesc(file_weir_v1_subscription, 32);
 
 /**
  * The response of TestSubscription.
@@ -1458,7 +1532,7 @@ export type TestSubscriptionResponse = Message<"weir.v1.TestSubscriptionResponse
  * Use `create(TestSubscriptionResponseSchema)` to create a new message.
  */
 export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 32);
+  messageDesc(file_weir_v1_subscription, 33);
 
 /**
  * The request of PreviewWebhook.
@@ -1508,7 +1582,7 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
  * Use `create(PreviewWebhookRequestSchema)` to create a new message.
  */
 export const PreviewWebhookRequestSchema: GenMessage<PreviewWebhookRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 33);
+  messageDesc(file_weir_v1_subscription, 34);
 
 /**
  * The response of PreviewWebhook.
@@ -1544,7 +1618,7 @@ export type PreviewWebhookResponse = Message<"weir.v1.PreviewWebhookResponse"> &
  * Use `create(PreviewWebhookResponseSchema)` to create a new message.
  */
 export const PreviewWebhookResponseSchema: GenMessage<PreviewWebhookResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 34);
+  messageDesc(file_weir_v1_subscription, 35);
 
 /**
  * How serious a subscription's condition is.

@@ -1,0 +1,213 @@
+import { randomUUID } from "node:crypto";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+
+import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+
+import { createWeirClient, PostponeDelivery, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { queryOnce } from "../faults/query.ts";
+import { startConsuming } from "../sdk/consuming.ts";
+import { createSubscriber } from "../tenants/subscriber.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
+import { startReceiver } from "./receiver.ts";
+
+const DAY = 86_400_000;
+const PULL = { case: "pull", value: {} } as const;
+
+let fixture: DeliveryFixture;
+let weir: WeirClient;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture();
+  weir = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
+});
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+const violationOf = (error: unknown) => weirErrorOf(error)?.violations[0]?.field;
+
+/** An ordered pull subscription for a source, with a start time if one is given. */
+async function subscribe(source: string, startMs?: number, parent = "") {
+  const { subscription } = await weir.subscriptions.createSubscription({
+    parent,
+    subscriptionId: randomUUID(),
+    subscription: { filter: `source = "${source}"`, ordered: true, destination: PULL },
+    startTime: startMs === undefined ? undefined : timestampFromMs(startMs),
+  });
+  return subscription!;
+}
+
+/** Makes every step of a recovery fail at its commit, as a crash would, until the result is disposed of. */
+async function failRecoveries(): Promise<AsyncDisposable> {
+  const run = async (text: string) => void (await queryOnce(fixture.weir.databaseUrl, text));
+  await run(
+    "create trigger fail before update of updated_at on delivery.recovery execute function delivery.reject_catch_up()",
+  );
+  return { [Symbol.asyncDispose]: () => run("drop trigger fail on delivery.recovery") };
+}
+
+describe("a start time", () => {
+  it("delivers each event once and in log order, while more are being stored", async () => {
+    const feed = await fixture.pull();
+    const at = (days: number) => new Date(Date.now() + days * DAY).toISOString();
+    await feed.publish(
+      { id: "too old", time: at(-3) },
+      { id: "0", time: at(0.001) },
+      { id: "1", time: at(-1) },
+    );
+    const ids = Array.from({ length: 30 }, (_, index) => String(index));
+    let created: ReturnType<typeof subscribe> | undefined;
+    for (const id of ids.slice(2)) {
+      if (id === "10") created = subscribe(feed.source, Date.now() - 2 * DAY);
+      await feed.publish(id);
+    }
+    const { name } = await created!;
+    const seen: string[] = [];
+    const consumer = startConsuming(weir, { ...feed, name }, ({ id }) => seen.push(id));
+    await expect.poll(() => seen).toEqual(ids);
+    await consumer.stop();
+    expect((await weir.subscriptions.getSubscription({ name })).subscription!.condition!.code).toBe(
+      "HEALTHY",
+    );
+  });
+
+  it("holds back new events and shows its progress, and warns of the gap if it is stopped", async () => {
+    await using _ = await failRecoveries();
+    const feed = await fixture.pull();
+    await feed.publish("past");
+    const { name, health: first } = await subscribe(feed.source, 1_000);
+    await feed.publish("new");
+    const { condition, health } = (await weir.subscriptions.getSubscription({ name })).subscription!;
+    expect([condition!.code, health!.catchUp]).toMatchObject([
+      "CATCHING_UP",
+      { ...first!.catchUp, readTime: { seconds: 1n } },
+    ]);
+    expect((await weir.deliveries.pullDeliveries({ subscription: name })).deliveries).toEqual([]);
+
+    const { recovery } = await weir.deliveries.cancelRecovery({ name: health!.catchUp!.recovery });
+    expect(recovery!.warnings).toEqual([expect.stringContaining("leaves a gap")]);
+    expect((await weir.deliveries.pullDeliveries({ subscription: name })).deliveries).toMatchObject([
+      { event: { cloudEvent: { id: "new" } } },
+    ]);
+  });
+
+  it("is named by the plan of an ordered subscription's backfill", async () => {
+    const feed = await fixture.pull();
+    await feed.publish("past");
+    const request = {
+      subscription: (await subscribe(feed.source)).name,
+      mode: RecoveryMode.MISSING,
+      since: { seconds: 1n },
+    };
+    expect((await weir.deliveries.recoverDeliveries(request)).recovery!.warnings).toEqual([
+      expect.stringContaining("with a start time"),
+    ]);
+  });
+
+  it("creates no subscription if its tenant may start no recovery", async () => {
+    const parent = `tenants/${randomUUID()}`;
+    await fixture.clients.tenants.updateTenant({
+      tenant: { name: parent, limits: { recoveries: 0 } },
+      updateMask: { paths: ["limits.recoveries"] },
+    });
+    expect(await subscribe("/any", 0, parent).catch(weirErrorOf)).toMatchObject({ reason: "TENANT_LIMIT" });
+    expect((await weir.subscriptions.listSubscriptions({ parent })).subscriptions).toEqual([]);
+  });
+
+  it("cannot be in the future", async () => {
+    expect(await subscribe("/any", Date.now() + DAY).catch(violationOf)).toBe("start_time");
+  });
+});
+
+describe("a delay", () => {
+  it("holds a webhook's new deliveries until their time, or until one is retried", async () => {
+    await using receiver = await startReceiver(() => 200);
+    const hook = await fixture.webhook({ url: receiver.url }, { delay: millis(90 * DAY) });
+    await hook.publish("late");
+    await weir.subscriptions.updateSubscription({
+      subscription: { name: hook.name, delay: millis(300) },
+      updateMask: { paths: ["delay"] },
+    });
+    await hook.publish("soon");
+    await hook.until("soon", "DELIVERED");
+    const { name, event, state, scheduleTime } = await hook.delivery("late");
+    const { receiveTime } = (await fixture.clients.search.getEvent({ name: event })).event!;
+    expect([state, timestampMs(scheduleTime!)]).toEqual([
+      DeliveryState.PENDING,
+      timestampMs(receiveTime!) + 90 * DAY,
+    ]);
+    await weir.deliveries.retryDelivery({ name });
+    expect((await hook.until("late", "DELIVERED")).scheduleTime).toBeUndefined();
+  });
+
+  it.each([
+    ["beyond 90 days", "", false, 90 * DAY + 1],
+    ["with coalescing", "", true, DAY],
+    ["for a tenant", "tenants/any", false, DAY],
+  ])("is rejected %s", async (_, parent, coalesce, ms) => {
+    const subscription = { delay: millis(ms), destination: { ...PULL, value: { coalesce } } };
+    expect(
+      await weir.subscriptions
+        .createSubscription({ parent, subscriptionId: "a", subscription })
+        .catch(violationOf),
+    ).toBe("subscription.delay");
+  });
+});
+
+describe("a postponement", () => {
+  it("uses no attempt, reports nothing, and leaves the subscription healthy", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("a", "b");
+    const [until, onError] = [new Date(Date.now() + 40 * DAY), vi.fn<() => void>()];
+    const handler = ({ id }: { id: string }) =>
+      Promise.reject(new PostponeDelivery(id === "a" ? { until } : { delayMs: 90 * DAY }));
+    const consumer = startConsuming(weir, queue, handler, { onError });
+    await expect
+      .poll(async () => (await weir.subscriptions.getSubscription({ name: queue.name })).subscription)
+      .toMatchObject({
+        condition: { code: "HEALTHY" },
+        health: { backlog: 0n, scheduled: 2n, lastError: "" },
+      });
+    await consumer.stop();
+    expect(await queue.delivery("a")).toMatchObject({
+      attemptCount: 0,
+      attempts: [],
+      scheduleTime: timestampFromMs(until.getTime()),
+    });
+    expect(onError).not.toHaveBeenCalled();
+  });
+
+  it("of a tenant's delivery is a failed attempt that says why, and the consumer goes on", async () => {
+    await fixture.clients.eventTypes.updateEventType({
+      eventType: { name: "eventTypes/shown", public: true },
+      updateMask: { paths: ["public"] },
+    });
+    const [tenant, feed] = [await createSubscriber(fixture), await fixture.pull()];
+    await tenant.subscribe();
+    await feed.publish({ id: "a", type: "shown", tenant: tenant.id });
+    const reported = Promise.withResolvers<unknown>();
+    const handler = () => Promise.reject(new PostponeDelivery({ delayMs: DAY }));
+    const consumer = startConsuming(weir, { ...feed, name: tenant.main }, handler, {
+      onError: reported.resolve,
+    });
+    const error = String(await reported.promise);
+    await consumer.stop();
+    expect(error).toContain("A tenant's deliveries cannot be postponed");
+    expect((await weir.deliveries.listDeliveries({ parent: tenant.main })).deliveries).toMatchObject([
+      { lastAttempt: { error } },
+    ]);
+  });
+
+  it("needs one valid time within 90 days", async () => {
+    for (const options of [
+      undefined,
+      {},
+      { until: "tomorrow" },
+      { until: new Date("x") },
+      { delayMs: "5" },
+      { until: new Date(), delayMs: 1 },
+    ])
+      expect(() => new PostponeDelivery(options as never)).toThrow("either { until }");
+    expect(() => new PostponeDelivery({ delayMs: 91 * DAY })).toThrow(RangeError);
+    const request = { subscription: "subscriptions/any", dueTime: timestampFromMs(Date.now() + 91 * DAY) };
+    expect(await weir.deliveries.releaseDeliveries(request).catch(violationOf)).toBe("due_time");
+  });
+});
