@@ -20,9 +20,9 @@ export interface Example {
   readonly notRun?: string;
 }
 
-/** Whether a block is code, and not data or output. */
+/** Whether a block is code, and not data, output or a diagram. */
 export function isExample({ language }: Block): boolean {
-  return !["", "text", "json", "yaml", "csv", "ini"].includes(language);
+  return !["", "text", "json", "yaml", "csv", "ini", "mermaid"].includes(language);
 }
 
 /** The entries of blocks that no test runs, for this reason. */
