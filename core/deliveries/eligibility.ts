@@ -34,14 +34,10 @@ export interface Candidate extends QueueTimes {
 /** Whether a delivery must wait for its subscription's running cancellation, undo or catch-up. */
 export type MustWait = (delivery: QueueTimes, stored: StoredEvent) => boolean;
 
-/** Says whether a delivery may be attempted now, must wait, or ends without an attempt. */
-export function checkEligibility(
-  delivery: Candidate,
-  limit: AgeLimit,
-  mustWait: MustWait | undefined,
-): "attempt" | "wait" | Ending;
-/** Checks a delivery again that has passed before. Time alone can end it, but cannot make it wait. */
-export function checkEligibility(delivery: Candidate, limit: AgeLimit): "attempt" | Ending;
+/**
+ * Says whether a delivery may be attempted now, must wait, or ends without an attempt. A due delivery that must wait stays at
+ * the front of its queue, in the way of others. So a rule that holds one back for long must make it due later, as a delay does.
+ */
 export function checkEligibility(
   delivery: Candidate,
   limit: AgeLimit,

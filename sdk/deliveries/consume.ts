@@ -17,7 +17,7 @@ export type { ConsumedDelivery, ConsumeHandler };
 /** Options of `consume`. */
 export interface ConsumeOptions {
   /**
-   * How many handlers run at once; add `prefetch: true` to keep quick ones busy. Without that, it is also the most deliveries
+   * How many handlers run at once; add `prefetch: true` to keep quick ones busy. If you set only this, it is also the most deliveries
    * held from their pull to their acknowledgement, so each handler waits for Weir between two events. Default 10.
    */
   readonly concurrency?: number | undefined;
@@ -27,7 +27,7 @@ export interface ConsumeOptions {
    * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second.
    *
    * If you set it to true, consecutive events of an ordered key also come together, and run one after another. A crash can
-   * then repeat several of them, so a handler can see 1, 2, 3, 1, 2, 3.
+   * then repeat several of them, so a handler can see 1, 2, 3, 1, 2, 3, each as attempt 1.
    */
   readonly prefetch?: boolean | undefined;
   /** Aborting it stops pulling. `consume` resolves once the running handlers have finished and Weir has their results. */
@@ -86,7 +86,9 @@ export async function consume<Data>(
   if (onError !== undefined && typeof onError !== "function")
     throw new TypeError("onError must be a function");
   if (concurrency !== undefined && (!Number.isInteger(concurrency) || concurrency < 1))
-    throw new RangeError(`concurrency must be an integer of at least 1, not ${JSON.stringify(concurrency)}`);
+    throw new RangeError(
+      `concurrency must be an integer of at least 1, not ${typeof concurrency === "number" ? concurrency : JSON.stringify(concurrency)}`,
+    );
   if (prefetch !== undefined && typeof prefetch !== "boolean")
     throw new TypeError(
       "prefetch must be true or false. The consumer chooses the number of deliveries itself.",

@@ -2,16 +2,19 @@ import { expect, test } from "vitest";
 
 import { describeError } from "./describe-error.ts";
 
-const refused = Object.assign(new AggregateError([new Error("at ::1"), new Error("at 127.0.0.1")]), {
-  code: "ECONNREFUSED",
-});
+const refused = Object.assign(
+  new AggregateError([new Error("at ::1", { cause: "no IPv6" }), new Error("at 127.0.0.1")]),
+  {
+    code: "ECONNREFUSED",
+  },
+);
 const cycle = new Error("a");
 cycle.cause = new Error("b", { cause: cycle });
 
 test.each([
   [
     new TypeError("fetch failed", { cause: refused }),
-    "TypeError: fetch failed; caused by AggregateError (ECONNREFUSED); caused by Error: at ::1; caused by Error: at 127.0.0.1",
+    "TypeError: fetch failed; caused by AggregateError (ECONNREFUSED); [1] Error: at ::1; caused by no IPv6; [2] Error: at 127.0.0.1",
   ],
   [cycle, "Error: a; caused by Error: b"],
   [new Error("a", { cause: { authorization: "secret" } }), "Error: a"],

@@ -1,7 +1,6 @@
 /** Weir keeps 4 KiB. */
 const MAX_BYTES = 4_096;
 const MAX_ERRORS = 10;
-const SEPARATOR = "; caused by ";
 
 /**
  * Describes what a handler threw, followed by its causes and the members of an AggregateError. It never throws, although any
@@ -9,24 +8,30 @@ const SEPARATOR = "; caused by ";
  */
 export function describeError(thrown: unknown): string {
   const texts: string[] = [];
+  const seen = new Set<unknown>();
+  function visit(error: unknown, prefix: string): void {
+    if (seen.has(error) || seen.size === MAX_ERRORS) return;
+    seen.add(error);
+    texts.push(prefix + describeOne(error));
+    if (!isDescriptive(error)) return;
+    // Other objects are left out: a cause can be a whole request, with its credentials.
+    const { errors, cause } = error as Partial<AggregateError>;
+    if (isDescriptive(cause)) visit(cause, "; caused by ");
+    for (const [index, member] of [errors].flat().filter(isDescriptive).entries())
+      visit(member, `; [${index + 1}] `);
+  }
   try {
-    // A set also visits what is added meanwhile, and ends a cycle of causes.
-    const errors = new Set([thrown]);
-    for (const error of errors) {
-      texts.push(describeOne(error));
-      if (texts.length === MAX_ERRORS) break;
-      for (const cause of causesOf(error)) errors.add(cause);
-    }
+    visit(thrown, "");
   } catch {
     if (texts.length === 0) return "The handler failed.";
   }
-  const whole = texts.join(SEPARATOR);
+  const whole = texts.join("");
   if (truncate(whole, MAX_BYTES) === whole) return whole.toWellFormed();
   // A long message must leave room for its causes.
-  const share = Math.floor((MAX_BYTES + SEPARATOR.length) / texts.length) - SEPARATOR.length;
+  const share = Math.floor(MAX_BYTES / texts.length);
   return texts
     .map((text) => truncate(text, share))
-    .join(SEPARATOR)
+    .join("")
     .toWellFormed();
 }
 
@@ -38,13 +43,6 @@ function describeOne(error: unknown): string {
   if (!isDescriptive(error)) return `The handler threw ${JSON.stringify(error)}`;
   const [text, { code }] = [String(error), error as { code?: unknown }];
   return typeof code === "string" && !text.includes(code) ? `${text} (${code})` : text;
-}
-
-/** Other objects are left out: a cause can be a whole request, with its credentials. */
-function causesOf(error: unknown): readonly unknown[] {
-  if (!isDescriptive(error)) return [];
-  const { errors, cause } = error as Partial<AggregateError>;
-  return [errors, cause].flat().filter(isDescriptive);
 }
 
 /** Under Jest, the errors of Node.js itself are not instances of the global Error. */

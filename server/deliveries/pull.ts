@@ -148,7 +148,7 @@ function readPull(request: PullDeliveriesRequest): PullRequest {
     violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
   if (prefetchCount < 0) violations.add("prefetch_count", "INVALID_REQUEST", `Use 0 to ${MAX_COUNT}.`);
   if (maxRunLength < 0)
-    violations.add("max_run_length", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for no limit.`);
+    violations.add("max_run_length", "INVALID_REQUEST", "Use a positive number, or 0 for no limit.");
   const waitMs = readDuration(request.wait, "wait", { min: 0, max: MAX_WAIT_MS }, violations) ?? 0;
   const acks = readAckIds(request.ackIds, violations);
   const count = Math.min(maxCount || DEFAULT_COUNT, MAX_COUNT);

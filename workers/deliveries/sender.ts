@@ -10,6 +10,7 @@ import { type Exchange } from "#destinations/http-client.ts";
 import { type Destinations } from "#destinations/index.ts";
 import { webhookId } from "#destinations/webhook-id.ts";
 import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatch.ts";
+import { RECHECK_MS } from "#postgres/deliveries/due.ts";
 import { type DueDelivery } from "#postgres/deliveries/gate.ts";
 import { type DispatchState } from "#postgres/deliveries/leases.ts";
 import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
@@ -53,7 +54,7 @@ export interface Sender {
   waitMs(): number;
   /** Its access to the server, which other subscriptions may share. `onChange` follows when it gets a permit. */
   readonly origin: Omit<OriginClient, "start">;
-  /** Starts a request, or ends the delivery if it is no longer eligible. Call it only if `waitMs` is 0 and it has a permit. */
+  /** Starts a request, unless the delivery is no longer eligible. Call it only if `waitMs` is 0 and it has a permit. */
   send(delivery: DueDelivery): void;
   /** Notes that nothing is due. */
   idle(): void;
@@ -109,6 +110,9 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       maxAgeMs: subscription.retry.maxAgeMs,
       now: options.clock.now(),
     });
+    const { state, attemptCount } = delivery;
+    if (verdict === "wait")
+      return events.onUpdate({ delivery: queued, transition: { state, attemptCount, delayMs: RECHECK_MS } });
     if (verdict !== "attempt") return events.onUpdate({ ...endWithoutAttempt(queued, verdict), isUserEvent });
     const now = performance.now();
     const lane = tracker.lane(now);
