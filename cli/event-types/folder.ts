@@ -54,6 +54,11 @@ const SCHEMA_MEMBERS = new Set(["$schema", "$id", "$defs", "definitions", "compo
  * @throws UsageError if one cannot be read, or two have the same type.
  */
 export async function readDefinitions(paths: readonly string[]): Promise<Definitions> {
+  const proto = paths.find((path) => path.endsWith(".proto") && !isFolder(path));
+  if (proto !== undefined)
+    throw new UsageError(
+      `Cannot read types from ${withoutControls(proto)}. Generate its code with protoc-gen-es, and name a module that maps event types to its messages: export const schemas = { … }`,
+    );
   const given = new Set(paths.filter((path) => !isFolder(path) && !isModule(path)).map((path) => join(path)));
   const found = paths.filter(isFolder).flatMap((folder) => [...filesBelow(folder)]);
   const others = found.filter((path) => !given.has(path) && !isDocument(path));

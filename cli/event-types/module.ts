@@ -7,8 +7,24 @@ import { type Definition, toDefinition } from "./definition.ts";
 
 /** The part of https://standardschema.dev/json-schema that is used here. */
 interface StandardJsonSchema {
-  readonly jsonSchema?: { input(options: { readonly target: string }): unknown };
+  readonly vendor?: string;
+  readonly jsonSchema?: {
+    input(options: { readonly target: string; readonly libraryOptions: object }): unknown;
+  };
 }
+
+/** A part of a schema that zod cannot convert. */
+interface Unrepresentable {
+  readonly zodSchema: { readonly def: { readonly type: string; readonly coerce?: boolean } };
+  readonly path: readonly (string | number)[];
+  readonly message: string;
+}
+
+/** The JSON that carries a value for `z.coerce`. */
+const COERCED: Readonly<Record<string, object>> = {
+  date: { type: "string", format: "date-time" },
+  bigint: { type: ["integer", "string"], pattern: "^-?[0-9]+$" },
+};
 
 /** Whether a path names a JavaScript or TypeScript module. */
 export function isModule(path: string): boolean {
@@ -41,10 +57,18 @@ async function importSchemas(path: string): Promise<EventSchemas> {
 
 function toJsonSchema(schema: EventSchema): unknown {
   if (!("~standard" in schema)) return messageToJsonSchema(schema);
-  const { jsonSchema } = schema["~standard"] as StandardJsonSchema;
+  const { vendor, jsonSchema } = schema["~standard"] as StandardJsonSchema;
+  const libraryOptions = vendor === "zod" ? { unrepresentable: convertCoerced } : {};
   // An event carries the schema's input, before defaults and transforms.
-  if (jsonSchema !== undefined) return jsonSchema.input({ target: "draft-2020-12" });
+  if (jsonSchema !== undefined) return jsonSchema.input({ target: "draft-2020-12", libraryOptions });
   throw new Error(
     "The schema lacks Standard JSON Schema. Upgrade zod (not zod/mini) or ArkType, or wrap a Valibot schema in toStandardJsonSchema from @valibot/to-json-schema.",
   );
+}
+
+function convertCoerced({ zodSchema: { def }, path, message }: Unrepresentable): object {
+  const schema = COERCED[def.type];
+  if (schema !== undefined && def.coerce) return schema;
+  const remedy = schema === undefined ? "Use a type that JSON has." : `Use z.coerce.${def.type}().`;
+  throw new Error(`${message}, at ${["#", ...path].join("/")}. ${remedy}`);
 }

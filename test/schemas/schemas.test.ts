@@ -97,10 +97,40 @@ test("the guide's module is pushed, after a plan that says what it affects", asy
   expect((await suite.types("generate", "--from", path)).stdout).toContain("weightGrams?: number | string");
 });
 
+test("a date or a bigint that zod coerces is pushed as the JSON that carries it", async () => {
+  const project = projectWith({
+    "schemas.ts": `import { z } from "zod";
+      export const schemas = { due: z.object({ at: z.coerce.date(), cents: z.coerce.bigint() }) };`,
+  });
+  const valid = { at: new Date().toISOString(), cents: "-17" };
+  await store(suite.client, "due", [
+    valid,
+    { ...valid, cents: 17 },
+    { ...valid, at: {} },
+    { ...valid, cents: "x" },
+  ]);
+  expect(await suite.types("push", join(project, "schemas.ts"), "--dry-run")).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("2 of 4 recent events would not match"),
+  });
+});
+
+test("pushing a .proto file says what to push instead", async () => {
+  const path = join(projectWith({ "order.proto": 'syntax = "proto3";' }), "order.proto");
+  expect(await suite.types("push", path)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("export const schemas"),
+  });
+});
+
 test.each([
   ["export const other = {};", "export const schemas"],
   ['import "./absent.js";', "absent.js"],
   ['import { z } from "zod"; export const schemas = { a: z.date() };', "a: Date cannot be represented"],
+  [
+    'import { z } from "zod"; export const schemas = { a: z.object({ at: z.date() }) };',
+    "at #/properties/at. Use z.coerce.date().",
+  ],
   [
     'import { z } from "zod/v3"; export const schemas = { a: z.string() };',
     "a: The schema lacks Standard JSON Schema",
