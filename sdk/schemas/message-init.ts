@@ -1,10 +1,10 @@
-import { type DescField, type DescMessage } from "@bufbuild/protobuf";
+import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { isWrapperDesc } from "@bufbuild/protobuf/wkt";
 import { childPath, classOf } from "./path.ts";
 
 /**
  * Throws for what `create` and `toJson` would silently misread: they make 1970 of a Date, and an empty list of a Set.
- * Adds a sentence to `losses` for each member that they leave out. Scalars are left to them.
+ * Adds a sentence to `losses` for each member that they leave out. They check the types of scalars themselves.
  */
 export function checkInit(schema: DescMessage, init: unknown, path: string, losses: string[]): void {
   if (schema.typeName === "google.protobuf.Timestamp" && classOf(init) !== "Object")
@@ -35,11 +35,17 @@ export function checkInit(schema: DescMessage, init: unknown, path: string, loss
 }
 
 function checkValue(
-  { message, fieldKind, oneof }: DescField,
+  { message, scalar, fieldKind, oneof }: DescField,
   value: unknown,
   path: string,
   losses: string[],
 ): void {
+  if (value === undefined) throw new Error(`${path}: missing`);
+  if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) {
+    const type = message !== undefined && isWrapperDesc(message) ? message.fields[0].scalar : scalar;
+    if (type !== undefined && ScalarType[type].endsWith("64"))
+      throw new Error(`${path}: expected a bigint, because the number ${value} may have been rounded`);
+  }
   // In protobuf-es, a singular wrapper is its scalar, and a Struct is a JSON object.
   if (message === undefined || (fieldKind === "message" && !oneof && isWrapperDesc(message))) return;
   if (message.typeName === "google.protobuf.Struct") checkJson(value, "Object", path);

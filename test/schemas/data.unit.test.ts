@@ -110,6 +110,9 @@ describe("publishing", () => {
     ["data.replaces.due: expected a Timestamp", "order", { replaces: { due: new Date() } }],
     ["data.notes.a[0]: expected Object, got Date", "order", { notes: { a: [new Date()] } }],
     ["data.payment: expected { case, value }", "order", { payment: { card: "1" } }],
+    ["data.payment.value: missing", "order", { payment: { case: "card" } }],
+    ["data.weightGrams: expected a bigint", "order", { weightGrams: 2 ** 60 }],
+    ["data.limit: expected a bigint", "order", { limit: -(2 ** 53) }],
     ["data.payment.value.sku: ", "order", { payment: { case: "voucher", value: { sku: 1 } } }],
   ])("rejects with %j", async (problem, type, data) => {
     await expect(publish(type, data)).rejects.toMatchObject({
