@@ -1,4 +1,5 @@
 import { CHANGE_FUNCTIONS_SQL } from "./change-sql.ts";
+import { INBOX_SQL } from "./inbox-sql.ts";
 import { ORDER_SQL } from "./order-sql.ts";
 import { RECORD_FUNCTIONS_SQL } from "./record-sql.ts";
 import { RELAY_FUNCTIONS_SQL } from "./relay-sql.ts";
@@ -9,6 +10,7 @@ import { TABLES_SQL } from "./tables-sql.ts";
 import { VALIDATION_SQL } from "./validation-sql.ts";
 import { UPGRADE_WATCHES_SQL, WATCH_FUNCTIONS_SQL } from "./watch-sql.ts";
 
+/** An installer rejects a higher version, so raise it only for a change that an older installer would undo. */
 const VERSION = 2;
 
 /** The SQL for whether the installed schema is current. It needs no grants, and holds after a schema-only load. */
@@ -24,6 +26,7 @@ const FUNCTIONS_SQL = [
   CHANGE_FUNCTIONS_SQL,
   WATCH_FUNCTIONS_SQL,
   SNAPSHOT_SQL,
+  INBOX_SQL,
 ].join("");
 
 const NAMES = new Set(FUNCTIONS_SQL.match(/(?<=create or replace function weir\.)\w+/g));
@@ -31,11 +34,11 @@ const NAMES = new Set(FUNCTIONS_SQL.match(/(?<=create or replace function weir\.
 const OWN_FUNCTIONS = `pg_proc where pronamespace = 'weir'::regnamespace and proname = any ('{${[...NAMES].join()}}')`;
 
 /** The functions that write as the schema's owner on any caller's word. Using them takes a grant. */
-const RESTRICTED_FUNCTIONS = "'{record_event,record_event_bytes,record_change,check_sequence}'";
+const RESTRICTED_FUNCTIONS = "'{record_event,record_event_bytes,record_change,check_sequence,mark_handled}'";
 
 /**
  * Installs or upgrades the outbox schema, `weir`, in PostgreSQL 14 or newer. It is one statement, so it is atomic in
- * any migration tool. Running it again keeps the entries, the grants and the watched tables.
+ * any migration tool. Running it again keeps the entries, the inbox, the grants and the watched tables.
  */
 export const OUTBOX_INSTALL_SQL: string = `-- The Weir outbox, schema version ${VERSION}. Safe to run again.
 do $install$
@@ -43,6 +46,7 @@ declare
   installed integer;
   other_schemas text;
   caller_path text;
+  is_new boolean;
   was_current boolean;
   old_functions oid[];
   added record;
@@ -65,7 +69,8 @@ end if;
 caller_path := current_setting('search_path');
 perform set_config('search_path', 'pg_catalog, pg_temp', true);
 
-if to_regclass('weir.outbox_version') is null then
+is_new := to_regclass('weir.outbox_version') is null;
+if is_new then
   create table weir.outbox_version (version integer);
 ${TABLES_SQL}
 end if;
@@ -93,7 +98,7 @@ loop
     added.signature);
 end loop;
 
-if old_functions = '{}' then
+if is_new then
   create trigger notify_relays after insert on weir.outbox for each statement execute function weir.notify_relays();
 end if;
 perform weir.repair_sequence();
@@ -115,7 +120,7 @@ $install$;
 `;
 
 /**
- * Returns a statement that removes the outbox and the triggers on watched tables. Unless `force` is set, it fails and
+ * Returns a statement that removes the outbox, the inbox and the triggers on watched tables. Unless `force` is set, it fails and
  * changes nothing while entries are pending or poisoned. The schema stays if it holds other objects.
  */
 export function outboxUninstallSql({ force = false }: { readonly force?: boolean } = {}): string {
@@ -130,8 +135,9 @@ if to_regclass('weir.outbox_version') is null then
   return;
 end if;
 
--- Writers lock a watched table before the outbox, so the same order avoids deadlocks.
-${withBriefLocks(`drop function if exists weir.convert_change, weir.record_change, weir.record_partition_change cascade;
+-- Writers lock the inbox and a watched table before the outbox, so the same order avoids deadlocks.
+${withBriefLocks(`drop table if exists weir.handled;
+        drop function if exists weir.convert_change, weir.record_change, weir.record_partition_change cascade;
         lock table weir.outbox, weir.poisoned, weir.published, weir.relays, weir.outbox_version;`)}
 select count(*) into pending from weir.outbox;
 select count(*) into poisoned from weir.poisoned;
