@@ -37,7 +37,9 @@ export { type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 export { activeTraceContext, type TraceContext } from "./ingest/trace-context.ts";
 export { IngestService } from "./gen/weir/v1/ingest_pb.ts";
 export {
+  type ChainEvent,
   type Facet,
+  type GetEventChainResponse,
   type GetEventJourneyResponse,
   type Histogram,
   type InFlight,

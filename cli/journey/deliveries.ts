@@ -1,7 +1,13 @@
 import { styleText } from "node:util";
 
 import { WHY_EXPIRED } from "../../sdk/deliveries/backlog.ts";
-import { type Attempt, AttemptOutcome, type Delivery, DeliveryState } from "../../sdk/index.ts";
+import {
+  type Attempt,
+  AttemptOutcome,
+  type ChainEvent,
+  type Delivery,
+  DeliveryState,
+} from "../../sdk/index.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
 import { withoutControls } from "../output/control-characters.ts";
 
@@ -53,6 +59,12 @@ export function deliveryAsJson(delivery: Delivery): object {
       ...(attempt.textRemoved && { textRemoved: true }),
     })),
   };
+}
+
+/** A delivery that retention has removed, for JSON output. */
+export function unsuccessfulAsJson(delivery: ChainEvent["unsuccessfulDeliveries"][number]): object {
+  const { subscription, state, failureReason } = delivery;
+  return { subscription, state: nameIn(DeliveryState, state), failureReason };
 }
 
 function attemptLine(attempt: Attempt): string {

@@ -20,7 +20,7 @@ export type Answer = Awaited<ReturnType<WeirClient["deliveries"]["explainDeliver
 };
 
 /** An event, and its journey. */
-interface Found {
+export interface Found {
   readonly name: string;
   /** The time that the user gave. */
   readonly time: Timestamp | undefined;
@@ -115,7 +115,8 @@ function deliveriesIn({ stations }: GetEventJourneyResponse): readonly string[] 
   return stations.flatMap(({ station }) => (station.case === "delivery" ? [station.value.name] : []));
 }
 
-function timeOf({ event }: GetEventJourneyResponse): Timestamp | undefined {
+/** The time that identifies a journey's event. */
+export function timeOf({ event }: GetEventJourneyResponse): Timestamp | undefined {
   const attribute = event?.cloudEvent?.attributes["time"]?.attr;
   return attribute?.case === "ceTimestamp" ? attribute.value : event?.receiveTime;
 }

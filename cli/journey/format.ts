@@ -1,11 +1,11 @@
 import { styleText } from "node:util";
 
-import { DeliveryState, type GetEventJourneyResponse, type InFlight, type Station } from "../../sdk/index.ts";
+import { type GetEventJourneyResponse, type InFlight, type Station } from "../../sdk/index.ts";
 import { formatPosition } from "../command/layout.ts";
 import { formatTimestamp, toDate } from "../command/time.ts";
 import { escapeControls, withoutControls } from "../output/control-characters.ts";
 import { formatCount, plural } from "../output/progress.ts";
-import { deliveryAsJson, describeDelivery, describeState, nameIn } from "./deliveries.ts";
+import { deliveryAsJson, describeDelivery, describeState, unsuccessfulAsJson } from "./deliveries.ts";
 
 /** Formats a journey as text, with one line per station. */
 export function describeJourney(journey: GetEventJourneyResponse): string {
@@ -103,8 +103,7 @@ function describeDuplicate({
 
 function stationAsJson(station: Station["station"]): object | undefined {
   if (station.case === "delivery") return deliveryAsJson(station.value);
-  if (station.case === "unsuccessfulDelivery")
-    return { ...station.value, state: nameIn(DeliveryState, station.value.state) };
+  if (station.case === "unsuccessfulDelivery") return unsuccessfulAsJson(station.value);
   if (station.case !== "duplicate") return station.value;
   const { differs, firstEvent, firstTime } = station.value;
   return { differs, ...(firstTime && { firstEvent, firstTime: formatTimestamp(firstTime) }) };

@@ -9,6 +9,7 @@ import { type Timestamp } from "../command/time.ts";
 import { subscriptionName } from "../deliveries/subcommand.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput } from "../output/output.ts";
+import { chainAsJson, describeChain, fetchChain } from "./chain.ts";
 import { answerAsJson, describeAnswer, explainOne, explainOthers, MAX_EXPLAINED } from "./explain.ts";
 import { describeJourney, journeyAsJson } from "./format.ts";
 
@@ -28,9 +29,9 @@ export function define(command: WeirCommand): void {
       "Show where an event is and how it got there: recorded in an outbox, accepted, stored, duplicate, dead-lettered, replayed, dismissed, skipped, expired or " +
         "in flight, and then its deliveries with their attempts. Responses and errors of endpoints are shown only with the " +
         `scope subscriptions.read. With that scope, it also says why up to ${MAX_EXPLAINED} subscriptions, of the event's tenant and your own, ` +
-        "did not get the event.\n\n" +
+        "did not get the event. If the event has a cause or effects, it then draws their chain, and says where that stopped.\n\n" +
         'On a terminal, each step is one line of text. Otherwise each step is a JSON line, such as {"time", "position", ' +
-        '"accepted": {…}}, followed by any {"inFlight"}, {"truncated"}, {"unknown"}, {"otherTime"} and {"noDelivery"} lines.',
+        '"accepted": {…}}, followed by any {"inFlight"}, {"truncated"}, {"unknown"}, {"otherTime"}, {"noDelivery"} and {"chain"} lines.',
     )
     .argument("<name|source>", "the event's name (events/{source}:{id}), or its source")
     .argument("[id]", "the event's id, if the first argument is its source")
@@ -79,6 +80,8 @@ async function where(options: Options, nameOrSource: string, id?: string): Promi
         : { answers: await explainOne(client, found, subscriptionName(subscription, {})), note: undefined };
     await output.write(answers.map(isText ? describeAnswer : answerAsJson).join(""));
     if (note !== undefined) process.stderr.write(`${withoutControls(note)}\n`);
+    const chain = await fetchChain(client, found);
+    if (chain !== undefined) await output.write(isText ? describeChain(chain) : chainAsJson(chain));
     return 0;
   } catch (error) {
     const weirError = weirErrorOf(error);

@@ -1,6 +1,8 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type Attempt, OUTCOME_STATES } from "#core/deliveries/delivery.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type Station_UnsuccessfulDeliverySchema } from "#gen/weir/v1/search_pb.ts";
 import { type DeliveryFacts } from "#postgres/journey/deliveries.ts";
 import { type UnsuccessfulDelivery } from "#postgres/journey/unsuccessful.ts";
 import { truncateText } from "#postgres/db/encoding/text.ts";
@@ -21,6 +23,21 @@ export function deliveryStations(
   { fanOut, deliveries, unsuccessful }: DeliveryFacts,
   showsText: boolean,
 ): Station[] {
+  const stations = deliveries.map((delivery): Station => ({
+    time: fromMicros(delivery.createdAt),
+    station: { case: "delivery", value: toShortDelivery(delivery, showsText) },
+  }));
+  stations.unshift(...unsuccessful.map(unsuccessfulStation));
+  if (fanOut === undefined) return stations;
+  const value = { deliveryCount: fanOut.count };
+  return [{ time: fromMicros(fanOut.time), station: { case: "fannedOut", value } }, ...stations];
+}
+
+/** A delivery with the text of its attempts shortened, or removed unless `showsText` is set. */
+export function toShortDelivery(
+  delivery: DeliveryFacts["deliveries"][number],
+  showsText: boolean,
+): ReturnType<typeof toDeliveryMessage> {
   const shown = (text: string | undefined): string | undefined =>
     showsText && text !== undefined ? truncateText(text, MAX_TEXT_BYTES) : undefined;
   const shorten = (attempt: Attempt): Attempt => ({
@@ -29,21 +46,22 @@ export function deliveryStations(
     location: shown(attempt.location),
     error: shown(attempt.error),
   });
-  const stations = deliveries.map((delivery): Station => ({
-    time: fromMicros(delivery.createdAt),
-    station: { case: "delivery", value: toDeliveryMessage(delivery, delivery.attempts.map(shorten)) },
-  }));
-  stations.unshift(...unsuccessful.map(unsuccessfulStation));
-  if (fanOut === undefined) return stations;
-  const value = { deliveryCount: fanOut.count };
-  return [{ time: fromMicros(fanOut.time), station: { case: "fannedOut", value } }, ...stations];
+  return toDeliveryMessage(delivery, delivery.attempts.map(shorten));
 }
 
-function unsuccessfulStation({ subscriptionId, outcome, finishedAt }: UnsuccessfulDelivery): Station {
-  const value = {
+/** What is left of a delivery that retention has removed. */
+export function toUnsuccessfulMessage({
+  subscriptionId,
+  outcome,
+}: UnsuccessfulDelivery): MessageInitShape<typeof Station_UnsuccessfulDeliverySchema> {
+  return {
     subscription: formatSubscriptionName(subscriptionId),
     state: DeliveryState[OUTCOME_STATES[outcome]],
     failureReason: outcome === "COALESCED" ? "" : outcome,
   };
-  return { time: fromMicros(finishedAt), station: { case: "unsuccessfulDelivery", value } };
+}
+
+function unsuccessfulStation(delivery: UnsuccessfulDelivery): Station {
+  const value = toUnsuccessfulMessage(delivery);
+  return { time: fromMicros(delivery.finishedAt), station: { case: "unsuccessfulDelivery", value } };
 }

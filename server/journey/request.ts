@@ -8,7 +8,7 @@ import { type JourneyTarget } from "./facts.ts";
 
 /** @throws ConnectError listing every violation in the request. */
 export function readTarget(
-  { name, time, position }: GetEventJourneyRequest,
+  { name, time, position }: Pick<GetEventJourneyRequest, "name" | "time" | "position">,
   tenant: string | undefined,
 ): JourneyTarget {
   const identity = parseEventName(name);

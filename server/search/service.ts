@@ -17,6 +17,7 @@ import { failureOf, toConnectError, valueOf } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
+import { createGetEventChain } from "../journey/chain.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
 import { notStored } from "../journey/not-found.ts";
 import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
@@ -120,6 +121,8 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       runRead,
       viewerOf,
     }),
+
+    getEventChain: createGetEventChain({ database, store, runRead, viewerOf }),
 
     waitForEvent: createWaitForEvent({
       ...options.waits,

@@ -8,6 +8,7 @@ import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type WaitForEventRequest, type WaitForEventRequestSchema } from "#gen/weir/v1/search_pb.ts";
 
+import { describeChain } from "../../cli/journey/chain.ts";
 import { describeJourney } from "../../cli/journey/format.ts";
 import { runWithEnv } from "../cli/command.ts";
 import { createClients, rejectionOf } from "../server/clients.ts";
@@ -256,5 +257,66 @@ describe("the journey", () => {
     const { stations, truncated } = await fixture.clients.search.getEventJourney({ name: event });
     const attempts = Array.from({ length: 20 }, (_, index) => ({ error: String(index + 6) }));
     expect([stations.at(-1)!.station.value, truncated]).toMatchObject([{ attempts }, true]);
+  });
+});
+
+describe("the chain", () => {
+  it("is drawn as a tree that says where it stopped, with the error only for subscriptions.read", async () => {
+    const { weir, clients } = fixture;
+    const mail = await fixture.pull();
+    const { name: subscription, source } = mail;
+    const receiver = source.slice(1);
+    const afterOrder = { causationid: "1", weircausationsource: "/orders" };
+    const afterInvoice = { causationid: "2", weircausationsource: source };
+    const { name } = await create({ source: "/orders", id: "1", type: "order.placed" }, Stage.STORED);
+    await mail.publish({ id: "2", type: "invoice.created", ...afterOrder });
+    await create({ source: "/books", id: "3", type: "invoice.booked", ...afterInvoice }, Stage.STORED);
+    await create({ source: "/depot", id: "4", type: "order.shipped", ...afterOrder }, Stage.STORED);
+    const drawn = async () =>
+      stripVTControlCharacters(describeChain(await clients.search.getEventChain({ name })));
+    expect(await drawn()).toContain(`Waiting at invoice.created, to ${receiver}: pending`);
+
+    const { deliveries } = await clients.deliveries.pullDeliveries({ subscription });
+    const ackIds = deliveries.map(({ ackId }) => ackId);
+    await clients.deliveries.rejectDeliveries({ subscription, ackIds, error: "SMTP\n550\u001b[2J" });
+    const failed = await mail.until("2", "FAILED");
+    expect(await drawn()).toBe(`
+Chain:
+order.placed events/%2Forders:1 (this event)
+├─ invoice.created ${failed.event}
+│  │ to ${receiver}: failed, SMTP 550\ufffd[2J
+│  └─ invoice.booked events/%2Fbooks:3
+└─ order.shipped events/%2Fdepot:4
+
+Stopped at invoice.created, to ${receiver}: failed, SMTP 550\ufffd[2J
+  To retry it, run: weir deliveries retry ${failed.name}
+`);
+
+    const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope: "events.read" }) };
+    const { stdout } = await runWithEnv(env, ["where", name]);
+    const stop = `Stopped at invoice.created, to ${receiver}: failed, REJECTED`;
+    expect(stdout).not.toContain("SMTP");
+    expect(JSON.parse(stdout.trim().split("\n").at(-1)!).chain).toMatchObject({
+      stops: [stop],
+      events: ["", name, failed.event, name].map((cause) => ({ cause })),
+    });
+
+    // As retention does.
+    await sql(weir, "delete from delivery.delivery where source = $1", [source]);
+    expect((await drawn()).trim().split("\n").at(-1)).toBe(stop);
+  });
+
+  it("lists 20 deliveries of an event, and leaves out delivered ones first", async () => {
+    const { clients } = fixture;
+    const { name: subscription, source } = await fixture.pull();
+    for (let count = 0; count < 20; count += 1) await fixture.pull({}, { filter: `source = "${source}"` });
+    const { name } = await create({ source }, Stage.STORED);
+    const { deliveries } = await clients.deliveries.pullDeliveries({ subscription });
+    await clients.deliveries.ackDeliveries({ subscription, ackIds: [deliveries[0]!.ackId] });
+    expect(await clients.search.getEventChain({ name })).toMatchObject({
+      events: [{ deliveries: Array.from({ length: 20 }, () => ({ state: DeliveryState.PENDING })) }],
+      truncated: true,
+      notes: [expect.stringContaining("more deliveries")],
+    });
   });
 });

@@ -1,5 +1,6 @@
 import { describe } from "vitest";
 
+import { testChains } from "./chains.ts";
 import { testErasing } from "./erasing.ts";
 import { type StoreUnderTest } from "./fixture.ts";
 import { testIdempotency } from "./idempotency.ts";
@@ -26,6 +27,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     types: testTypes,
     erasing: testErasing,
     tenants: testTenants,
+    chains: testChains,
     retention: testRetention,
     times: testTimes,
     idempotency: testIdempotency,

@@ -135,6 +135,7 @@ describe("a tenant", () => {
       await acme.search.searchEvents({ filter }),
       await acme.search.getEvent({ name }),
       await acme.search.getEventJourney({ name }),
+      await acme.search.getEventChain({ name }),
       await Array.fromAsync(acme.search.exportEvents({ filter })),
       await tail.take(1),
     ]) {
@@ -180,6 +181,9 @@ describe("a tenant", () => {
       { case: "stored" },
       { value: { deliveryCount: 1 } },
       { value: { name: delivery } },
+    ]);
+    expect((await acme.search.getEventChain({ name })).events).toMatchObject([
+      { deliveries: [{ name: delivery }] },
     ]);
     expect(await acme.search.waitForEvent({ name })).toMatchObject({
       stage: Stage.STORED,

@@ -63,6 +63,7 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
   SearchEvents: search,
   ExportEvents: search,
   GetEvent: event,
+  GetEventChain: event,
   GetEventJourney: event,
   WaitForEvent: (r) => event(r).map((request) => ({ ...request, timeout: "0.1s" })),
   TailEvents: (r) => [{ cursor: r.cursor }],

@@ -234,12 +234,12 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
     // Earlier cases may have sent the event again.
     {
       event: { name: NAME },
-      stations: expect.arrayContaining([
-        expect.objectContaining({ accepted: { principal: "alice" } }),
-        expect.objectContaining({ stored: {} }),
-      ]) as unknown,
+      stations: expect.arrayContaining(
+        [{ accepted: { principal: "alice" } }, { stored: {} }].map((each) => expect.objectContaining(each)),
+      ) as unknown,
     },
   ],
+  "weir.v1.SearchService/GetEventChain": [{ name: NAME }, { events: [{ event: { name: NAME } }] }],
   "weir.v1.SearchService/WaitForEvent": [
     { name: NAME, stage: "STAGE_FANNED_OUT" },
     { stage: "STAGE_FANNED_OUT", deliveries: ["subscriptions/queue/deliveries/1"] },
