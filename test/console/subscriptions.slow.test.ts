@@ -10,6 +10,7 @@ import { type Clients, createClients } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
+import { store } from "./events-traffic.ts";
 import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
 
 const NAME = "subscriptions/billing-sync";
@@ -277,4 +278,40 @@ it("calls a subscription retrying, not failing, while none of its deliveries has
   await send("/crm", "contact-1");
   const page = await suite.open("subscriptions?query=crm", { pollsOften: true });
   await expectText(rows(page, "Subscriptions"), /^Retrying$/);
+});
+
+it("leads from an order's id to the retry of its failed mail with one search and two clicks", async () => {
+  const subscription = "subscriptions/mail";
+  await clients.subscriptions.createSubscription({
+    subscriptionId: "mail",
+    subscription: { filter: 'source = "/invoices"', destination: { case: "pull", value: {} } },
+  });
+  const after = (weircausationsource: string) => ({
+    weircausationsource,
+    causationid: "1",
+    correlationid: "c",
+  });
+  await store(suite.weir, [
+    { id: "1", source: "/orders", type: "order.placed", subject: "order-4711" },
+    { id: "1", source: "/invoices", type: "invoice.created", extensions: after("/orders") },
+    { source: "/books", type: "invoice.booked", extensions: after("/invoices") },
+    { source: "/depot", type: "order.shipped", extensions: after("/orders") },
+    { source: "/depot", type: "parcel.delivered", extensions: after("/expired") },
+  ]);
+  const pull = async () =>
+    (await clients.deliveries.pullDeliveries({ subscription })).deliveries.map(({ ackId }) => ackId);
+  const error = `SMTP 550 ${HOSTILE_HTML}`;
+  await clients.deliveries.rejectDeliveries({ subscription, ackIds: await pull(), error });
+
+  const page = await suite.open("events?filter=order-4711", { pollsOften: true });
+  await page.getByRole("region", { name: "Results" }).getByText("order.placed").click();
+  const chain = page.getByRole("region", { name: "Chain" });
+  await expectText(chain, `Stopped at invoice.created, to mail: failed, ${error}`);
+  await expectText(chain.locator("li li li"), "invoice.booked");
+  await expectText(chain, "Unattached");
+  await review(page, "event-chain");
+  await button(chain, "Retry now").click();
+  await expectText(chain, "Waiting at invoice.created");
+  await clients.deliveries.ackDeliveries({ subscription, ackIds: await pull() });
+  await expectText(chain, "to mail: delivered");
 });

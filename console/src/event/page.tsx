@@ -18,6 +18,7 @@ import { Panel } from "../ui/panel.tsx";
 import { SeverityLabel } from "../ui/severity.tsx";
 import { CopyAsMenu, TraceLink } from "./actions.tsx";
 import { Attributes } from "./attributes.tsx";
+import { Chain } from "./chain.tsx";
 import { isUnfinished, Journey } from "./journey.tsx";
 import { Neighbours } from "./neighbours.tsx";
 import { NotDelivered } from "./not-delivered.tsx";
@@ -25,7 +26,7 @@ import { OtherTimes } from "./other-times.tsx";
 import { Payload } from "./payload.tsx";
 import { SendButton } from "./send-button.tsx";
 
-/** One event: its attributes, payload, journey and neighbours. */
+/** One event: its chain, attributes, payload, journey and neighbours. */
 export default function EventPage() {
   const [, navigate] = useLocation();
   const { name, time, position } = requestOf(useParams());
@@ -73,6 +74,7 @@ export default function EventPage() {
     >
       <OtherTimes name={name} times={stored.data?.otherTimes ?? []} />
       {event && !event.eraseTime && <TypeWarnings event={event} />}
+      {event && <Chain name={name} time={time} />}
       <div className="event-layout">
         <div className="stack">
           {isMissing ? (
