@@ -41,6 +41,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "test/sdk/python.release.test.ts",
       "# publish_async",
       "# test_shop",
+      "# outbox_handler",
       "# outbox_psycopg",
       "# outbox_sqlalchemy",
       "# outbox_django",

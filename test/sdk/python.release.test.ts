@@ -81,6 +81,20 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
         .toMatch(/ \{"orderId":"[\da-f-]{36}","amount":"19\.90"\}/);
     });
 
+    test("the README's handler bills an order once, and names it as the cause", async () => {
+      await shop.owner
+        .query(`create table invoices (order_id text); grant insert on invoices to ${shop.appRole};
+        grant execute on function weir.mark_handled to ${shop.appRole};
+        select weir.record_event('order.placed', '/shop', subject => 'order-30', id => 'billed')`);
+      await expect.poll(() => bash("weir search 'id = billed'")).toContain("order-30");
+      await bash(`DATABASE_URL='${shop.appUrl}' python -c '
+import os, weir, outbox_handler
+[event] = weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"]).search("id = billed")
+for _ in range(2): outbox_handler.handle(event, None)'`);
+      expect((await shop.owner.query("table invoices")).rows).toEqual([{ order_id: "order-30" }]);
+      await expect.poll(() => bash("weir where /shop billed")).toContain("com.acme.invoice.created");
+    });
+
     test.for([
       ["psycopg", 21],
       ["sqlalchemy", 22],

@@ -66,6 +66,7 @@ class Line:
         ({"extensions": {"n": date(2026, 1, 1)}}, "not date"),
         ({"extensions": {"n": NAIVE}}, "extensions['n'] has no time zone"),
         ({"extensions": {"time": "a"}}, "time cannot be the name of an extension"),
+        ({"caused_by": {"source": "/shop", "id": "1"}}, "A cause must be an Event"),
         ({"idempotency_key": "a", "extensions": {"weiridempotencykey": "b"}}, "Set only one of them"),
     ],
 )

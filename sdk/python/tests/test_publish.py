@@ -40,6 +40,21 @@ def test_the_idempotency_key_becomes_an_extension(client: weir.Client, source: s
     assert [each.extensions for each in stored(client, source, 1)] == [{"weiridempotencykey": "order-1-paid"}]
 
 
+def test_a_cause_becomes_the_same_extensions_as_in_typescript(client: weir.Client, source: str) -> None:
+    webhook_body = {"specversion": "1.0", "source": "/shop", "id": "grün"}
+    client.publish({"source": source, "type": "t", "id": "1", "caused_by": webhook_body})
+    [first] = stored(client, source, 1)
+    hashed = "ee6a4a3103127d0127546ed319d92031"
+    client.publish({"source": source, "type": "t", "id": "2", "caused_by": first})
+    own = {**first.extensions, "correlationid": "own"}
+    client.publish({"source": source, "type": "t", "id": "3", "caused_by": first, "extensions": own})
+    assert {each.id: each.extensions for each in stored(client, source, 3)} == {
+        "1": {"causationid": "grün", "weircausationsource": "/shop", "correlationid": hashed},
+        "2": {"causationid": "1", "weircausationsource": source, "correlationid": hashed},
+        "3": {"causationid": "1", "weircausationsource": source, "correlationid": "own"},
+    }
+
+
 def test_an_unknown_outcome_stays_unknown_and_can_be_published_again(proxy: Proxy, source: str) -> None:
     proxy.faults[BATCH] = [lose_response, respond(403)]
     with pytest.raises(weir.PublishError, match=r"may have been published.*HTTP 403") as raised:

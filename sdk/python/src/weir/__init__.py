@@ -1,6 +1,7 @@
 """The Python client of Weir. Start with `Client` or `AsyncClient`. Every service has a client in `weir.gen`."""
 
 from ._async_client import AsyncClient
+from ._causes import cause_extensions
 from ._client import Client
 from ._errors import Violation, WeirError
 from ._event import Event
@@ -23,4 +24,5 @@ __all__ = [
     "RetryDelivery",
     "Violation",
     "WeirError",
+    "cause_extensions",
 ]

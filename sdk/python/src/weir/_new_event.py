@@ -16,6 +16,7 @@ from uuid import UUID, uuid4
 from protobuf import Oneof
 from protobuf.wkt import Timestamp
 
+from ._causes import Cause, cause_extensions
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
 Attribute = CloudEvent.CloudEventAttributeValue
@@ -40,6 +41,8 @@ class NewEvent(TypedDict, total=False):
     dataschema: str | None
     idempotency_key: str | None
     """1 to 256 bytes. Events with the same source, tenant and key are stored once, whatever their id and time."""
+    caused_by: Cause | None
+    """The Event that led to this one, or a webhook's parsed body. Readers of this event see its source and id."""
     extensions: Mapping[str, str | int | bool | datetime | bytes | None]
     """Extension attributes, such as {"tenant": "acme"}. An integer has 32 bits. None leaves the attribute out."""
     specversion: Literal["1.0"]
@@ -84,6 +87,11 @@ def to_message(event: NewEvent) -> CloudEvent:
     extensions = event.get("extensions", {})
     if not isinstance(extensions, Mapping):
         raise TypeError(f"extensions must be a dictionary, not {type(extensions).__name__}.")
+    if (cause := event.get("caused_by")) is not None:
+        links = cause_extensions(cause)
+        if extensions.get("correlationid") is not None:
+            del links["correlationid"]
+        extensions = {**extensions, **links}
     for name, value in extensions.items():
         if name in KEYS:
             raise ValueError(f"{name} cannot be the name of an extension.")
