@@ -118,7 +118,7 @@ export interface WeirClient<Events = unknown>
    * itself, and has no timeout unless the call sets one.
    */
   readonly ingest: Client<typeof IngestService>;
-  /** Finds events: searchEvents, getEvent, exportEvents. getEventJourney locates an event even if it is not stored. */
+  /** Finds events: searchEvents, getEvent, getEventChain, exportEvents. getEventJourney locates an event even if it is not stored. */
   readonly search: Client<typeof SearchService>;
   /**
    * Yields all matching events, without their data. Pages are fetched as the loop reaches them, and a slow scan

@@ -22,6 +22,7 @@ export {
   type PlainReceipt,
   toPlainEvent,
 } from "./cloudevents/plain-event.ts";
+export type { ReceivedEvent } from "./cloudevents/received-event.ts";
 export type { TypedEvent } from "./cloudevents/typed-event.ts";
 export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";

@@ -1,4 +1,4 @@
-/** A statement with numbered placeholders ($1, $2, …). It returns one row, with the event's name in the column `name`. */
+/** A statement with numbered placeholders ($1, $2, …). It returns one row. */
 export interface Statement {
   readonly text: string;
   readonly values: (string | null)[];
@@ -53,11 +53,29 @@ interface TypeOrmObject {
   readonly manager?: TypeOrmObject;
 }
 
+/** The functions that take a transaction, and what replaces each with an unknown library. */
+const ALTERNATIVES = {
+  recordEvent: "run recordEventStatement(event)",
+  markHandled: "call weir.mark_handled in SQL",
+} as const;
+
+type Caller = keyof typeof ALTERNATIVES;
+type Row = Readonly<Record<string, string>>;
+
 /**
- * Runs a statement in a transaction, and returns the driver's result. Libraries are recognised by their methods, so that
+ * Runs a statement in a transaction, and returns its only value. Libraries are recognised by their methods, so that
  * none has to be installed. Throws a TypeError for a pool, whose statement would commit on its own.
  */
-export function runInTransaction(tx: Transaction, { text, values }: Statement): PromiseLike<unknown> {
+export async function queryText(tx: Transaction, statement: Statement, caller: Caller): Promise<string> {
+  const result = (await run(tx, statement, caller)) as Row[] | { rows: Row[] };
+  // Some libraries return the rows themselves, and some can rename columns.
+  return Object.values((Array.isArray(result) ? result : result.rows)[0]!)[0]!;
+}
+
+function run(tx: Transaction, { text, values }: Statement, caller: Caller): PromiseLike<unknown> {
+  const rejectPool = (isPool: boolean, transaction: string): void => {
+    if (isPool) throw new TypeError(`${caller} needs a transaction, not a pool: pass ${transaction}.`);
+  };
   if ("$queryRawUnsafe" in tx) {
     rejectPool("$connect" in tx, "the argument of prisma.$transaction()");
     return tx.$queryRawUnsafe(text, ...values);
@@ -81,7 +99,7 @@ export function runInTransaction(tx: Transaction, { text, values }: Statement): 
   }
   if (!("query" in tx))
     throw new TypeError(
-      "recordEvent needs a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. With another library, run recordEventStatement(event).",
+      `${caller} needs a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. With another library, ${ALTERNATIVES[caller]}.`,
     );
   if ("createQueryBuilder" in tx || "isTransactionActive" in tx) {
     const typeOrm = tx as TypeOrmObject;
@@ -90,8 +108,4 @@ export function runInTransaction(tx: Transaction, { text, values }: Statement): 
   }
   rejectPool("idleCount" in tx, "the client on which you ran BEGIN");
   return tx.query(text, values);
-}
-
-function rejectPool(isPool: boolean, transaction: string): void {
-  if (isPool) throw new TypeError(`recordEvent needs a transaction, not a pool: pass ${transaction}.`);
 }

@@ -4,10 +4,11 @@ import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../core/id
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { activeTraceContext } from "./ingest/trace-context.ts";
-import { runInTransaction, type Statement, type Transaction } from "./outbox-transaction.ts";
+import { queryText, type Statement, type Transaction } from "./outbox-transaction.ts";
 import type { SchemaOptions } from "./schemas/schema.ts";
 
 export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../core/outbox/install-sql.ts";
+export { markHandled } from "./inbox.ts";
 export type { DrizzleTransaction, PgTransaction, Statement, Transaction } from "./outbox-transaction.ts";
 
 /** An event to record. Unlike {@link CloudEventInit}, `id` and `time` are optional. */
@@ -17,6 +18,9 @@ export interface OutboxEvent extends Omit<CloudEventInit, "id" | "time"> {
   /** Defaults to the database's clock. It is kept to the microsecond. */
   readonly time?: Date | string | undefined;
 }
+
+/** The other optional attributes travel among the extensions. */
+const OWN_ARGUMENTS = new Set(["time", "subject", "datacontenttype"]);
 
 /** Every value is sent as text, so that no driver re-encodes it. */
 const TEXT =
@@ -53,14 +57,11 @@ export async function recordEvent(
   event: OutboxEvent,
   options?: SchemaOptions,
 ): Promise<string> {
-  const result = await runInTransaction(tx, recordEventStatement(event, options));
-  // Some libraries return the rows themselves.
-  const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as { name: string }[];
-  return rows[0]!.name;
+  return await queryText(tx, recordEventStatement(event, options), "recordEvent");
 }
 
 /**
- * Returns the statement that {@link recordEvent} runs, for use with any other driver.
+ * Returns the statement that {@link recordEvent} runs, for use with any other driver. Its column `name` has the event's name.
  *
  * @example
  * ```ts
@@ -88,7 +89,7 @@ export function recordEventStatement(event: OutboxEvent, options?: SchemaOptions
   const key = attributeOf(message, IDEMPOTENCY_KEY_EXTENSION);
   if (key !== undefined && (key === "" || utf8Length(key) > MAX_IDEMPOTENCY_KEY_BYTES))
     throw new TypeError(`idempotencyKey must have 1 to ${MAX_IDEMPOTENCY_KEY_BYTES} bytes`);
-  const names = [...Object.keys(event.extensions ?? {}), "dataschema", IDEMPOTENCY_KEY_EXTENSION];
+  const names = Object.keys(message.attributes).filter((name) => !OWN_ARGUMENTS.has(name));
   const extensions = {
     ...(event.extensions?.["traceparent"] === undefined && activeTraceContext()),
     ...Object.fromEntries(names.map((name) => [name, attributeOf(message, name)])),

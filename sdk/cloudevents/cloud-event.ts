@@ -9,6 +9,7 @@ import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/clou
 import { encodeData } from "../schemas/data.ts";
 import { lossOf, stringifyData, warnOfLosses } from "../schemas/json.ts";
 import { checkSchemas, type SchemaOptions } from "../schemas/schema.ts";
+import { type ReceivedEvent, withCause } from "./received-event.ts";
 import type { TypedEvent } from "./typed-event.ts";
 
 /** The value of an extension attribute: text, a 32-bit integer, a boolean, a time (to the millisecond) or bytes. */
@@ -45,6 +46,11 @@ export interface CloudEventInit {
    * whatever their id and time. It has 1 to 256 bytes, such as "order-17-paid", and sets the extension `weiridempotencykey`.
    */
   readonly idempotencyKey?: string | undefined;
+  /**
+   * The event that led to this one, which links them in a chain. It sets the extensions `causationid`, `weircausationsource`
+   * and `correlationid`, so whoever reads this event sees the source and id of its cause.
+   */
+  readonly causedBy?: ReceivedEvent | undefined;
   /** Extension attributes by name, such as `{ severitytext: "WARN", tags: "eu,retail" }`. */
   readonly extensions?: Readonly<Record<string, ExtensionValue>> | undefined;
 }
@@ -108,7 +114,7 @@ export function cloudEvent(init: CloudEventInit, options?: SchemaOptions): Cloud
       { attr: { case: "ceUri", value: wellFormed("dataschema", init.dataschema) } },
     ]);
   }
-  for (const [name, value] of Object.entries(init.extensions ?? {})) {
+  for (const [name, value] of Object.entries(withCause(init.extensions, init.causedBy))) {
     if (STANDARD_ATTRIBUTES.includes(name))
       throw new TypeError(`${name} is a standard attribute: set it outside extensions`);
     attributes.push([name, { attr: extensionAttribute(name, value) }]);

@@ -57,7 +57,16 @@ export interface PlainEvent<Data = unknown> extends PlainPayload<Data> {
 }
 
 const OPTIONAL_ATTRIBUTES = ["time", "subject", "datacontenttype", "dataschema"];
-const KEYS = ["id", "source", "type", ...OPTIONAL_ATTRIBUTES, "data", "idempotencyKey", "extensions"];
+const KEYS = [
+  "id",
+  "source",
+  "type",
+  ...OPTIONAL_ATTRIBUTES,
+  "data",
+  "idempotencyKey",
+  "causedBy",
+  "extensions",
+];
 
 /** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
 export function fromNewEvent(event: NewEvent, schemas?: EventSchemas): CloudEvent {

@@ -3,8 +3,14 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 
 import { formatEventName } from "#core/event-name.ts";
 
-import { type OutboxEvent, recordEvent, recordEventStatement, type Transaction } from "../../sdk/outbox.ts";
-import { type Application, createApplication } from "./application.ts";
+import {
+  markHandled,
+  type OutboxEvent,
+  recordEvent,
+  recordEventStatement,
+  type Transaction,
+} from "../../sdk/outbox.ts";
+import { type Application, begin, createApplication } from "./application.ts";
 import { LIBRARIES, type Library } from "./libraries.ts";
 
 const DATA = Uint8Array.from([0, 255, 39, 92, 0xc3]);
@@ -35,9 +41,13 @@ const ROW = {
   },
   data: Buffer.from(DATA),
 };
+const RECEIVED = { source: "/shop", id: "it's $1?", time: "2026-11-01T00:30:00.123456Z", extensions: {} };
 
 let shop: Application;
-beforeAll(async () => void (shop = await createApplication()));
+beforeAll(async () => {
+  shop = await createApplication();
+  await shop.owner.query(`grant execute on function weir.mark_handled to ${shop.appRole}`);
+});
 afterAll(() => shop[Symbol.asyncDispose]());
 beforeEach(() => shop.owner.query("delete from weir.outbox"));
 
@@ -46,7 +56,7 @@ async function pending(): Promise<Record<string, unknown>[]> {
   return (await shop.owner.query(`select ${columns} from weir.outbox order by seq`)).rows;
 }
 
-describe.each(Object.entries(LIBRARIES))("with %s", (_name, connect) => {
+describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
   let library: Library;
   beforeAll(async () => void (library = await connect(shop.appUrl)));
   afterAll(() => library.close());
@@ -63,6 +73,24 @@ describe.each(Object.entries(LIBRARIES))("with %s", (_name, connect) => {
     });
     expect(name).toBe(formatEventName("/shop", "it's $1"));
     expect(await pending()).toMatchObject([{ subject: null, data: null }, ROW]);
+  });
+
+  it("marks an event as handled, unless the transaction rolls back", async () => {
+    const undone = library.transaction(async (tx) => {
+      await markHandled(tx, consumer, RECEIVED);
+      throw new Error("Roll back");
+    });
+    await expect(undone).rejects.toThrow("Roll back");
+    for (const [time, isFirst] of [
+      [RECEIVED.time, true],
+      ["2026-11-01T23:30:00.123456+23:00", false],
+      ["2026-11-01T00:30:00.123457Z", true],
+      [undefined, true],
+      [undefined, false],
+    ] as const)
+      expect(await library.transaction((tx) => markHandled(tx, consumer, { ...RECEIVED, time }))).toBe(
+        isFirst,
+      );
   });
 
   it("rejects the pool, also while a transaction is open", async () => {
@@ -96,6 +124,24 @@ it("rejects an unknown library, and values that an event cannot have", async () 
   for (const idempotencyKey of ["", "é".repeat(129)])
     expect(() => recordEventStatement({ ...EVENT, idempotencyKey })).toThrow("1 to 256 bytes");
   expect(await pending()).toEqual([]);
+});
+
+it.each([
+  ["a pool", "billing", RECEIVED, "markHandled needs a transaction, not a pool"],
+  ["a missing name", RECEIVED, undefined, "the name of the consumer"],
+  ["a template's result", "billing", { webhookId: "msg_1", data: RECEIVED }, "template's result"],
+  ["a Date", "billing", { ...RECEIVED, time: new Date() }, "RFC 3339 text"],
+])("markHandled rejects %s", async (_, consumer, event, message) => {
+  await expect(markHandled(shop.app, consumer as never, event as never)).rejects.toMatchObject({
+    name: "TypeError",
+    message: expect.stringContaining(message),
+  });
+});
+
+it("markHandled rejects a pg client that is in no transaction", async () => {
+  using client = await begin(shop.app);
+  await client.query("commit");
+  await expect(markHandled(client, "billing", RECEIVED)).rejects.toThrow("Run BEGIN");
 });
 
 it("keeps the active trace context, unless the event has its own", () => {
