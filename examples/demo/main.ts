@@ -5,11 +5,17 @@ import { type AddressInfo } from "node:net";
 
 import { causeDeadLetters } from "./dead-letters.ts";
 import { EVENT_TYPES } from "./event-types.ts";
+import { runServices } from "./services.ts";
 import { sendStripeEvents } from "./stripe.ts";
 
 // `npm start -- --demo` runs this beside `weir generate`, so that every page of the console has something to show.
 
-const { WEIR_URL: baseUrl, WEIR_TOKEN: token } = process.env;
+const {
+  WEIR_URL: baseUrl,
+  WEIR_TOKEN: token,
+  WEIR_DATABASE_URL: databaseUrl,
+  WEIR_OUTBOXES: outboxes,
+} = process.env;
 
 /** The customers whose orders `weir generate` sends. */
 const TENANTS = { globex: "Globex", initech: "Initech", hooli: "Hooli" };
@@ -126,3 +132,13 @@ await causeDeadLetters();
 const stripeSecret = `whsec_${randomUUID()}`;
 await createStripeSource("demo-payments", stripeSecret);
 await sendStripeEvents(`${baseUrl}/v1/inbound/demo-payments`, stripeSecret);
+// The demo writes to no outbox of the user's own.
+if (outboxes === `local=${databaseUrl}`) {
+  for (const [service, cause] of Object.entries({ billing: "orders", mail: "billing" }))
+    await subscribe(`demo-${service}`, {
+      description: `Demo: the ${service} service`,
+      filter: `source = "/demo/${cause}"`,
+      pull: {},
+    });
+  await runServices(baseUrl!, token!, databaseUrl!);
+}

@@ -2,9 +2,27 @@
 
 /** The data of each event type. */
 export interface Events {
+  "com.example.shop.invoice.created": ComExampleShopInvoiceCreated;
+  "com.example.shop.mail.sent": ComExampleShopMailSent;
   "com.example.shop.order.confirmed": ComExampleShopOrderConfirmed;
   "com.example.shop.order.placed": ComExampleShopOrderPlaced;
   "com.example.shop.order.shipped": ComExampleShopOrderShipped;
+}
+
+/**
+ * Billing created the invoice for an order.
+ */
+export interface ComExampleShopInvoiceCreated {
+  id: string;
+  orderId: string;
+  email: string;
+}
+
+/**
+ * The mail server accepted an invoice.
+ */
+export interface ComExampleShopMailSent {
+  invoiceId: string;
 }
 
 /**
@@ -24,6 +42,7 @@ export interface ComExampleShopOrderPlaced {
    */
   item: string;
   quantity: number;
+  email?: string;
 }
 
 /**

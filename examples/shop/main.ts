@@ -1,20 +1,16 @@
 import { type AddressInfo } from "node:net";
-import { createWeirClient } from "@weir/sdk";
+import { createWeirClient, RejectDelivery } from "@weir/sdk";
 import pg from "pg";
 import { z } from "zod";
 
+import { billOrder } from "./billing.ts";
+import { createTables } from "./database.ts";
 import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
 import { clientWithKey } from "./keys.ts";
+import { mailInvoice, type SendMail } from "./mail.ts";
 import { orderPage, orderToken } from "./order-page.ts";
-import {
-  createTables,
-  newOrderSchema,
-  ORDER_PLACED,
-  ORDER_SHIPPED,
-  placeOrder,
-  shipOrder,
-} from "./orders.ts";
+import { newOrderSchema, ORDER_PLACED, ORDER_SHIPPED, placeOrder, shipOrder } from "./orders.ts";
 import { partnerWebhook } from "./partner.ts";
 import { publishEventType, settingsPage } from "./portal.ts";
 import { applySubscriptions } from "./subscriptions.ts";
@@ -33,6 +29,8 @@ const setup = { baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN };
 const weir = createWeirClient<Events>(setup);
 const partner = await clientWithKey(setup, "shop-partner", ["events.write:/partner"]);
 const warehouse = await clientWithKey(setup, "shop-warehouse", ["deliveries.pull:shop-shipping"]);
+const billing = await clientWithKey(setup, "shop-billing", ["deliveries.pull:shop-billing"]);
+const mail = await clientWithKey(setup, "shop-mail", ["deliveries.pull:shop-mail"]);
 const website = await clientWithKey(setup, "shop-website", ["tenants.write", "events.read"]);
 
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL });
@@ -87,25 +85,60 @@ const stopping = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stopping.abort());
 
 console.log(`The shop is at ${url}. Open it to see the customer's portal. Ctrl-C stops it.
-It places one order now; to place another:
+It places two orders now, and the mail of the second fails. To place another:
 
   curl ${url}/orders -H 'Content-Type: application/json' -d '{"item": "kettle", "quantity": 1}'
 `);
-await fetch(`${url}/orders`, {
-  method: "POST",
-  headers: { "content-type": "application/json" },
-  body: JSON.stringify({ item: "teapot", quantity: 2 }),
-});
+const BAD_ADDRESS = "closed@example.com";
+for (const order of [
+  { item: "teapot", quantity: 2 },
+  { item: "saucer", quantity: 4, email: BAD_ADDRESS },
+])
+  await fetch(`${url}/orders`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(order),
+  });
 
 // 4. The warehouse: it pulls each order as a job. Returning acknowledges the job, and throwing retries it.
-await warehouse.consume(
+const options = { concurrency: 5, prefetch: true, signal: stopping.signal };
+const shipping = warehouse.consume(
   "shop-shipping",
-  async ({ type, data, extensions }) => {
-    if (type === ORDER_PLACED && (await shipOrder(pool, String(extensions["tenant"]), data.id)))
-      console.log(`job      order ${data.id} shipped`);
+  async (event) => {
+    if (event.type === ORDER_PLACED && (await shipOrder(pool, event.data.id, event)))
+      console.log(`job      order ${event.data.id} shipped`);
   },
-  { concurrency: 5, prefetch: true, signal: stopping.signal },
+  options,
 );
+
+// 5. Billing: each order gets exactly one invoice.
+const invoicing = billing.consume(
+  "shop-billing",
+  async (event) => {
+    if (event.type === ORDER_PLACED && (await billOrder(pool, event)))
+      console.log(`billing  order ${event.data.id} billed`);
+  },
+  options,
+);
+
+// 6. Mail: it sends each invoice. This stand-in for a mail server refuses one address once, so a retry succeeds.
+let hasRefused = false;
+const send: SendMail = ({ orderId, email }) => {
+  const refuses = email === BAD_ADDRESS && !hasRefused;
+  hasRefused ||= refuses;
+  console.log(
+    `mail     order ${orderId} ${refuses ? "failed. Search for this id in the console." : "mailed"}`,
+  );
+  return refuses ? 550 : 250;
+};
+const mailing = mail.consume("shop-mail", (event) => mailInvoice(pool, send, event), {
+  ...options,
+  onError(error) {
+    if (!(error instanceof RejectDelivery)) console.error(error);
+  },
+});
+
+await Promise.all([shipping, invoicing, mailing]);
 
 // An open order page would keep the server from closing.
 server.closeAllConnections();

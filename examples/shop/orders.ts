@@ -1,8 +1,10 @@
 import { randomUUID } from "node:crypto";
+import type { ReceivedEvent } from "@weir/sdk";
 import { recordEvent } from "@weir/sdk/outbox";
 import type pg from "pg";
 import { z } from "zod";
 
+import { inTransaction } from "./database.ts";
 import type { Events } from "./events.ts";
 
 export const ORDER_PLACED = "com.example.shop.order.placed";
@@ -14,15 +16,8 @@ type NewOrder = Omit<Order, "id">;
 export const newOrderSchema: z.ZodType<NewOrder> = z.object({
   item: z.string().regex(/^[\p{L}\p{N} -]{1,100}$/u, "must be 1 to 100 letters, digits, spaces or hyphens"),
   quantity: z.int().min(1).max(1_000),
+  email: z.email().max(254).exactOptional(),
 });
-
-export async function createTables(pool: pg.Pool): Promise<void> {
-  await pool.query(`
-    create schema if not exists shop;
-    create table if not exists shop.orders (
-      id uuid primary key, item text not null, quantity integer not null, shipped_at timestamptz
-    )`);
-}
 
 /** Inserts the order and records its event. Both commit, or neither does. Weir need not be running. */
 export function placeOrder(
@@ -45,7 +40,7 @@ export function placeOrder(
 }
 
 /** Returns false if the order was shipped before. Delivery is at least once, so a job must be safe to repeat. */
-export function shipOrder(pool: pg.Pool, customer: string, id: string): Promise<boolean> {
+export function shipOrder(pool: pg.Pool, id: string, placed: ReceivedEvent): Promise<boolean> {
   return inTransaction(pool, async (tx) => {
     const { rowCount } = await tx.query(
       "update shop.orders set shipped_at = now() where id = $1 and shipped_at is null",
@@ -56,24 +51,10 @@ export function shipOrder(pool: pg.Pool, customer: string, id: string): Promise<
       type: ORDER_SHIPPED,
       source: "/shop",
       subject: `orders/${id}`,
-      extensions: { tenant: customer },
+      extensions: { tenant: String(placed.extensions["tenant"]) },
       data: { id },
+      causedBy: placed,
     });
     return true;
   });
-}
-
-async function inTransaction<T>(pool: pg.Pool, work: (tx: pg.PoolClient) => Promise<T>): Promise<T> {
-  const tx = await pool.connect();
-  try {
-    await tx.query("begin");
-    const result = await work(tx);
-    await tx.query("commit");
-    tx.release();
-    return result;
-  } catch (error) {
-    // Closing the connection rolls the transaction back.
-    tx.release(true);
-    throw error;
-  }
 }

@@ -10,3 +10,11 @@ subscriptions:
   shop-shipping:
     filter: type = "com.example.shop.order.placed"
     pull: {}
+
+  shop-billing:
+    filter: type = "com.example.shop.order.placed"
+    pull: {}
+
+  shop-mail:
+    filter: type = "com.example.shop.invoice.created"
+    pull: {}

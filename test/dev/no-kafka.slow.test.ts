@@ -40,7 +40,12 @@ test(
     onTestFinished(() => void shop.kill("SIGKILL"));
     let printed = "";
     for (const stream of [shop.stdout, shop.stderr]) stream.on("data", (chunk) => (printed += chunk));
-    for (const line of [/^webhook .* signature verified$/m, /^job .* shipped$/m])
+    for (const line of [
+      /^webhook .* signature verified$/m,
+      /^job .* shipped$/m,
+      /^mail .* mailed$/m,
+      /^mail .* failed\./m,
+    ])
       await expect.poll(() => printed).toMatch(line);
     shop.kill("SIGKILL");
 
@@ -48,6 +53,9 @@ test(
       .poll(() => weir("status"))
       .toMatch(/^event log +ok +available, in PostgreSQL.*^dead letters +problem +3 /ms);
     await expect.poll(() => weir("sources")).toMatch(/^demo-payments +stripe +3 +1 /m);
+    await expect
+      .poll(() => weir("where", "/demo/orders", "order-demo-2"))
+      .toContain("Stopped at com.acme.invoice.created, to demo-mail: failed, SMTP 550");
     expect(await stop()).toBe(0);
   },
 );

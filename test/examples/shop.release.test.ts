@@ -97,7 +97,7 @@ test.skipIf(!HAS_CHROMIUM)(
   async () => {
     using shop = startShop();
     await using receiver = await startReceiver();
-    await shop.printed(/^job /m);
+    await shop.printed(/^job [^]*^job /m);
     // Under this name the shop is another site than Weir, so the portal is a third party.
     const origin = (await shop.printed(/^The shop is at (\S+)\. /m)).replace("127.0.0.1", "localhost");
     browser ??= await launchChromium();
