@@ -8,13 +8,14 @@ import { type KillOptions } from "../test/faults/kills.ts";
 import { OPENSEARCH_PARTS, tortureOpenSearch } from "../test/faults/opensearch.ts";
 import { OUTBOX_PARTS, tortureOutbox } from "../test/faults/outbox.ts";
 import { type Part, type PlatformOptions, startPlatform } from "../test/faults/platform.ts";
+import { tortureShop } from "../test/faults/shop.ts";
 import { bundleProcesses } from "../test/support/bundle.ts";
 import { createServiceFolder } from "../test/support/local-services.ts";
 import { tortureTenant } from "./noisy-tenant/run.ts";
 
 // `npm run torture -- NAME`: a long fault-injection run that prints its results as JSON. It exits with 1 if an event
 // was lost, duplicated, altered or invented, a poison record was not dead-lettered, an offset is unaccounted for, or a
-// tail or webhook missed or reordered an event. For `outbox`, --events counts transactions. `tenant` kills nothing: it exits
+// tail or webhook missed or reordered an event. For `outbox`, --events counts transactions, and for `shop` orders. `tenant` kills nothing: it exits
 // with 1 if a noisy tenant costs its neighbour too much, and its --events are the deliveries that wait for that tenant.
 // With --no-kafka, the event log is in PostgreSQL, and there are two servers and two workers.
 // With --serve, `cluster` and `tail` run two `weir serve` instead of servers and workers.
@@ -55,6 +56,7 @@ const TORTURES: Readonly<Record<string, Torture>> = {
     },
   },
   outbox: { events: 200_000, kills: 50, parts: OUTBOX_PARTS, run: tortureOutbox },
+  shop: { events: 10_000, kills: 40, parts: ["server", ...OUTBOX_PARTS], run: tortureShop },
   opensearch: { events: 200_000, kills: 30, parts: OPENSEARCH_PARTS, run: tortureOpenSearch },
   tenant: { events: 1_000_000, kills: 0, parts: [], run: tortureTenant },
 };
