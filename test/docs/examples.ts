@@ -232,6 +232,19 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /com\.acme\.poisoned[^]*discarded/i,
     },
   ],
+  "docs/guides/inbox.md": [
+    {
+      has: "markHandled",
+      before: `psql "$DATABASE_URL" -c "create table invoices (order_id text)"
+        weir subscriptions create invoicing --pull --filter 'subject = order-71'
+        weir publish --source /till --type com.acme.sale.made --subject order-71 --wait`,
+      isEndless: true,
+      prints: /^billed order-71/m,
+    },
+    { has: "grant usage", replace: { billing_app: "current_user" }, prints: /GRANT\nGRANT/ },
+    { has: "select weir.mark_handled", prints: /^ t$/m },
+    { has: "delete from", prints: /DELETE 1/ },
+  ],
   "docs/guides/watching-tables.md": [
     { has: "weir.watch_table", before: ORDERS_TABLE, prints: /watch_table/ },
     { has: "weir.extensions", after: stored("type = com.acme.order.created"), prints: /"actor":"user-7"/ },
