@@ -17,7 +17,7 @@ import { currentVersion } from "../support/versions.ts";
 const LENGTH = 10;
 const BATCH = 250;
 const SENDERS = 32;
-const MEASURED_CHAINS = 100;
+const MEASURED_CHAINS = 50;
 const TARGET_MS = 100;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */

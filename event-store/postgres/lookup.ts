@@ -35,16 +35,24 @@ function valuesOf(visibility: FullVisibility): readonly unknown[] {
 
 const AS_ACCEPTED = `order by receive_time, partition, "offset"`;
 
+/**
+ * SQL: a condition that no index can serve. Given a name without a time, PostgreSQL 18 may otherwise choose a skip scan of
+ * the primary key, which searches it once for each distinct time.
+ */
+function withoutIndex(condition: string): string {
+  return `(${condition}) is true`;
+}
+
 /** SQL: the FROM and WHERE clauses for the visible rows that a key names. */
 function fromNamed({ source, id, time }: EventKey, visibility: Visibility, parameters: Parameters): string {
   const { bind } = parameters;
   const visible = filterOfVisible(visibility);
+  const hasName = `source = ${bind(source, "text")} and id = ${bind(id, "text")}`;
   const conditions = [
-    `source = ${bind(source, "text")} and id = ${bind(id, "text")}`,
     // The id's term finds its rows, except those with incomplete terms.
     time === undefined
-      ? `(terms @> ${bind([idTerm(id)], "int4[]")} or ${INCOMPLETE})`
-      : `occurred_at = ${bind(encodeTimestamptz(time), "timestamptz")}`,
+      ? `${withoutIndex(hasName)} and (terms @> ${bind([idTerm(id)], "int4[]")} or ${INCOMPLETE})`
+      : `${hasName} and occurred_at = ${bind(encodeTimestamptz(time), "timestamptz")}`,
     ...(visible === undefined ? [] : [`(${compileFilter(visible, { parameters, now: 0 })}) is true`]),
   ];
   return `from events.event where ${conditions.join(" and ")}`;
@@ -93,7 +101,7 @@ left join lateral (
     where ${IS_VISIBLE} and source = wanted.source and id = wanted.id and occurred_at = wanted.time)
   union all
   (select occurred_at from events.event
-    where wanted.time is null and ${IS_VISIBLE} and source = wanted.source and id = wanted.id
+    where wanted.time is null and ${IS_VISIBLE} and ${withoutIndex("source = wanted.source and id = wanted.id")}
       and (terms @> array[term] or ${INCOMPLETE})
     ${AS_ACCEPTED} limit 1)
 ) as stored on true order by nth`;

@@ -143,3 +143,18 @@ test("looks up a hundred positions in one call", async () => {
   expect(facts.replays).toHaveLength(MAX_ROWS - 1);
   expect(facts.truncated).toBe(false);
 });
+
+test("a lookup by name uses the term index even if many events share each time", async () => {
+  const time = new Date(NOW - 45 * 86_400_000).toISOString();
+  const events = Array.from({ length: EVENTS }, (_, index) =>
+    sketchEvent({ source: "/a", id: `burst${index}`, offset: BigInt(EVENTS + index), time }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, events));
+  await mergeTerms(suite.db);
+  await suite.db.pool.query("analyze events.event");
+  const recorded = recordStatements(db);
+  const [store, key] = [createEventStore(recorded), { source: "/a", id: "burst15" }];
+  await store.findByName(key, MAX_ROWS, ALL_EVENTS);
+  await store.timesOf([key], ALL_EVENTS);
+  expectIndexRange(await plansOf(db, recorded.statements), /_terms_blocks_of_idx$/);
+});
