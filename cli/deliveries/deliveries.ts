@@ -11,7 +11,7 @@ import { defineCancel } from "./cancel.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import { definePull } from "./pull.ts";
-import { defineRecover } from "./recover.ts";
+import { defineRecover, printWarnings } from "./recover.ts";
 import {
   addTenantOption,
   type Context,
@@ -36,7 +36,7 @@ const ACTIONS = [
     "retry",
     "retryDelivery",
     WRITE_SCOPE,
-    "Send a delivery again, with the same webhook-id. It waits if the subscription is paused or its circuit is open",
+    "Send a delivery again, with the same webhook-id, or a scheduled one now. It waits if the subscription is paused or its circuit is open",
   ],
 ] as const;
 
@@ -92,13 +92,17 @@ export function define(command: WeirCommand): void {
     recoveries,
   );
   handle(
-    add("cancel-recovery", "Stop a recovery or a cancellation. What it has queued or cancelled stays so")
+    add(
+      "cancel-recovery",
+      "Stop a recovery or a cancellation. What it has queued or cancelled stays so. Stopping a catch-up leaves a gap",
+    )
       .argument("<recovery>", "its name (subscriptions/{id}/recoveries/{id})")
       .acceptYes(),
     WRITE_SCOPE,
     async ({ client, print }, name: string) => {
       const { recovery } = await client.deliveries.cancelRecovery({ name });
       await print([recovery!], describeRecovery(recovery!));
+      printWarnings({ recovery });
       if (recovery!.mode === RecoveryMode.CANCEL) process.stderr.write(`${STOPPING_SENDS}\n`);
     },
   );

@@ -18,7 +18,7 @@ export function describeDeliveries(deliveries: readonly Delivery[]): string {
     stateOf(each),
     String(each.attemptCount),
     time(each.createTime),
-    each.leased ? "" : time(each.nextAttemptTime),
+    each.leased ? "" : time(each.scheduleTime ?? each.nextAttemptTime),
     excerpt(lastResultOf(each)),
     excerpt(each.eventType),
     each.event,
@@ -39,7 +39,9 @@ export function describeDelivery(delivery: Delivery): string {
     ["State", stateOf(delivery)],
     ["Webhook id", delivery.webhookId],
     ["Created", time(delivery.createTime)],
-    [delivery.leased ? "Leased until" : "Next attempt", time(delivery.nextAttemptTime)],
+    delivery.scheduleTime
+      ? ["Scheduled for", time(delivery.scheduleTime)]
+      : [delivery.leased ? "Leased until" : "Next attempt", time(delivery.nextAttemptTime)],
     ["Finished", time(delivery.endTime)],
   ]);
   return `${summary}\n${describeAttempts(delivery.attempts)}`;
@@ -66,7 +68,7 @@ export function describeRecoveries(recoveries: readonly Recovery[]): string {
   const rows = recoveries.map((each) => [
     each.name,
     nameOf(RecoveryState, each.state),
-    nameOf(RecoveryMode, each.mode),
+    modeOf(each),
     formatCount(queuedBy(each)),
     formatCount(Number(each.counts?.cancelled ?? 0)),
     time(each.startTime),
@@ -112,7 +114,7 @@ export function describeRecovery(recovery: Recovery): string {
     ["Recovery", recovery.name],
     ["Subscription", recovery.subscription],
     ["State", !dryRun && nameOf(RecoveryState, recovery.state)],
-    ["Mode", nameOf(RecoveryMode, mode)],
+    ["Mode", modeOf(recovery)],
     ["Filter", recovery.filter],
     ["Since", time(recovery.since)],
     [mode === RecoveryMode.UNDO_CANCEL ? "Cancelled since" : "Failed since", time(recovery.failedSince)],
@@ -128,6 +130,10 @@ function lastResultOf({ lastAttempt }: Delivery): string {
   return lastAttempt?.httpStatus ? String(lastAttempt.httpStatus) : (lastAttempt?.error ?? "");
 }
 
+function modeOf({ mode, catchUp }: Recovery): string {
+  return catchUp ? "catch-up" : nameOf(RecoveryMode, mode);
+}
+
 function rangeOf({ mode, since, failedSince, until }: Recovery): string {
   const ended = mode === RecoveryMode.UNDO_CANCEL ? "cancelled" : "failed";
   const start = failedSince ?? since;
@@ -139,7 +145,8 @@ function queuedBy({ counts }: Recovery): number {
   return counts === undefined ? 0 : Number(counts.retried + counts.created + counts.mayRepeat);
 }
 
-function stateOf({ state, failureReason }: Delivery): string {
+function stateOf({ state, failureReason, scheduleTime }: Delivery): string {
   const name = nameOf(DeliveryState, state);
+  if (scheduleTime && failureReason === "") return `${name} (scheduled)`;
   return failureReason === "" || failureReason === name.toUpperCase() ? name : `${name} (${failureReason})`;
 }

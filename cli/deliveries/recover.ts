@@ -102,7 +102,8 @@ export async function printRecovery({ print }: Context, response: RecoveryRespon
     );
 }
 
-function printWarnings({ recovery }: RecoveryResponse): void {
+/** Prints what the server warns of. */
+export function printWarnings({ recovery }: Pick<RecoveryResponse, "recovery">): void {
   for (const warning of recovery!.warnings) process.stderr.write(`${warning}\n`);
 }
 
@@ -136,7 +137,11 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
           .recoverDeliveries({ ...request, dryRun: isPlan, filter: filter ?? "" }, PLAN_CALL)
           .catch(explainOlderServer);
   // Only a plan finds the deliveries that will arrive out of order, or expire.
-  const plan = mode === "undo-cancel" && !dryRun ? await call(true) : undefined;
+  const mayWarn = async (): Promise<boolean> =>
+    mode === "undo-cancel" ||
+    (mode !== "failed" &&
+      (await client.subscriptions.getSubscription({ name: request.subscription })).subscription!.ordered);
+  const plan = !dryRun && (await mayWarn()) ? await call(true) : undefined;
   await printRecovery(context, await call(dryRun));
   if (plan) printWarnings(plan);
   if (mode === "undo-cancel") process.stderr.write(`${UNDO_SKIPS}\n`);

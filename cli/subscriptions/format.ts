@@ -1,5 +1,10 @@
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
-import { BACKLOG_STAYS, cancelUnmatchedCommand, mayLeaveUnmatched } from "../../sdk/deliveries/backlog.ts";
+import {
+  BACKLOG_STAYS,
+  cancelUnmatchedCommand,
+  countUnfinished,
+  mayLeaveUnmatched,
+} from "../../sdk/deliveries/backlog.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { formatDuration } from "../command/duration.ts";
 import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
@@ -8,18 +13,29 @@ import { describeDestination, describeRetriedStatuses } from "./options.ts";
 
 /** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
 export function describeSubscriptions(subscriptions: readonly Subscription[], showsTenant = false): string {
+  const showsSchedule = subscriptions.some(({ delay, health }) => delay ?? health?.scheduled);
   const rows = subscriptions.map((each) => [
     ...(showsTenant ? [tenantIdIn(each.name)!] : []),
     each.name.split("/").at(-1)!,
-    stateOf(each),
+    stateOf(each) + (each.health?.catchUp ? ` (${catchUpOf(each)})` : ""),
     backlogOf(each),
     failedOf(each),
+    ...(showsSchedule ? [scheduledOf(each), each.delay ? formatDuration(each.delay) : ""] : []),
     addressOf(each),
     excerpt(each.filter) || "(all events)",
   ]);
   const ifEmpty = "No subscriptions. Create one with: weir subscriptions create ID --webhook URL";
   return table(
-    [...(showsTenant ? ["TENANT "] : []), "ID ", "STATE ", "BACKLOG", "FAILED", "DESTINATION ", "FILTER "],
+    [
+      ...(showsTenant ? ["TENANT "] : []),
+      "ID ",
+      "STATE ",
+      "BACKLOG",
+      "FAILED",
+      ...(showsSchedule ? ["SCHEDULED", "DELAY"] : []),
+      "DESTINATION ",
+      "FILTER ",
+    ],
     rows,
     ifEmpty,
   );
@@ -27,7 +43,8 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
 
 /** Formats a subscription's settings and health, and a new secret if there is one. */
 export function describeSubscription(subscription: Subscription, secret = ""): string {
-  const { health } = subscription;
+  // A dry run has no state, and its health only repeats the start time.
+  const health = subscription.state ? subscription.health : undefined;
   const isPush = subscription.destination.case !== "pull" && health !== undefined;
   return fields([
     ["Subscription", subscription.name],
@@ -35,6 +52,8 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Filter", subscription.filter || "(all events)"],
     ...describeDestination(subscription),
     ["Ordered", subscription.ordered && "yes"],
+    ["Start time", !health && time(subscription.health?.catchUp?.readTime)],
+    ["Delay", subscription.delay && formatDuration(subscription.delay)],
     ["Retry delays", delaysOf(subscription)],
     ["Retry statuses", describeRetriedStatuses(subscription)],
     ["Maximum age", subscription.retry?.maxAge && formatDuration(subscription.retry.maxAge)],
@@ -44,8 +63,10 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
       "Disabled",
       subscription.disableTime && `${time(subscription.disableTime)}: ${subscription.disabledReason}`,
     ],
+    ["Catch-up", health?.catchUp && `${catchUpOf(subscription)} (${health.catchUp.recovery})`],
     ["Backlog", health && backlogOf(subscription)],
     ["Oldest pending", time(health?.oldestPendingTime)],
+    ["Scheduled", Boolean(health?.scheduled) && scheduledOf(subscription)],
     [
       "Failed",
       health?.lastFailureTime && `${failedOf(subscription)}, the latest at ${time(health.lastFailureTime)}`,
@@ -120,8 +141,22 @@ function missingCredentialsOf(subscription: Subscription): string {
   return missingCredentialsIn(subscription).join(", ");
 }
 
-/** The number of unfinished deliveries. */
-export function backlogOf({ health }: Subscription): string {
+function catchUpOf({ health }: Subscription): string {
+  const { readTime, queued } = health!.catchUp!;
+  return readTime ? `read up to ${time(readTime)}` : `${formatCount(Number(queued))} queued`;
+}
+
+/** The number of unfinished deliveries, including the scheduled ones. */
+export function unfinishedOf(subscription: Subscription): string {
+  const { count, isCapped } = countUnfinished(subscription);
+  return formatCount(Number(count)) + (isCapped ? "+" : "");
+}
+
+function scheduledOf({ health }: Subscription): string {
+  return formatCount(Number(health?.scheduled ?? 0)) + (health?.scheduledCapped ? "+" : "");
+}
+
+function backlogOf({ health }: Subscription): string {
   return formatCount(Number(health?.backlog ?? 0)) + (health?.backlogCapped ? "+" : "");
 }
 

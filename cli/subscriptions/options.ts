@@ -39,6 +39,7 @@ function listOf<Item>(parse: (text: string) => Item): (text: string) => Item[] {
 }
 
 const pemFile = async (path: string, name: string): Promise<string> => `${await readSmallFile(path, name)}\n`;
+const unlessZero = (ms: number): unknown => (ms === 0 ? undefined : fromMillis(ms));
 const empty = (): undefined => undefined;
 /** For a field that several options make together, in `toSubscription`. */
 const combined = empty;
@@ -104,10 +105,19 @@ export const SETTINGS: readonly Setting[] = [
     "retry.max_age",
     flag(
       "--max-age <duration>",
-      "fail a delivery instead of sending it later than this after its event was accepted, recorded in an outbox or replayed, from 1s to 30d (0: no limit)",
+      "fail a delivery instead of sending it later than this after its event was accepted, recorded in an outbox or replayed, or its delay ended, from 1s to 30d (0: no limit)",
       duration,
     ),
-    (ms: number) => (ms === 0 ? undefined : fromMillis(ms)),
+    unlessZero,
+  ),
+  setting(
+    "delay",
+    flag(
+      "--delay <duration>",
+      "deliver each new event this long after it was accepted or recorded in an outbox, up to 90d (0: no delay)",
+      duration,
+    ),
+    unlessZero,
   ),
   ...[
     flag(

@@ -1,13 +1,14 @@
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { duration, integer } from "../command/arguments.ts";
+import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
 import { type ConnectionOptions } from "../command/connection.ts";
 import { fromMillis } from "../command/duration.ts";
 import { choicesOf, time, valueOf } from "../command/layout.ts";
 import { defineGroup } from "../command/subcommand.ts";
+import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
 import {
@@ -26,14 +27,15 @@ import { warnOfUnorderedSources } from "../sources/ordering.ts";
 import { defineFileCommands } from "./apply/commands.ts";
 import { type ExtraSignatureOptions, readExtraSecret } from "./extra-signature.ts";
 import {
-  backlogOf,
   describeKeptBacklog,
   describeMissingCredentials,
   describeSubscription,
   describeSubscriptions,
   describeUnsentFailures,
+  unfinishedOf,
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
+import { checkTimesAccepted, explainUnknownDelay } from "./older-server.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
 import { addSettings, hasSettings, kindOf, pathsOf, type Settings, toSubscription } from "./settings.ts";
 import {
@@ -92,6 +94,11 @@ export function define(command: WeirCommand): void {
       addSettings(add("create", "Create a subscription to the events that are stored from now on"), "create"),
     )
       .addOption(SOURCE_OPTION)
+      .option(
+        "--since <time>",
+        "also deliver the stored events from this event time on, such as now-7d or an RFC 3339 time. With --ordered, they come first",
+        timestamp,
+      )
       .option("--dry-run", "check the settings, and create nothing"),
     EXPOSE_SCOPES,
     create,
@@ -164,7 +171,7 @@ async function list({ client, options, print }: Context<ListOptions>): Promise<v
 }
 
 async function create(
-  { client, options, print }: Context<Settings & SourceOptions & { dryRun?: true }>,
+  { client, options, print }: Context<Settings & SourceOptions & { since?: Timestamp; dryRun?: true }>,
   id: string,
 ): Promise<void> {
   const { dryRun = false } = options;
@@ -173,16 +180,18 @@ async function create(
     subscriptionName(id, options),
   )!;
   const settings = await expandSource(options, kind === "webhook");
-  const response = await client.subscriptions.createSubscription(
-    {
-      parent: await parentOf(client, { tenant }),
-      subscriptionId: subscriptionId!,
-      subscription: await toSubscription(settings, kind),
-      secret: readSecret(settings) ?? "",
-      validateOnly: dryRun,
-    },
-    ENDPOINT_CALL,
-  );
+  const request = {
+    parent: await parentOf(client, { tenant }),
+    subscriptionId: subscriptionId!,
+    subscription: await toSubscription(settings, kind),
+    secret: readSecret(settings) ?? "",
+    startTime: options.since,
+  };
+  const call = (validateOnly: boolean) =>
+    client.subscriptions.createSubscription({ ...request, validateOnly }, ENDPOINT_CALL);
+  if (request.startTime || request.subscription.delay)
+    checkTimesAccepted(request, (await call(true)).subscription!);
+  const response = await call(dryRun);
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
   await warnOfUnknownTypes(options, shown.subscription!.filter, { subscription: shown.subscription!.name });
@@ -201,15 +210,15 @@ async function update(
     throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
   const paths = pathsOf(options, destination.case);
   const changes = await toSubscription(keepSource(options, filter), destination.case, destination);
-  const { subscription } = await client.subscriptions.updateSubscription(
-    { subscription: { ...changes, name, etag }, updateMask: { paths } },
-    ENDPOINT_CALL,
-  );
+  const { subscription } = await client.subscriptions
+    .updateSubscription({ subscription: { ...changes, name, etag }, updateMask: { paths } }, ENDPOINT_CALL)
+    .catch(explainUnknownDelay);
   await print([subscription!], describeSubscription(subscription!));
   if (paths.includes("filter")) {
     await warnOfUnknownTypes(options, subscription!.filter, { subscription: name });
     await warnOfUnorderedSources(options, subscription!);
   }
+  if (paths.includes("delay")) process.stderr.write("Deliveries that already wait keep their times.\n");
   process.stderr.write(describeKeptBacklog(current.subscription!, subscription!));
   process.stderr.write(describeMissingCredentials(subscription!));
 }
@@ -266,14 +275,14 @@ async function remove({ client, options, print }: Context<{ yes?: true }>, id: s
   if (!options.yes) {
     const { subscription } = await client.subscriptions.deleteSubscription({ name, validateOnly: true });
     process.stderr.write(
-      `This deletes ${name}. Unfinished deliveries to cancel: ${backlogOf(subscription!)}.\n`,
+      `This deletes ${name}. Unfinished deliveries to cancel: ${unfinishedOf(subscription!)}.\n`,
     );
     if (!(await confirm(id))) return 1;
   }
   const { subscription } = await client.subscriptions.deleteSubscription({ name });
   await print(
     [subscription!],
-    `Deleted ${name}. Unfinished deliveries cancelled: ${backlogOf(subscription!)}.\n`,
+    `Deleted ${name}. Unfinished deliveries cancelled: ${unfinishedOf(subscription!)}.\n`,
   );
   return 0;
 }

@@ -20,7 +20,7 @@ export const WHY_EXPIRED =
 
 /** Comes before {@link cancelUnmatchedCommand}. */
 export const BACKLOG_STAYS =
-  "The backlog stays, because a filter applies only to new events. If the new filter excludes some of its deliveries and you want to cancel those, run:";
+  "The backlog stays, because a filter applies only to new events. If the new filter excludes some waiting or scheduled deliveries and you want to cancel those, run:";
 
 /** Why to pause a subscription before a cancellation. */
 export const WHY_PAUSE = "The subscription goes on sending what is not cancelled, including new events.";
@@ -29,9 +29,18 @@ export const WHY_PAUSE = "The subscription goes on sending what is not cancelled
 export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
 
-/** Whether a subscription's backlog may have deliveries that a new filter does not match. */
+/** The number of deliveries that are in the backlog or scheduled. If it is capped, there are more. */
+export function countUnfinished({ health }: Pick<Subscription, "health">): {
+  count: bigint;
+  isCapped: boolean;
+} {
+  const { backlog = 0n, scheduled = 0n, backlogCapped = false, scheduledCapped = false } = health ?? {};
+  return { count: backlog + scheduled, isCapped: backlogCapped || scheduledCapped };
+}
+
+/** Whether a subscription may have unfinished deliveries that a new filter does not match. */
 export function mayLeaveUnmatched(before: Pick<Subscription, "filter" | "health">, filter: string): boolean {
-  return Boolean(before.health?.backlog) && ![before.filter.trim(), ""].includes(filter.trim());
+  return countUnfinished(before).count > 0n && ![before.filter.trim(), ""].includes(filter.trim());
 }
 
 /** The command, for a POSIX shell, that cancels a subscription's unfinished deliveries that a filter does not match. */
@@ -67,8 +76,13 @@ export async function findRunningRecovery(
 /** What stopping a cancellation means. */
 export const STOPPING_SENDS = "What a stopped cancellation has not cancelled yet is sent.";
 
-/** What to know before stopping a running recovery in order to cancel. Empty unless it is a cancellation too. */
-export function warnOfStopping({ mode }: Recovery): string {
+/** What stopping a catch-up means. */
+export const STOPPING_LEAVES_GAP =
+  "Stopping a catch-up leaves a gap: the past events that it has not queued yet are not delivered. A backfill can send them later, but not in order.";
+
+/** What to know before stopping a running recovery in order to cancel. Empty unless it is a catch-up, or a cancellation too. */
+export function warnOfStopping({ mode, catchUp }: Recovery): string {
+  if (catchUp) return STOPPING_LEAVES_GAP;
   return mode === RecoveryMode.CANCEL
     ? `${STOPPING_SENDS} To cancel both selections, pause the subscription, and either wait or join the filters with OR.`
     : "";
@@ -91,8 +105,9 @@ export async function prepareCancellation(
   }
   if (running === undefined) return;
   try {
-    await deliveries.cancelRecovery({ name: running.name });
+    const { recovery } = await deliveries.cancelRecovery({ name: running.name });
     report?.(`Stopped ${running.name}.${running.mode === RecoveryMode.CANCEL ? ` ${STOPPING_SENDS}` : ""}`);
+    for (const warning of recovery!.warnings) report?.(warning);
   } catch (error) {
     if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
   }

@@ -381,3 +381,16 @@ test("another filter says how to cancel the rest of a backlog, in a command that
   expect((await apply(file("{env: FILTER}"), { FILTER: "id = s3cret" })).stderr).toContain("THE NEW FILTER");
   await client.subscriptions.deleteSubscription({ name: queue.name });
 });
+
+test("a start time counts only at creation and survives an export, and a delay can be removed", async () => {
+  const file = (delay: string): string =>
+    `subscriptions:\n  past: {pull: {}, filter: source = /none, start_time: now-1h${delay}}\n`;
+  expect((await apply(file(", delay: 24h"))).stderr).toMatch(/\+ delay: "1d"\n {2}\+ start_time: "20/);
+  const { recoveries } = await client.deliveries.listRecoveries({ parent: "subscriptions/past" });
+  expect(recoveries).toMatchObject([{ catchUp: true }]);
+  expect(await apply(file(", delay: 24h"))).toMatchObject(NOTHING);
+  await weir("export FILE");
+  expect(readFileSync(FILE, "utf8")).toContain("start_time: now-1h");
+  expect((await apply(file(""))).stderr).toContain('- delay: "1d"');
+  expect(await apply(file(", delay: 0"))).toMatchObject(NOTHING);
+});

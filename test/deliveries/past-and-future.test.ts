@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 
 import { createWeirClient, PostponeDelivery, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { runWithEnv } from "../cli/command.ts";
 import { queryOnce } from "../faults/query.ts";
 import { startConsuming } from "../sdk/consuming.ts";
 import { createSubscriber } from "../tenants/subscriber.ts";
@@ -210,4 +211,32 @@ describe("a postponement", () => {
     const request = { subscription: "subscriptions/any", dueTime: timestampFromMs(Date.now() + 91 * DAY) };
     expect(await weir.deliveries.releaseDeliveries(request).catch(violationOf)).toBe("due_time");
   });
+});
+
+it("the CLI shows scheduled deliveries, and counts them as unfinished", async () => {
+  const token = await fixture.weir.token();
+  const manage = (words: string) => run(`subscriptions ${words}`);
+  const run = (words: string) =>
+    runWithEnv({ WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token }, words.split(" "));
+  await run("publish --source /reminders --type a --id 1 --wait");
+  await run("publish --source /earlier --type a --wait");
+  const create = "create reminders --pull --ordered --filter source=/reminders --delay 2d --since now-1h";
+  expect((await manage(`${create} --dry-run`)).stdout).toMatch(/^Start time +20/m);
+  expect((await manage(create)).stdout).toMatch(/^Delay +2d$.*^Catch-up +read up to 20/ms);
+  await expect
+    .poll(async () => (await manage("get reminders")).stdout)
+    .toMatch(/^State +active\nBacklog +0\nScheduled +1$/m);
+  expect((await manage("list")).stdout).toMatch(/^reminders +active +0 +0 +1 +2d /m);
+  const [, name, due] = /^(\S+) +pending \(scheduled\) +0 +\S+ +(\S+)Z/m.exec(
+    (await run("deliveries list reminders")).stdout,
+  )!;
+  expect((await run(`deliveries get ${name}`)).stdout).toMatch(new RegExp(`^Scheduled for +${due}`, "m"));
+
+  expect((await manage("delete reminders")).stderr).toContain("Unfinished deliveries to cancel: 1.");
+  const updated = await manage("update reminders --delay 0 --filter source=/earlier");
+  expect(updated.stdout).not.toContain("Delay");
+  expect(updated.stderr).toContain("The backlog stays");
+  expect((await run("deliveries recover reminders --mode missing --since now-1h --yes")).stderr).toContain(
+    "--ordered --since",
+  );
 });

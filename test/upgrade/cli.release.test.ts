@@ -1,4 +1,6 @@
 /** @module-tag kafka */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { runWithEnv, startCommand } from "../cli/command.ts";
@@ -58,4 +60,34 @@ test("on 0.5.0, the status shows the dependencies, and fails because the rest wa
   const { code, stdout } = await runCli(old.weir, "status");
   expect(stdout).toMatch(/^postgresql +ok .*^storage +ok .*^dead letters +problem +not checked.* is older/ms);
   expect(code).toBe(1);
+}, 150_000);
+
+test("on 0.6.0, a delay or a start time changes nothing, and a file without them is applied", async () => {
+  await using installation = await install("0.6.0");
+  const { databaseUrl, env, released } = installation;
+  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+  const cliEnv = { WEIR_URL: old.weir.baseUrl, WEIR_TOKEN: await old.weir.token() };
+  const run = (words: string) => runWithEnv(cliEnv, ["subscriptions", ...words.split(" ")]);
+  const apply = (id: string, setting: string) => {
+    const file = join(released.root, "subscriptions.yaml");
+    writeFileSync(file, `subscriptions: {${id}: {pull: {}, ${setting}}}`);
+    return run(`apply ${file} --yes`);
+  };
+  await run("create a --pull");
+  expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
+  for (const refused of [
+    await run("create b --pull --delay 1h"),
+    await run("create b --pull --since now-1h"),
+    await run("update a --delay 1h --description Lost"),
+    await apply("a", "delay: 1h"),
+    await apply("b", "delay: 1h"),
+    await apply("b", "start_time: now-1h"),
+  ])
+    expect(refused).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("Upgrade the server.") as string,
+    });
+  expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
+    { description: "Kept" },
+  ]);
 }, 150_000);

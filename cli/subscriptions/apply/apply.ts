@@ -5,7 +5,7 @@ import { Code, hasCode } from "../../command/failure.ts";
 import { toText } from "../../command/layout.ts";
 import { type PlanOptions, runPlan } from "../../command/subcommand.ts";
 import { type Context } from "../../deliveries/subcommand.ts";
-import { backlogOf, describeKeptBacklog } from "../format.ts";
+import { describeKeptBacklog, unfinishedOf } from "../format.ts";
 import { create, remove, update } from "./calls.ts";
 import { concealed, describePlan } from "./describe.ts";
 import { hasSigningSecret, includesPath } from "./fields.ts";
@@ -61,7 +61,7 @@ async function make(
     const subscription = concealed(response.subscription!);
     return [
       { ...response, subscription },
-      [`Deleted ${name}. Unfinished deliveries cancelled: ${backlogOf(subscription)}.`],
+      [`Deleted ${name}. Unfinished deliveries cancelled: ${unfinishedOf(subscription)}.`],
     ];
   }
   const { wanted } = change;

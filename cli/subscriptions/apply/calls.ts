@@ -4,8 +4,10 @@ import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliver
 import { type DeleteSubscriptionResponse } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
+import { type Timestamp } from "../../command/time.ts";
 import { ENDPOINT_CALL, parentOf } from "../../deliveries/subcommand.ts";
 import { listSubscriptions } from "../list.ts";
+import { explainUnknownDelay } from "../older-server.ts";
 import { isTemporary } from "../temporary.ts";
 import { maskFor } from "./fields.ts";
 
@@ -30,11 +32,20 @@ export async function create(
     readonly subscription: Subscription;
     readonly secret?: string;
     readonly disabledReason?: string;
+    readonly startTime?: Timestamp | undefined;
   },
   validateOnly = false,
 ): Promise<Subscription> {
-  const { parent, id, subscription, secret = "", disabledReason = "" } = wanted;
-  const request = { parent, subscriptionId: id, subscription, secret, disabledReason, validateOnly };
+  const { parent, id, subscription, secret = "", disabledReason = "", startTime } = wanted;
+  const request = {
+    parent,
+    subscriptionId: id,
+    subscription,
+    secret,
+    disabledReason,
+    startTime,
+    validateOnly,
+  };
   return (await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL))).subscription!;
 }
 
@@ -44,7 +55,9 @@ export async function validateUpdate(
   subscription: Subscription,
 ): Promise<Subscription> {
   const request = { subscription, updateMask: { paths: maskFor(subscription) } };
-  return (await withinLimit(() => subscriptions.validateSubscriptionUpdate(request))).subscription!;
+  return (
+    await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)).catch(explainUnknownDelay)
+  ).subscription!;
 }
 
 /** Replaces all settings of a subscription, if it still has its etag. */

@@ -2,8 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 
 import { type Subscription, SubscriptionState } from "../../../sdk/deliveries.ts";
 import { excerpt, nameOf, toText } from "../../command/layout.ts";
+import { formatTimestamp } from "../../command/time.ts";
 import { plural } from "../../output/progress.ts";
-import { backlogOf } from "../format.ts";
+import { unfinishedOf } from "../format.ts";
 import { hasToken, includesPath, isUrl, type Path, type Setting, settingsOf, withValues } from "./fields.ts";
 import { type Change, type Plan } from "./plan.ts";
 
@@ -33,8 +34,8 @@ export function concealed(subscription: Subscription, hidden: readonly Path[] = 
 function describeChange(change: Change): string[] {
   const { name } = change;
   if (change.action === "delete")
-    return [`Delete ${name}. Unfinished deliveries to cancel: ${backlogOf(change.before)}.`];
-  const { hidden = [], unavailable = [] } = change.wanted;
+    return [`Delete ${name}. Unfinished deliveries to cancel: ${unfinishedOf(change.before)}.`];
+  const { hidden = [], unavailable = [], startTime } = change.wanted;
   const before = change.action === "update" ? change.before : undefined;
   const [was, is] = [before && settingsOf(before), settingsOf(change.after)];
   const line = (sign: string, key: string, setting: Setting | undefined): string[] =>
@@ -44,7 +45,12 @@ function describeChange(change: Change): string[] {
     if (!isDeepStrictEqual(old?.value, now?.value)) return [...line("-", key, old), ...line("+", key, now)];
     return now!.isSecret && !includesPath(unavailable, now!.path) ? [`  ~ ${key}: (secret, sent again)`] : [];
   });
-  if (before === undefined) return [`Create ${name}`, ...lines];
+  if (before === undefined)
+    return [
+      `Create ${name}`,
+      ...lines,
+      ...(startTime ? [`  + start_time: "${formatTimestamp(startTime)}"`] : []),
+    ];
   const isActive = before.state === SubscriptionState.ACTIVE;
   return [
     `Change ${name}${isActive ? "" : `, which stays ${nameOf(SubscriptionState, before.state)}`}`,

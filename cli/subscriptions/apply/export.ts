@@ -23,6 +23,7 @@ import {
   setAt,
   settingsOf,
   SIGNING_SECRET,
+  START_TIME,
   WEBHOOK_URL,
 } from "./fields.ts";
 import { type Entry, pathOfOwner, readSubscriptionFile, type SubscriptionFile } from "./file.ts";
@@ -62,6 +63,7 @@ export async function exportSubscriptions(
       ]),
     );
     keepEmptyValues(branch[id], settings);
+    if (entries.get(key)?.startTime) settings[START_TIME] = (branch[id] as JsonObject)[START_TIME]!;
     branch[id] = settings;
     entries.delete(key);
   }

@@ -37,6 +37,8 @@ export const WEBHOOK_URL: Path = ["webhook", "url"];
 export const SECRET_URL: Path = ["webhook", "secret_url"];
 /** The signing secret, which is a field of CreateSubscriptionRequest. */
 export const SIGNING_SECRET: Path = ["secret"];
+/** Likewise a field of that request, which Weir does not return. */
+export const START_TIME = "start_time";
 
 const IDENTITY: readonly DescField[] = [SubscriptionSchema.field.name, SubscriptionSchema.field.etag];
 const TOKEN_PARAMETER = /token|key|secret|sig|auth|pass|code/i;
@@ -72,14 +74,16 @@ export function choicesIn(field: DescField): Map<string, string> {
 }
 
 /** An update mask with every setting that this version knows. Unlike "*", it leaves those of a newer server alone. */
-export function maskFor({ destination }: Subscription): string[] {
+export function maskFor({ destination, delay }: Subscription): string[] {
   const pathsOf = (field: DescField): string[] =>
     isGroup(field)
       ? writableFields(field.message!).flatMap((inner) =>
           pathsOf(inner).map((path) => `${field.name}.${path}`),
         )
       : [field.name];
+  // Weir 0.6 rejects the path "delay", so it is named only to set one, or to remove one with a delay of zero.
   return writableFields(SubscriptionSchema)
+    .filter(({ name }) => name !== "delay" || delay !== undefined)
     .filter(({ oneof, localName }) => oneof === undefined || localName === destination.case)
     .flatMap(pathsOf);
 }

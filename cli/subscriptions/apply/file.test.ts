@@ -72,6 +72,8 @@ test.each([
   ["tenants:\n  acme:\n    a: {pull: {}}", "line 3: tenants.acme.a: Unknown key"],
   [one("webhook: {}"), "line 4: subscriptions.a.pull: Give either this or webhook"],
   [one("fliter: a"), "line 3: subscriptions.a.fliter: Unknown key. Use: description, filter,"],
+  [one("start_time: 2026-11-01"), "line 3: subscriptions.a.start_time: Give a time"],
+  [one("start_time: 2026-06-31T00:00:00Z"), "line 3: subscriptions.a.start_time: This date"],
   [one("state: paused"), "line 3: subscriptions.a.state: Unknown key"],
   [one("filter:"), "line 3: subscriptions.a.filter: The value is missing"],
   [one('filter: ! type = "com.acme.ping"'), 'line 3: a word that starts with "!" is read as a tag'],

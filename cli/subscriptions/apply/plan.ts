@@ -1,11 +1,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { isFieldSet } from "@bufbuild/protobuf";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
 import { WebhookSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
+import { type Timestamp } from "../../command/time.ts";
 import { missingCredentialsIn } from "../format.ts";
+import { checkTimesAccepted } from "../older-server.ts";
 import { create, listOwned, remove, validateUpdate } from "./calls.ts";
 import {
   choicesIn,
@@ -28,6 +31,8 @@ export interface Wanted {
   readonly subscription: Subscription;
   /** The signing secret, which is used only at creation. Default: Weir makes one. */
   readonly secret?: string;
+  /** Where in the stored events it starts, which also counts only at creation. */
+  readonly startTime?: Timestamp | undefined;
   /** Settings that must not be printed, apart from those that are secrets anyway. */
   readonly hidden?: readonly Path[];
   /** Settings that are empty because their values are not at hand. They keep their stored values. */
@@ -120,6 +125,7 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
 
 async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise<Change> {
   const after = await create(client, wanted, true);
+  checkTimesAccepted(wanted, after);
   return { action: "create", name: after.name, wanted, after };
 }
 
@@ -138,7 +144,13 @@ async function planUpdate(
     const setting = was.get(formatPath(path));
     return setting === undefined ? [] : [[path, setting.value] as const];
   });
-  const subscription = { ...withValues(withStoredDefaults(wanted.subscription, before), kept), name, etag };
+  const settings = withValues(withStoredDefaults(wanted.subscription, before), kept);
+  const subscription = {
+    ...settings,
+    name,
+    etag,
+    delay: settings.delay ?? (before.delay && durationFromMs(0)),
+  };
   const after = await validateUpdate(client, subscription);
   const is = settingsOf(after);
 
@@ -147,7 +159,7 @@ async function planUpdate(
     if (includesPath(isMissing, path) && !includesPath(wasMissing, path))
       report(path, `${NO_VALUE} The origin changes, and credentials do not move with it.`);
   }
-  const given = settingsOf(subscription);
+  const given = settingsOf(settings);
   for (const [key, { path }] of given) {
     if (!is.has(key)) report(path, "This has no effect with the other settings. Remove it, or change them.");
   }

@@ -13,6 +13,7 @@ import { DurationSchema } from "@bufbuild/protobuf/wkt";
 import { SubscriptionSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { parseDuration } from "../../../sdk/duration.ts";
 import { fromMillis } from "../../command/duration.ts";
+import { parseTimestamp, type Timestamp } from "../../command/time.ts";
 import { isExactNumber, isObject } from "../../files/exact-json.ts";
 import { variableOrEmpty } from "../option-values.ts";
 import {
@@ -25,6 +26,7 @@ import {
   SECRET_URL,
   setAt,
   SIGNING_SECRET,
+  START_TIME,
   WEBHOOK_URL,
   writableFields,
 } from "./fields.ts";
@@ -127,11 +129,14 @@ export function readSettings(members: unknown, report: Report): FileSettings {
     return value;
   }
 
-  const json = readMessage(SubscriptionSchema, members, [], SIGNING_SECRET);
+  const json = readMessage(SubscriptionSchema, members, [], [...SIGNING_SECRET, START_TIME]);
+  // Weir returns a delay of zero as none.
+  if (json["delay"] === "0s") delete json["delay"];
   const given = isObject(members) ? members : {};
   if (isObject(members) && !KINDS.some((kind) => kind in given))
     report([], `Give a destination: ${KINDS.slice(0, -1).join(", ")} or ${KINDS.at(-1)}.`);
   const secret = "secret" in given ? readText(given["secret"], SIGNING_SECRET, true) : undefined;
+  const startTime = START_TIME in given ? readStartTime(given[START_TIME], report) : undefined;
 
   const { url, secret_url: isSecretUrl } = (json["webhook"] ?? {}) as JsonObject;
   if (variables.has(formatPath(WEBHOOK_URL))) setAt(json, SECRET_URL, isSecretUrl ?? true);
@@ -142,7 +147,16 @@ export function readSettings(members: unknown, report: Report): FileSettings {
     );
 
   const subscription = fromJson(SubscriptionSchema, json);
-  return { subscription, secret: secret ?? "", hidden, unavailable, variables };
+  return { subscription, secret: secret ?? "", startTime, hidden, unavailable, variables };
+}
+
+function readStartTime(value: unknown, report: Report): Timestamp | undefined {
+  try {
+    const time = typeof value === "string" ? parseTimestamp(value) : undefined;
+    return time ?? report([START_TIME], "Give a time such as 2026-11-01T09:30:00Z or now-7d.");
+  } catch {
+    return report([START_TIME], "This date or time does not exist. Correct it.");
+  }
 }
 
 /** The members of a mapping. Reports any other value. */
