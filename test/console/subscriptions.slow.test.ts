@@ -269,6 +269,29 @@ describe("a subscription that misses events", () => {
   });
 });
 
+it("starts one in the past with a delay, which an edit keeps, and counts what is scheduled", async () => {
+  await send("/reminders", "past");
+  const page = await suite.open("subscriptions");
+  await button(page, "New subscription").click();
+  await page.getByLabel("ID", { exact: true }).fill("reminders");
+  await page.getByRole("textbox", { name: "Filter" }).fill('source = "/reminders"');
+  await page.getByLabel("Start time").fill("2020-01-01T00:00");
+  await page.getByLabel("Delay", { exact: true }).fill("48h");
+  await button(page, "Pull").click();
+  await screenshot(page, "subscription-form-later");
+  await button(page, "Create subscription").click();
+  await button(page, "Edit").click();
+  await button(page, "Save changes").click();
+  await expectText(page, "Scheduled, due in");
+  const { subscription } = await clients.subscriptions.getSubscription({ name: "subscriptions/reminders" });
+  expect(subscription?.delay?.seconds).toBe(172_800n);
+  await screenshot(page, "subscription-scheduled");
+  await button(page, "More actions").click();
+  await page.getByRole("menuitem", { name: "Delete…" }).click();
+  await expect.poll(() => page.getByRole("dialog").textContent()).toContain("Deliveries to cancel1");
+  await clients.subscriptions.deleteSubscription({ name: subscription!.name });
+});
+
 it("calls a subscription retrying, not failing, while none of its deliveries has failed", async () => {
   await using down = await startReceiver(failWith(503));
   await clients.subscriptions.createSubscription({

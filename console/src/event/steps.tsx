@@ -178,19 +178,32 @@ const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "ico
 
 /** Describes a delivery to a receiver. */
 export function deliveryStep(
-  { state, failureReason, nextAttemptTime }: Pick<Delivery, "state" | "failureReason" | "nextAttemptTime">,
+  {
+    state,
+    failureReason,
+    nextAttemptTime,
+    scheduleTime,
+  }: Pick<Delivery, "state" | "failureReason" | "nextAttemptTime" | "scheduleTime">,
   receiver: ReactNode,
 ): Step {
-  const [verb, look] = DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING];
+  const [verb, look] = scheduleTime
+    ? ["Scheduled for", WAITING]
+    : (DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING]);
   const title = (
     <>
       {verb} {receiver}
     </>
   );
-  const next = nextAttemptTime && (
+  const next = scheduleTime ? (
     <>
-      Next attempt: <Time value={nextAttemptTime} relative />
+      Due: <Time value={scheduleTime} />
     </>
+  ) : (
+    nextAttemptTime && (
+      <>
+        Next attempt: <Time value={nextAttemptTime} relative />
+      </>
+    )
   );
   const why = failureReason === "EXPIRED" && WHY_EXPIRED;
   return { ...look, title, notes: [failureReason, why, next] };

@@ -18,7 +18,7 @@ import { destinationOf } from "./destinations/kinds.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
-import { formatBacklog } from "./status.tsx";
+import { formatUnfinished } from "./status.tsx";
 import { TestButton } from "./test-button.tsx";
 
 const WRITE = "subscriptions.write";
@@ -95,7 +95,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
           <Details
             items={[
               ["Destination", <code>{destinationOf(subscription).address}</code>],
-              ["Deliveries to cancel", <strong>{formatBacklog(subscription)}</strong>],
+              ["Deliveries to cancel", <strong>{formatUnfinished(subscription)}</strong>],
             ]}
           />
         )

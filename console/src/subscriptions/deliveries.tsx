@@ -133,11 +133,17 @@ export function lastResultOf({ lastAttempt }: Delivery): string {
 }
 
 function Detail({
-  delivery: { failureReason, nextAttemptTime, endTime, leased },
+  delivery: { failureReason, nextAttemptTime, scheduleTime, endTime, leased },
 }: {
   readonly delivery: Delivery;
 }) {
   if (failureReason !== "") return humanize(failureReason);
+  if (scheduleTime)
+    return (
+      <span className="muted">
+        Scheduled, due <Time value={scheduleTime} relative />
+      </span>
+    );
   const lead = leased ? "Lease ends" : "Due";
   return (
     <span className="muted">

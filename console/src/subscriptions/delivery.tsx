@@ -54,10 +54,12 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
                   current.failureReason && humanize(current.failureReason),
                 ],
                 ["Attempts used", current.attemptCount],
-                [
-                  current.leased ? "Lease ends" : "Next attempt",
-                  current.nextAttemptTime && <Time value={current.nextAttemptTime} relative />,
-                ],
+                current.scheduleTime
+                  ? ["Scheduled for", <Time value={current.scheduleTime} />]
+                  : [
+                      current.leased ? "Lease ends" : "Next attempt",
+                      current.nextAttemptTime && <Time value={current.nextAttemptTime} relative />,
+                    ],
                 ["Created", <Time value={current.createTime} precise />],
                 ["Finished", current.endTime && <Time value={current.endTime} precise />],
                 ["Webhook ID", current.webhookId && <code>{current.webhookId}</code>],
@@ -70,7 +72,7 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
   );
 }
 
-function Actions({ delivery: { name, state } }: { readonly delivery: Delivery }) {
+function Actions({ delivery: { name, state, scheduleTime } }: { readonly delivery: Delivery }) {
   const [isResending, setResending] = useState(false);
   const retry = () => api.deliveries.retryDelivery({ name });
   // The receiver already has this event, or a later one that replaced it.
@@ -93,7 +95,7 @@ function Actions({ delivery: { name, state } }: { readonly delivery: Delivery })
           Send again…
         </Button>
       )}
-      {!isReceived && state !== DeliveryState.PENDING && (
+      {!isReceived && (state !== DeliveryState.PENDING || scheduleTime) && (
         <ActionButton
           variant="primary"
           icon={RotateCcw}
@@ -101,7 +103,7 @@ function Actions({ delivery: { name, state } }: { readonly delivery: Delivery })
           run={retry}
           done="The delivery is queued."
         >
-          Retry now
+          {scheduleTime ? "Send now" : "Retry now"}
         </ActionButton>
       )}
       {isResending && (

@@ -21,7 +21,7 @@ import { DeliveryDetail } from "./delivery.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { SubscriptionDetail } from "./detail.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
-import { formatBacklog, formatFailed, StatusBadge } from "./status.tsx";
+import { formatBacklog, formatFailed, formatScheduled, StatusBadge } from "./status.tsx";
 
 // Only the form needs the filter parser.
 const SubscriptionForm = lazy(() => import("./form/form.tsx"));
@@ -47,6 +47,7 @@ const COLUMNS: readonly Column<Subscription>[] = [
     ),
   },
   { header: "Backlog", width: 90, align: "right", cell: formatBacklog },
+  { header: "Scheduled", width: 96, align: "right", cell: formatScheduled },
   { header: "Failed", width: 80, align: "right", cell: formatFailed },
   {
     header: "Last success",

@@ -4,7 +4,7 @@ import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { countOf, STOPPING_SENDS, undoFilterOf } from "#sdk/deliveries/backlog.ts";
+import { countOf, STOPPING_LEAVES_GAP, STOPPING_SENDS, undoFilterOf } from "#sdk/deliveries/backlog.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, labelOf, Text } from "../admin/values.tsx";
@@ -60,7 +60,7 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
   const latest = pageToken === "" ? query.data?.recoveries[0] : undefined;
   const running = latest?.state === RecoveryState.RUNNING && latest;
   const isCancellation = latest?.mode === RecoveryMode.CANCEL;
-  const noun = isCancellation ? "cancellation" : "recovery";
+  const noun = isCancellation ? "cancellation" : latest?.catchUp ? "catch-up" : "recovery";
   return (
     <>
       {isCancellation && !running && countOf(latest) > 0n && <Cancelled recovery={latest} state={state} />}
@@ -106,7 +106,14 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
           run={() => api.deliveries.cancelRecovery({ name: cancelling })}
           onClose={() => setCancelling(undefined)}
         >
-          {({ recovery }) => recovery && <RecoverySummary recovery={recovery} />}
+          {({ recovery }) =>
+            recovery && (
+              <>
+                <RecoverySummary recovery={recovery} />
+                {recovery.catchUp && <Notice tone="warning">{STOPPING_LEAVES_GAP}</Notice>}
+              </>
+            )
+          }
         </ConfirmDialog>
       )}
     </>

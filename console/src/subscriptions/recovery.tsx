@@ -47,7 +47,8 @@ export function startingAt(mode: keyof typeof RecoveryMode, since: Timestamp | u
 }
 
 /** What a recovery does, in two words. */
-export function actionOf({ mode }: Recovery): string {
+export function actionOf({ mode, catchUp }: Recovery): string {
+  if (catchUp) return "Catch up";
   return ACTIONS[mode] ?? "Unknown";
 }
 

@@ -7,6 +7,7 @@ import { Details } from "../ui/details.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
+import { formatExact } from "./destinations/values.ts";
 import { retryDetails } from "./form/retry.tsx";
 import { ownEvents } from "./names.ts";
 
@@ -30,6 +31,7 @@ export function Settings({ subscription }: { readonly subscription: Subscription
             ["Description", description],
             ["Filter", filter === "" ? "Every event" : <code>{filter}</code>],
             ["Order", ordered ? "In order for each partition key" : "Any order"],
+            ["Delay", formatExact(subscription.delay)],
             ...(retry ? retryDetails(retry) : []),
             ["Created", <Time value={createTime} />],
             ["Updated", <Time value={updateTime} />],

@@ -1,10 +1,12 @@
 import { useLocation } from "wouter";
 
 import { type Subscription, type SubscriptionHealth } from "#gen/weir/v1/subscription_pb.ts";
+import { formatCount } from "../lib/format.ts";
 import { href, useParams } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Time } from "../ui/time.tsx";
-import { formatBacklog, formatFailed, statusOf } from "./status.tsx";
+import { formatExact } from "./destinations/values.ts";
+import { formatBacklog, formatFailed, formatScheduled, statusOf } from "./status.tsx";
 
 interface DeliveryStatsProps {
   readonly subscription: Subscription;
@@ -13,7 +15,8 @@ interface DeliveryStatsProps {
 
 /** A subscription's backlog, failures and last success, for an element with the class "stats". */
 export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
-  const { oldestPendingTime, lastSuccessTime } = health;
+  const { oldestPendingTime, lastSuccessTime, scheduled, catchUp } = health;
+  const { delay } = subscription;
   const [path] = useLocation();
   const name = useParams().get("name") ?? undefined;
   return (
@@ -26,11 +29,35 @@ export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
             <>
               Oldest queued <Time value={oldestPendingTime} relative />
             </>
+          ) : scheduled > 0n || catchUp ? (
+            "Nothing is due yet"
           ) : (
             "No unfinished deliveries"
           )
         }
       />
+      {(scheduled > 0n || delay) && (
+        <Stat
+          label="Scheduled"
+          value={formatScheduled(subscription)}
+          note={delay ? `Delayed by ${formatExact(delay)}` : "Due later"}
+        />
+      )}
+      {catchUp && (
+        <Stat
+          label="Past events queued"
+          value={formatCount(catchUp.queued)}
+          note={
+            catchUp.readTime ? (
+              <>
+                Read up to <Time value={catchUp.readTime} />
+              </>
+            ) : (
+              "All have been read"
+            )
+          }
+        />
+      )}
       <Stat
         label="Failed"
         value={formatFailed(subscription)}

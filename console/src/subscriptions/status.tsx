@@ -1,6 +1,7 @@
 import { type ReactNode } from "react";
 
 import { ConditionSeverity, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { countUnfinished } from "#sdk/deliveries/backlog.ts";
 import { formatCount } from "../lib/format.ts";
 import { Badge, Notice, type Tone } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
@@ -54,7 +55,7 @@ export function StatusBadge({ subscription }: { readonly subscription: Subscript
   return <Badge tone={tone}>{label}</Badge>;
 }
 
-/** The number of unfinished deliveries, with a plus sign if counting stopped at a limit. */
+/** The number of deliveries in the backlog, with a plus sign if counting stopped at a limit. */
 export function formatBacklog({ health }: Subscription): string {
   return `${formatCount(health?.backlog ?? 0)}${health?.backlogCapped ? "+" : ""}`;
 }
@@ -62,4 +63,15 @@ export function formatBacklog({ health }: Subscription): string {
 /** The number of failed deliveries, likewise. */
 export function formatFailed({ health }: Subscription): string {
   return `${formatCount(health?.failed ?? 0)}${health?.failedCapped ? "+" : ""}`;
+}
+
+/** The number of scheduled deliveries, likewise. */
+export function formatScheduled({ health }: Subscription): string {
+  return `${formatCount(health?.scheduled ?? 0)}${health?.scheduledCapped ? "+" : ""}`;
+}
+
+/** The backlog and the scheduled deliveries together, likewise. */
+export function formatUnfinished(subscription: Subscription): string {
+  const { count, isCapped } = countUnfinished(subscription);
+  return `${formatCount(count)}${isCapped ? "+" : ""}`;
 }

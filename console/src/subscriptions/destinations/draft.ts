@@ -38,6 +38,9 @@ export function draftOf(subscription?: Subscription) {
     filter,
     kind: destination?.case ?? "webhook",
     ordered,
+    delay: formatExact(subscription?.delay),
+    /** Only for a new subscription. */
+    startTime: "",
     delays: retry?.delays.map(formatExact).join(", ") ?? "",
     retryStatuses: retry?.retryStatuses.join(", ") ?? "",
     retryAllStatuses: retry?.retryAllStatuses ?? false,

@@ -24,5 +24,8 @@ export function createParser() {
     if (ms === undefined) problems.set(path, DURATION_ADVICE);
     return durationFromMs(ms ?? 0);
   };
-  return { problems, integer, duration };
+  /** An empty text and zero both mean none. */
+  const optionalDuration = (path: string, text: string): Duration | undefined =>
+    text.trim() === "" || parseDuration(text) === 0 ? undefined : duration(path, text);
+  return { problems, integer, duration, optionalDuration };
 }

@@ -6,6 +6,7 @@ import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { tenantIdIn } from "#sdk/index.ts";
+import { TimeField } from "../../admin/plan.tsx";
 import { idOf } from "../../admin/values.tsx";
 import { useMissingScope } from "../../auth/session.ts";
 import { FilterBox } from "../../filter/filter-box.tsx";
@@ -61,7 +62,14 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
     original,
     draft,
     setDraft,
-    paths: ["description", "filter", "retry", draft.kind],
+    // A server of Weir 0.6 rejects the path "delay".
+    paths: [
+      "description",
+      "filter",
+      "retry",
+      draft.kind,
+      ...(draft.delay || original?.delay ? ["delay"] : []),
+    ],
     done: "Subscription saved.",
     onSaved: open,
   });
@@ -154,12 +162,38 @@ function EventFields({
         <label>Filter</label>
         <FilterBox label="Filter" value={draft.filter} onChange={(filter) => change({ filter })} />
         <p className={filterError === undefined ? "muted" : "text-danger"}>
-          {filterError ?? "Applies to events stored from now on. An empty filter matches every event."}
+          {filterError ??
+            `Applies to events ${draft.startTime ? "from the start time" : "stored from now"} on. An empty filter matches every event.`}
         </p>
         <DroppedSource stored={original?.filter ?? ""} filter={draft.filter} />
         {original && <BacklogStays stored={original} filter={draft.filter} />}
         <UnknownTypes filter={draft.filter} isForTenant={isForTenant} />
       </div>
+      {!isForTenant && (
+        <div className="field-row">
+          {isNew && (
+            <TimeField
+              label="Start time"
+              hint="Optional. Also delivers the stored events from then on."
+              value={draft.startTime}
+              onChange={(startTime) => change({ startTime })}
+              error={errorAt("start_time")}
+            />
+          )}
+          <TextField
+            label="Delay"
+            placeholder="None"
+            hint={
+              isNew
+                ? "Such as 24h. Each event is delivered this much later."
+                : "Such as 24h. A change affects only new deliveries."
+            }
+            value={draft.delay}
+            onChange={(delay) => change({ delay })}
+            error={errorAt("delay")}
+          />
+        </div>
+      )}
     </Panel>
   );
 }

@@ -1,22 +1,20 @@
 import { type RetryPolicy } from "#gen/weir/v1/subscription_pb.ts";
-import { parseDuration } from "#sdk/duration.ts";
 import { Checkbox, TextField } from "../../ui/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { KINDS } from "../destinations/kinds.ts";
 import type { Draft, FieldsProps } from "../destinations/draft.ts";
 import { formatExact, type Parser } from "../destinations/values.ts";
 
-export function readRetry(draft: Draft, { integer, duration }: Parser) {
+export function readRetry(draft: Draft, { integer, duration, optionalDuration }: Parser) {
   const { isPush } = KINDS[draft.kind];
   const items = (text: string): string[] => text.split(",").filter((item) => item.trim() !== "");
-  const hasMaxAge = draft.maxAge.trim() !== "" && parseDuration(draft.maxAge) !== 0;
   return {
     delays: items(draft.delays).map((item) => duration("retry.delays", item)),
     retryStatuses: isPush
       ? items(draft.retryStatuses).map((item) => integer("retry.retry_statuses", item))
       : [],
     retryAllStatuses: isPush && draft.retryAllStatuses,
-    ...(hasMaxAge && { maxAge: duration("retry.max_age", draft.maxAge) }),
+    maxAge: optionalDuration("retry.max_age", draft.maxAge),
   };
 }
 
@@ -74,7 +72,7 @@ export function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
       <TextField
         label="Maximum age"
         placeholder="None"
-        hint="Such as 15m. A delivery fails instead of being sent later than this after its event was published. This includes those that already wait."
+        hint="Such as 15m. A delivery fails instead of being sent later than this after its event was published, or its delay ended. This includes those that already wait."
         value={draft.maxAge}
         onChange={(maxAge) => change({ maxAge })}
         error={errorAt("retry.max_age")}

@@ -2,8 +2,10 @@ import { useMutation } from "@tanstack/react-query";
 import { type SyntheticEvent, useState } from "react";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { ignoresTimes, TIMES_NEED_UPGRADE } from "#sdk/deliveries/older-server.ts";
 import { weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
+import { fromTimeInput } from "../../admin/plan.tsx";
 import { useIsUnedited } from "../../ui/form-error.tsx";
 import { toast } from "../../ui/toast.tsx";
 import { type Draft, type FieldsProps } from "../destinations/draft.ts";
@@ -32,13 +34,17 @@ interface FormOptions {
 export function useSubscriptionForm(options: FormOptions) {
   const { original, draft, setDraft, paths, needsSecret = true } = options;
   const [isChecked, setChecked] = useState(false);
-  const { subscription, secret, problems: unreadable } = readDraft(draft);
+  const { subscription, secret, startTime, problems: unreadable } = readDraft(draft);
   const problems = new Map([...unreadable, ...(options.problems ?? [])]);
   const save = useMutation({
     gcTime: 0,
     async mutationFn(): Promise<{ name: string; newSecret: string }> {
       if (original === undefined) {
-        const request = { subscriptionId: draft.id, subscription, secret };
+        const request = { subscriptionId: draft.id, subscription, secret, startTime };
+        if (startTime || subscription.delay) {
+          const validated = await api.subscriptions.createSubscription({ ...request, validateOnly: true });
+          if (ignoresTimes(request, validated.subscription!)) throw new Error(TIMES_NEED_UPGRADE);
+        }
         const created = await api.subscriptions.createSubscription(request);
         const newSecret = needsSecret && secret === "" ? created.secret : "";
         return { name: created.subscription?.name ?? "", newSecret };
@@ -57,7 +63,7 @@ export function useSubscriptionForm(options: FormOptions) {
   });
 
   const { destination, ...common } = subscription;
-  const values = { ...common, [draft.kind]: destination.value, subscriptionId: draft.id, secret };
+  const values = { ...common, [draft.kind]: destination.value, subscriptionId: draft.id, secret, startTime };
   const isUnedited = useIsUnedited(save.error, values);
   const violations = (weirErrorOf(save.error)?.violations ?? [])
     .map(({ field, description }) => ({ path: field.replace(/^subscription\./, ""), description }))
@@ -97,10 +103,13 @@ function readDraft(draft: Draft) {
     description: draft.description,
     filter: draft.filter.trim(),
     ordered: draft.ordered,
+    delay: parser.optionalDuration("delay", draft.delay),
     retry: readRetry(draft, parser),
     destination: kind.read(draft, parser),
   };
-  return { subscription, secret: kind.secretOf?.(draft) ?? "", problems: parser.problems };
+  const startTime = fromTimeInput(draft.startTime);
+  if (draft.startTime !== "" && !startTime) parser.problems.set("start_time", "Enter a valid date and time.");
+  return { subscription, startTime, secret: kind.secretOf?.(draft) ?? "", problems: parser.problems };
 }
 
 /** The value at a field path such as "webhook.max_in_flight" or "retry.delays[2]", or the nearest one that contains it. */
