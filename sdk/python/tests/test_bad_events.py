@@ -52,7 +52,54 @@ def test_a_handler_rejects_or_delays_and_on_error_is_told(
     assert caplog.text.count("on_error failed") == 2
 
 
+def test_a_postponement_is_no_failure(
+    client: weir.Client, consuming: Consuming, source: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    name, due = subscribe(client, source, "ab"), datetime.now(UTC).replace(microsecond=0) + timedelta(60)
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        raise weir.PostponeDelivery(until=due)
+
+    with consuming(name, handle):
+        until(lambda: all(each.schedule_time or each.attempt_count for each in deliveries(client, name)))
+    found = [
+        (each.attempt_count, each.schedule_time and each.schedule_time.to_datetime())
+        for each in deliveries(client, name)
+    ]
+    assert (found, caplog.text) == ([(0, due)] * 2, "")
+
+
+def test_a_refused_postponement_is_a_failed_attempt(
+    client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    def as_older_server(body: bytes, forward: Forward) -> Answer:
+        answer = forward(body)
+        response = pb.PullDeliveriesResponse.from_binary(answer.body)
+        response.accepts_acks = False
+        return Answer(200, response.to_binary(), answer.headers)
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        postponement = weir.PostponeDelivery(delay=60)
+        # As if this machine's clock were far ahead.
+        postponement.until += timedelta(100)
+        raise postponement
+
+    name = subscribe(client, source, "a", attempts=2)
+    proxy.faults["PullDeliveries"].append(as_older_server)
+    with consuming(name, handle):
+        until(lambda: count(client, name, FAILED))
+    assert caplog.text.count("cannot be postponed") == 2
+    assert "needs Weir 0.7" in caplog.text
+    assert "at most 90 days" in last_error(by_id(client, name)["a"])
+
+
 def test_bad_options_are_refused(client: weir.Client) -> None:
+    with pytest.raises(ValueError, match="at most 90 days"):
+        weir.PostponeDelivery(delay=86_400_000)
+    with pytest.raises(ValueError, match="time zone"):
+        weir.PostponeDelivery(until=datetime.fromisoformat("2030-01-01"))
+    with pytest.raises(TypeError, match="takes either"):
+        weir.PostponeDelivery(until=datetime.now(UTC), delay=1)
     with pytest.raises(ValueError, match="delay must be"):
         weir.RetryDelivery("Milliseconds", delay=600_000)
     with pytest.raises(ValueError, match="stop_timeout must be"):

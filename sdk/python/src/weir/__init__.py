@@ -5,7 +5,7 @@ from ._causes import cause_extensions
 from ._client import Client
 from ._errors import Violation, WeirError
 from ._event import Event
-from ._handler import AsyncDelivery, Delivery, RejectDelivery, RetryDelivery
+from ._handler import AsyncDelivery, Delivery, PostponeDelivery, RejectDelivery, RetryDelivery
 from ._new_event import NewEvent
 from ._publish import BatchError, PublishError
 from .gen.weir.v1.event_pb import Receipt
@@ -18,6 +18,7 @@ __all__ = [
     "Delivery",
     "Event",
     "NewEvent",
+    "PostponeDelivery",
     "PublishError",
     "Receipt",
     "RejectDelivery",

@@ -100,8 +100,8 @@ class Client(BaseClient):
         """Calls `handler` for each delivery of a pull subscription, given by id or name, in threads.
 
         Returning acknowledges the delivery. Raising records a failed attempt, which Weir retries; see also
-        RejectDelivery and RetryDelivery. Errors and lost leases go to `on_error`, or else to the log. Outages are
-        waited out.
+        RejectDelivery, RetryDelivery and PostponeDelivery. Errors and lost leases go to `on_error`, or else to the log.
+        Outages are waited out.
 
         `concurrency` handlers run at once, 10 by default; add `prefetch=True` to keep quick ones busy. Without that, it
         also limits the deliveries that are held, so each handler waits for Weir between two events.

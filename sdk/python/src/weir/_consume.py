@@ -91,7 +91,7 @@ class Consumer:
         self.watch, self.seen_blocked, self.catch_up_until = EventLoopWatch(), 0.0, 0.0
         calls = Calls(self.service, self.subscription, self.tasks, self.should_retry, self.should_stop)
         self.leases = Leases(calls, self.watch, self.is_async, self.notify_loss)
-        self.results = Results(calls, self.leases, self.free_slot)
+        self.results = Results(calls, self.leases, self.free_slot, self.notify)
         self.puller = Puller(calls, self.leases, self.results, self.receive)
         # The user's code runs outside the task group, which would wait for it.
         self.handler_tasks: set[asyncio.Task[None]] = set()
@@ -291,7 +291,8 @@ class Consumer:
                 self.free_slot(lease)
                 raise
             result = result_of(error)
-            self.notify(error, lease)
+            if result.until is None:
+                self.notify(error, lease)
             if not isinstance(error, Exception) and not is_cancelled:
                 self.fail(error)
         finally:

@@ -3,15 +3,18 @@
 import asyncio
 import contextvars
 import inspect
+import math
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from queue import SimpleQueue
 
 MAX_RETRY_DELAY = 86400
+MAX_POSTPONEMENT = 90 * 86400
 
 
 @dataclass(frozen=True)
@@ -50,6 +53,27 @@ class RetryDelivery(Exception):  # noqa: N818
             raise ValueError(f"delay must be a number of seconds from 0 to {MAX_RETRY_DELAY}, not {delay!r}.")
         super().__init__(message)
         self.delay = delay
+
+
+class PostponeDelivery(Exception):  # noqa: N818
+    """Raised by a handler to get the event again at `until`, or after `delay` seconds, within 90 days.
+
+    It uses no attempt, and is neither logged nor a failure. Weir waits for at least a second, and later events of an
+    ordered key wait too. If the time is beyond the subscription's maximum age, the delivery expires at once.
+    """
+
+    def __init__(self, *, until: datetime | None = None, delay: float | None = None) -> None:
+        now = datetime.now(UTC)
+        if isinstance(until, datetime) and delay is None:
+            if until.utcoffset() is None:
+                raise ValueError("until must have a time zone, as in datetime.now(UTC).")
+            delay = (until - now).total_seconds()
+        elif until is not None or isinstance(delay, bool) or not isinstance(delay, int | float) or math.isnan(delay):
+            raise TypeError("PostponeDelivery takes either until with a datetime, or delay with a number of seconds.")
+        if delay > MAX_POSTPONEMENT:
+            raise ValueError("A delivery can be postponed by at most 90 days.")
+        super().__init__("The handler postponed the delivery.")
+        self.until = now + timedelta(seconds=max(delay, 0))
 
 
 def check_callback(name: str, function: Callable[..., object], first_argument: str, *, is_async: bool) -> None:

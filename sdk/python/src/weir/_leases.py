@@ -46,6 +46,8 @@ class Pull:
     seconds: float
     received: float
     may_release: bool
+    may_postpone: bool
+    """False for a server of Weir 0.6, which would hand a postponed delivery out again at once."""
     extended: dict[str, "Lease"] = field(default_factory=dict)
     extending: asyncio.Task[None] = field(init=False)
 
@@ -90,7 +92,7 @@ class Leases:
         now, seconds = time.monotonic(), (response.lease or Duration()).to_seconds()
         # The leases began near the end of the call, but its response may have waited while the event loop was blocked.
         term = Term(now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
-        pull, last = Pull(seconds, now, response.may_prefetch), None
+        pull, last = Pull(seconds, now, response.may_prefetch, response.accepts_acks), None
         for each in response.deliveries:
             delivery = (AsyncDelivery if self.is_async else Delivery)(each.name, each.attempt)
             last = pull.extended[each.ack_id] = Lease(each, delivery, pull, term, last if each.continues_run else None)

@@ -6,14 +6,15 @@ import time
 import traceback
 from collections import Counter, defaultdict
 from collections.abc import Callable
+from datetime import datetime
 from itertools import islice
 from typing import Literal, NamedTuple
 
 from connectrpc.code import Code
-from protobuf.wkt import Duration
+from protobuf.wkt import Duration, Timestamp
 
 from ._errors import WeirError, backoff, decoded_errors
-from ._handler import RejectDelivery, RetryDelivery
+from ._handler import PostponeDelivery, RejectDelivery, RetryDelivery
 from ._leases import Calls, Lease, Leases
 from .gen.weir.v1 import delivery_pb as pb
 
@@ -34,12 +35,16 @@ class Result(NamedTuple):
     kind: Literal["ack", "nack", "reject", "release"]
     error: str = ""
     delay: float | None = None
+    until: datetime | None = None
+    """Makes a release a postponement."""
 
 
 ACK, RELEASE = Result("ack"), Result("release")
 
 
 def result_of(error: BaseException) -> Result:
+    if isinstance(error, PostponeDelivery):
+        return Result("release", until=error.until)
     delay = error.delay if isinstance(error, RetryDelivery) else None
     return Result("reject" if isinstance(error, RejectDelivery) else "nack", describe(error), delay)
 
@@ -65,8 +70,14 @@ def describe(error: BaseException) -> str:
 class Results:
     """Each call begins with the oldest unconfirmed result of its kind, so a run is acknowledged in order."""
 
-    def __init__(self, calls: Calls, leases: Leases, on_reported: Callable[[Lease], None]) -> None:
-        self.calls, self.leases, self.on_reported = calls, leases, on_reported
+    def __init__(
+        self,
+        calls: Calls,
+        leases: Leases,
+        on_reported: Callable[[Lease], None],
+        on_refusal: Callable[[Exception, Lease], None],
+    ) -> None:
+        self.calls, self.leases, self.on_reported, self.on_refusal = calls, leases, on_reported, on_refusal
         # The results that the consumer waits for, each with the time at which it was added.
         self.unreported: dict[Lease, float] = {}
         # The results that Weir has not confirmed, oldest first, each with the number of times that it was sent.
@@ -77,7 +88,15 @@ class Results:
     def add(self, lease: Lease, result: Result) -> None:
         """Also for a lost lease, because Weir accepts a result until it has recorded the expiry."""
         lease.stop_extending()
+        if result.until is not None and not lease.pull.may_postpone:
+            result = self.refuse(lease, "It needs Weir 0.7 or newer.")
         self.unreported[lease], self.queues[result][lease] = time.monotonic(), 0
+
+    def refuse(self, lease: Lease, reason: str) -> Result:
+        """A refused postponement is a failed attempt. It must not stop the consumer, as other permanent errors do."""
+        error = RuntimeError(f"The delivery cannot be postponed. {reason}")
+        self.on_refusal(error, lease)
+        return result_of(error)
 
     def ready_acks(self) -> list[Lease]:
         """Those that a pull could carry now."""
@@ -129,6 +148,11 @@ class Results:
                 self.confirm(result, batch, await self.send(result, self.begin(result, batch)))
                 break
             except WeirError as error:
+                if result.until is not None and error.code in (Code.INVALID_ARGUMENT, Code.FAILED_PRECONDITION):
+                    for lease in awaited:
+                        del queue[lease]
+                        self.add(lease, self.refuse(lease, str(error)))
+                    break
                 if self.calls.should_retry(error, "report a result to"):
                     await asyncio.sleep(min(backoff(failures, error.retry_after), self.time_left(awaited[-1], result)))
                     failures += 1
@@ -155,7 +179,8 @@ class Results:
                     ack = pb.AckDeliveriesRequest(subscription=name, ack_ids=ids)
                     return (await service.ack_deliveries(ack)).expired_ack_ids
                 if result.kind == "release":
-                    release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids)
+                    due = None if result.until is None else Timestamp.from_datetime(result.until)
+                    release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, due_time=due)
                     return (await service.release_deliveries(release)).expired_ack_ids
                 if result.kind == "reject":
                     rejection = pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text)
