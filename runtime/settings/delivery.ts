@@ -94,7 +94,8 @@ export const DELIVERY: Group<DeliveryConfig, WithPool<DeliveryConfig>> = {
       schema: duration("1s", "3650d"),
       default: "30d",
       unit: "duration",
-      description: "A delivery that has waited this long fails as EXPIRED.",
+      description:
+        "A delivery that has waited this long fails as EXPIRED. For a scheduled one, it counts from when that is due.",
     },
     deliveredMs: {
       name: "WEIR_DELIVERY_RETENTION",

@@ -20,7 +20,7 @@ export interface ConsumedDelivery {
 
 /**
  * Processes one event. Returning acknowledges it. Throwing records a failed attempt, which Weir retries on the subscription's
- * schedule, unless the error is a `RejectDelivery` or a `RetryDelivery`.
+ * schedule, unless the error is a `RejectDelivery`, a `RetryDelivery` or a `PostponeDelivery`.
  */
 export type ConsumeHandler<Data = unknown, Events = unknown> = (
   event: TypedEvent<Events, PlainEvent<Data>>,

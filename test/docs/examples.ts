@@ -189,7 +189,12 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /"type":"com\.acme\.parcel\.packed"/,
     },
   ],
+  "docs/guides/delivering-later.md": [
+    { has: "--delay", after: "weir subscriptions delete reminders --yes", prints: /^Delay +1d$/m },
+    ...notRun("It needs the reader's orders, and a day.", "PostponeDelivery"),
+  ],
   "docs/guides/recovery.md": [
+    { has: "order-history", after: "weir subscriptions delete order-history --yes", prints: /^Catch-up /m },
     { has: "--mode missing", prints: /--yes/ },
     { has: "deliveries cancel", prints: /^To cancel +\d/m },
     { has: "--mode undo-cancel", prints: /^Cancelled since /m },

@@ -64,12 +64,12 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   },
   "weir.deliveries.backlog": {
     unit: "{delivery}",
-    help: "Pending and retrying deliveries, by their subscription's state. Counting stops at 1,000,000.",
+    help: "Pending and retrying deliveries that are not scheduled, by their subscription's state. Counting stops at 1,000,000.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.deliveries.oldest.age": {
     unit: "s",
-    help: "The age of the oldest pending or retrying delivery, by its subscription's state; 0 if there is none.",
+    help: "How long the oldest delivery has been in the backlog, by its subscription's state; 0 if there is none.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.deliveries.failed": {

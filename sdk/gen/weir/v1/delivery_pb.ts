@@ -46,7 +46,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
 
   /**
    * Why it failed or was cancelled: REJECTED (a 4xx status, or RejectDeliveries), RETRIES_EXHAUSTED, EXPIRED (older than
-   * retry.max_age, ordered and with no retry before that age, or unfinished for 30 days), EVENT_REMOVED, EVENT_ERASED, CANCELLED,
+   * retry.max_age, ordered and with no retry before that age, or in the backlog for 30 days), EVENT_REMOVED, EVENT_ERASED, CANCELLED,
    * SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the event).
    * A leased delivery has CANCELLED if CancelDeliveries selected it: it is cancelled unless the client acknowledges it.
    *
@@ -63,7 +63,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
 
   /**
    * When the next attempt is due, or a pull lease ends. Absent if the delivery is finished or waits for an earlier
-   * delivery of its partition key.
+   * delivery of its partition key. If schedule_time is set, no attempt comes before that.
    *
    * @generated from field: google.protobuf.Timestamp next_attempt_time = 6;
    */
@@ -2022,8 +2022,8 @@ export const DeliveryService: GenService<{
     output: typeof ExplainDeliveryResponseSchema;
   },
   /**
-   * Sends a delivery again. A finished one joins the end of the queue with a fresh retry schedule, and a retrying one
-   * becomes due now. The webhook-id stays the same.
+   * Sends a delivery again. A finished one joins the end of the queue with a fresh retry schedule, and a retrying or
+   * scheduled one becomes due now, in its key's order. The webhook-id stays the same.
    *
    * Errors: FAILED_PRECONDITION (TYPE_NOT_PUBLIC) for a tenant's delivery whose type is no longer public.
    *
@@ -2174,7 +2174,8 @@ export const DeliveryService: GenService<{
   },
   /**
    * Gives back leased deliveries that the client has not begun to process. They use no attempt, and keep their places in the
-   * queue. Those that CancelDeliveries selected meanwhile are cancelled. Servers of Weir 0.5 lack this method.
+   * queue. Those that CancelDeliveries selected meanwhile are cancelled. With due_time, it postpones them. Servers of Weir 0.5
+   * lack this method.
    *
    * @generated from rpc weir.v1.DeliveryService.ReleaseDeliveries
    */

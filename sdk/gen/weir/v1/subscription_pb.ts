@@ -632,7 +632,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
    * delivery then fails as EXPIRED within a minute, even if the subscription is paused. The age of a delivery that a
    * recovery or RetryDelivery queues counts from then. A change also applies to the deliveries that already wait.
    *
-   * From 1 s to 30 days. Default: none.
+   * With a delay, the age counts from its end. From 1 s to 30 days. Default: none.
    *
    * @generated from field: google.protobuf.Duration max_age = 4;
    */
@@ -1934,8 +1934,8 @@ export const SignatureSchema: GenEnum<Signature> = /*@__PURE__*/
  */
 export const SubscriptionService: GenService<{
   /**
-   * Creates a subscription. Events stored after the call returns are delivered; events stored before the call are not
-   * (StartRecovery can backfill them). Also needs the scope events.read. What a tenant's webhook leaves unset is filled
+   * Creates a subscription. Events stored after the call returns are delivered; events stored before the call are not,
+   * unless it has a start_time. Also needs the scope events.read. What a tenant's webhook leaves unset is filled
    * from WEIR_TENANT_WEBHOOK_DEFAULTS.
    *
    * Errors: ALREADY_EXISTS (SUBSCRIPTION_EXISTS); RESOURCE_EXHAUSTED (SUBSCRIPTION_LIMIT, TENANT_LIMIT); FAILED_PRECONDITION
