@@ -20,10 +20,13 @@ export interface DeliveryPlatform extends AsyncDisposable {
   analyze(): Promise<void>;
 }
 
+/** SQL: the `event_hash` of a delivery for a row of events.event. */
+export const EVENT_HASH = `left(encode(sha256(convert_to(source, 'UTF8') || '\\x00'::bytea || convert_to(id, 'UTF8')), 'hex'), 32)::uuid`;
+
 const QUEUE_BACKLOG = `
 insert into delivery.delivery (subscription, source, event_id, occurred_at, event_hash, data_size)
 select (select key from delivery.subscription where id = $1), source, id, occurred_at,
-  left(encode(sha256(convert_to(source, 'UTF8') || '\\x00'::bytea || convert_to(id, 'UTF8')), 'hex'), 32)::uuid, data_size
+  ${EVENT_HASH}, data_size
 from events.event order by occurred_at limit $2`;
 
 /** Starts Weir with this many stored events. */
@@ -31,16 +34,7 @@ export async function startDeliveryPlatform(events: number): Promise<DeliveryPla
   await using stack = new AsyncDisposableStack();
   // The other roles would spend the run indexing and rolling up the events that were inserted in bulk.
   const platform = stack.use(await startPlatform({ env: { WEIR_WORKER_ROLES: "persist,deliver" } }));
-  const db = stack.use(
-    createDatabase({
-      url: platform.databaseUrl,
-      poolSize: 1,
-      applicationName: "weir bench",
-      statementTimeoutMs: 600_000,
-      connectTimeoutMs: 600_000,
-      logger: silentLogger,
-    }),
-  );
+  const db = stack.use(openBulkDatabase(platform.databaseUrl));
   const clients = createClients(platform.baseUrl, platform.token);
   await storeEvents(db, events);
   const owned = stack.move();
@@ -63,8 +57,20 @@ export async function startDeliveryPlatform(events: number): Promise<DeliveryPla
   };
 }
 
+/** Opens one connection, for statements that can take minutes. */
+export function openBulkDatabase(url: string): Database {
+  return createDatabase({
+    url,
+    poolSize: 1,
+    applicationName: "weir bench",
+    statementTimeoutMs: 600_000,
+    connectTimeoutMs: 600_000,
+    logger: silentLogger,
+  });
+}
+
 /** Stores one event and copies its row, a microsecond apart. The copies have no search terms, which delivery never reads. */
-async function storeEvents(db: Database, count: number): Promise<void> {
+export async function storeEvents(db: Database, count: number): Promise<void> {
   const [sample] = createEvents(0, 1);
   const event = { ...sample!.event, time: parseTimestamp(new Date().toISOString()) };
   const position = { topic: "bench", partition: 1_000, offset: 0n };
