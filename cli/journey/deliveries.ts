@@ -20,8 +20,10 @@ const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red"
 
 /** Describes a delivery in one line, followed by an indented line for each attempt, and by why it expired if it did. */
 export function describeDelivery(delivery: Delivery): string {
-  const { name, failureReason, nextAttemptTime, leased, attempts } = delivery;
-  const next = nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
+  const { name, failureReason, nextAttemptTime, scheduleTime, leased, attempts } = delivery;
+  const next = scheduleTime
+    ? `, scheduled for ${formatTime(scheduleTime)}`
+    : nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
   const summary = `${withoutControls(name)}: ${describeState(delivery)}${next ?? ""}`;
   const advice =
     failureReason === "EXPIRED"
@@ -45,6 +47,7 @@ export function deliveryAsJson(delivery: Delivery): object {
     failureReason,
     attemptCount,
     nextAttemptTime: formatTime(delivery.nextAttemptTime),
+    scheduleTime: formatTime(delivery.scheduleTime),
     endTime: formatTime(delivery.endTime),
     leased,
     webhookId,
