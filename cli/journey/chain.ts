@@ -13,7 +13,7 @@ import { withoutControls } from "../output/control-characters.ts";
 import { deliveryAsJson, unsuccessfulAsJson } from "./deliveries.ts";
 import { type Found, timeOf } from "./explain.ts";
 
-const COLOURS = { done: "green", waiting: "yellow", stopped: "red" } as const;
+const COLOURS = { done: "green", scheduled: "cyan", waiting: "yellow", stopped: "red" } as const;
 
 /**
  * Returns an event's chain, or undefined if it is in none, it is not stored or the server is too old. Any other failure

@@ -1,3 +1,5 @@
+import { timestampDate } from "@bufbuild/protobuf/wkt";
+
 import { type Attempt, DeliveryState } from "../gen/weir/v1/delivery_pb.ts";
 import { type ChainEvent, type GetEventChainResponse } from "../gen/weir/v1/search_pb.ts";
 
@@ -9,7 +11,7 @@ export interface ChainDelivery {
   readonly name: string;
   /** Such as "to mail: failed, SMTP 550". It can have any character that a receiver sent. */
   readonly text: string;
-  readonly progress: "done" | "waiting" | "stopped";
+  readonly progress: "done" | "scheduled" | "waiting" | "stopped";
   /** Whether RetryDelivery would move the chain on. */
   readonly canRetry: boolean;
 }
@@ -34,7 +36,11 @@ export function deliveriesIn({ deliveries, unsuccessfulDeliveries }: ChainEvent)
     ...unsuccessfulDeliveries.map((each) =>
       describe(each.subscription, each.state, each.failureReason, false),
     ),
-    ...deliveries.map(({ name, state, failureReason, attempts }) => {
+    ...deliveries.map(({ name, state, failureReason, attempts, scheduleTime }): ChainDelivery => {
+      if (scheduleTime) {
+        const text = `to ${receiverOf(name)}: scheduled for ${timestampDate(scheduleTime).toISOString()}`;
+        return { name, text, progress: "scheduled", canRetry: false };
+      }
       const why =
         state === DeliveryState.CANCELLED ? failureReason : errorOf(attempts.at(-1)) || failureReason;
       return describe(name, state, why, failureReason !== "SUBSCRIPTION_DELETED");
@@ -58,10 +64,13 @@ export function stopsOf({ events }: GetEventChainResponse): ChainDelivery[] {
 
 function describe(name: string, state: DeliveryState, why: string, exists: boolean): ChainDelivery {
   const [word, progress] = STATES[state] ?? ["unknown", "waiting"];
-  const receiver = name.replace(/^(?:tenants\/([^/]+\/))?subscriptions\/([^/]+).*/, "$1$2");
   const hasFailed = progress === "stopped" || state === DeliveryState.RETRYING;
-  const text = `to ${receiver}: ${word}${hasFailed && why !== "" ? `, ${why}` : ""}`;
+  const text = `to ${receiverOf(name)}: ${word}${hasFailed && why !== "" ? `, ${why}` : ""}`;
   return { name, text, progress, canRetry: hasFailed && exists };
+}
+
+function receiverOf(name: string): string {
+  return name.replace(/^(?:tenants\/([^/]+\/))?subscriptions\/([^/]+).*/, "$1$2");
 }
 
 function errorOf(attempt: Attempt | undefined): string {

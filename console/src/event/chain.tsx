@@ -15,6 +15,7 @@ import { Time } from "../ui/time.tsx";
 
 const LOOKS = {
   done: { Icon: Check, tone: "success" },
+  scheduled: { Icon: Clock, tone: "info" },
   waiting: { Icon: Clock, tone: "warning" },
   stopped: { Icon: X, tone: "danger" },
 } as const;
