@@ -191,7 +191,7 @@ def test_an_attempt_has_the_causes_of_its_error(client: weir.Client, consuming: 
     with consuming(name := subscribe(client, source, "a"), handle):
         until(lambda: last_error(by_id(client, name)["a"]))
     causes = last_error(by_id(client, name)["a"]).split("; caused by ")
-    assert causes == ["TimeoutError: a", "ExceptionGroup: b (2 sub-exceptions)", "OSError: c", "OSError: d"]
+    assert causes == ["TimeoutError: a", "ExceptionGroup: b (2 sub-exceptions); [1] OSError: c; [2] OSError: d"]
 
 
 def test_a_context_survives_a_long_message_and_a_cycle_unless_it_is_suppressed() -> None:

@@ -26,7 +26,6 @@ MAX_CARRY = 1
 # What Weir keeps of an error.
 MAX_ERROR_BYTES = 4096
 MAX_ERRORS = 10
-SEPARATOR = b"; caused by "
 
 
 class Result(NamedTuple):
@@ -51,20 +50,23 @@ def result_of(error: BaseException) -> Result:
 
 def describe(error: BaseException) -> str:
     """The error, followed by the causes and group members that its traceback would show."""
-    errors, texts = [error], []
-    # The loop also visits what it appends.
-    for each in islice(errors, MAX_ERRORS):
+    seen: list[BaseException] = []
+    texts: list[bytes] = []
+
+    def visit(each: BaseException | None, prefix: str) -> None:
+        if each is None or len(seen) == MAX_ERRORS or any(each is other for other in seen):
+            return
+        seen.append(each)
         text = "".join(traceback.format_exception_only(each)).strip().removeprefix(f"{RejectDelivery.__module__}.")
-        texts.append(text.encode(errors="replace"))
-        members = each.exceptions[:MAX_ERRORS] if isinstance(each, BaseExceptionGroup) else ()
-        for cause in (*members, each.__cause__ if each.__suppress_context__ else each.__context__):
-            if cause is not None and not any(cause is seen for seen in errors):
-                errors.append(cause)
-    if len(SEPARATOR.join(texts)) > MAX_ERROR_BYTES:
-        # A long message must leave room for its causes.
-        share = (MAX_ERROR_BYTES + len(SEPARATOR)) // len(texts) - len(SEPARATOR)
-        texts = [text[:share] for text in texts]
-    return SEPARATOR.join(texts).decode(errors="ignore")
+        texts.append((prefix + text).encode(errors="replace"))
+        visit(each.__cause__ if each.__suppress_context__ else each.__context__, "; caused by ")
+        for number, member in enumerate(each.exceptions if isinstance(each, BaseExceptionGroup) else (), 1):
+            visit(member, f"; [{number}] ")
+
+    visit(error, "")
+    # A long message must leave room for its causes.
+    share = MAX_ERROR_BYTES // len(texts) if sum(map(len, texts)) > MAX_ERROR_BYTES else None
+    return b"".join(text[:share] for text in texts).decode(errors="ignore")
 
 
 class Results:
