@@ -1,3 +1,5 @@
+import { IS } from "../schema/delivery-states.ts";
+
 // An unfinished delivery is either scheduled or in the backlog. It is scheduled until its `not_before`, and while the first
 // delivery of its order key is. Every expression here is about the row `delivery`, or the deliveries of the row `subscription`.
 
@@ -25,7 +27,7 @@ export function isInBacklogSince(time: string): string {
   return `${IS_UNFINISHED} and ${OWN_START} < ${time} and ${isKeyFreeSince(time)}`;
 }
 
-/** Telling whether a delivery waits behind a scheduled one takes a lookup, so no more than this many are examined. */
+/** Telling whether a delivery waits behind a scheduled one means reading its row, so no more than this many are examined. */
 const MAX_EXAMINED = 100_000;
 
 /** The unfinished deliveries whose own time has come, or has not, in the order of those times. */
@@ -37,11 +39,17 @@ const byOwnStart = (comparison: "<=" | ">", limit: number): string => `(
 /** SQL: whether deliveries may be waiting behind scheduled ones. Counts then stop at {@link MAX_EXAMINED}. */
 const MAY_WAIT_BEHIND = `(subscription.ordered and exists (select from ${byOwnStart(">", 1)}))`;
 
+/** The deliveries whose own time has come, counted for each order key, so that a long queue of one key takes one lookup. */
+const byKey = (limit: number): string => `(
+  select count, ${isKeyFreeSince("statement_timestamp()")} as is_free
+  from (select subscription, order_key, count(*) from ${byOwnStart("<=", Math.min(limit, MAX_EXAMINED))} group by 1, 2) as delivery
+  offset 0) as keys`;
+
 /** SQL: a row for each delivery in the backlog, up to `limit`. */
 export function selectBacklog(limit: number): string {
   return `select from ${byOwnStart("<=", limit)} where not ${MAY_WAIT_BEHIND}
     union all
-    select from ${byOwnStart("<=", Math.min(limit, MAX_EXAMINED))} where ${MAY_WAIT_BEHIND} and ${SCHEDULED_UNTIL} is null`;
+    select from ${byKey(limit)}, generate_series(1, count) where ${MAY_WAIT_BEHIND} and is_free`;
 }
 
 /** How many deliveries of a subscription are unfinished. A count that is capped is too low. */
@@ -61,14 +69,16 @@ export function countUnfinished(limit: number, scheduledLimit: number): string {
     from (select count(*) as later from ${byOwnStart(">", scheduledLimit)}) as own, (
       select * from (select count(*), 0, count(*) = ${limit} from ${byOwnStart("<=", limit)} offset 0) as plain where not ${MAY_WAIT_BEHIND}
       union all
-      select * from (select count(*), count(${SCHEDULED_UNTIL}), count(*) = ${examined} from ${byOwnStart("<=", examined)} offset 0) as looked_up
-      where ${MAY_WAIT_BEHIND}
+      select * from (
+        select coalesce(sum(count), 0), coalesce(sum(count) filter (where not is_free), 0), (sum(count) = ${examined}) is true
+        from ${byKey(limit)} offset 0
+      ) as looked_up where ${MAY_WAIT_BEHIND}
     ) as others (total, behind, is_capped))`;
 }
 
 /**
- * SQL: when the oldest delivery in the backlog joined it. One that waited behind a scheduled delivery joined together with that
- * one, so it is passed over.
+ * SQL: when the oldest delivery in the backlog joined it. The first delivery of an order key stands for those behind it, which
+ * have not been in the backlog while it was scheduled.
  */
 export const BACKLOG_SINCE: string = `(
-  select ${OWN_START} from ${byOwnStart("<=", MAX_EXAMINED)} where ${isKeyFreeSince(OWN_START)} limit 1)`;
+  select ${OWN_START} from ${byOwnStart("<=", MAX_EXAMINED)} where not ${IS.parked} and ${isKeyFreeSince(OWN_START)} limit 1)`;
