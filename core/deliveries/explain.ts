@@ -36,6 +36,8 @@ export interface Circumstances {
   readonly isOwnerless: boolean;
   /** It was created after the event was stored. */
   readonly isLater: boolean;
+  /** It is still catching up from a start time that covers the event. */
+  readonly isCatchingUp?: boolean;
   /** It was changed after the event was stored. */
   readonly isChanged: boolean;
   /** Retention may have removed a delivery of the event. */
@@ -87,12 +89,13 @@ function explainUnsuccessful(outcome: Outcome, obstacle: Explanation | undefined
 
 function withHistory(
   obstacle: Explanation | undefined,
-  { visibility, isLater, isChanged, mayBePurged, unsuccessful }: Circumstances,
+  { visibility, isLater, isCatchingUp, isChanged, mayBePurged, unsuccessful }: Circumstances,
 ): Explanation {
   // A backfill gives even a later subscription a delivery, which retention then removes.
   if (isLater && !mayBePurged) {
+    const remedy = isCatchingUp ? "It is catching up from its start time, and will get the event." : BACKFILL;
     const outlook =
-      obstacle === undefined ? BACKFILL : `A recovery would not send it either. ${obstacle.message}`;
+      obstacle === undefined ? remedy : `A recovery would not send it either. ${obstacle.message}`;
     return {
       reason: "LATER_SUBSCRIPTION",
       message: `The subscription was created after the event was stored. ${outlook}`,

@@ -1,7 +1,10 @@
+import { and, eq, lte } from "../db/drizzle.ts";
+import { type Orm } from "../db/orm.ts";
 import { RollbackError } from "../db/tx.ts";
+import { recoveries } from "../schema/tables/recoveries.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { type CatchUp } from "../subscriptions/read.ts";
-import { startRecovery } from "./store.ts";
+import { IS_RUNNING, startRecovery } from "./store.ts";
 
 /** The subscription's tenant has as many running recoveries as it may. */
 export class RecoveryLimitError extends RollbackError {}
@@ -29,4 +32,18 @@ export async function startCatchUp(
   const started = await startRecovery(locked, range, startedBy, limit);
   if (started === "limit") throw new RecoveryLimitError("Too many running recoveries.");
   return { recovery: String(started.recovery.id), readTime: String(since), queued: "0" };
+}
+
+/** Whether a subscription has a running catch-up that covers an event time. */
+export async function isCatchingUpOn(
+  reader: Pick<Orm, "select">,
+  key: number,
+  time: bigint,
+): Promise<boolean> {
+  const { id, subscription, isCatchUp, since } = recoveries;
+  const found = await reader
+    .select({ id })
+    .from(recoveries)
+    .where(and(eq(subscription, key), IS_RUNNING, isCatchUp, lte(since, time)));
+  return found.length > 0;
 }

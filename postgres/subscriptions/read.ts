@@ -163,7 +163,7 @@ export function listConditions(db: Database, signal: AbortSignal): Promise<reado
     .orderBy(subscriptions.tenant, subscriptions.id);
 }
 
-/** Returns these subscriptions as the operator sees them, with a low limit on counting. It does not count scheduled deliveries. */
+/** Returns these subscriptions as the operator sees them, with a low limit on counting. `scheduled` only says whether there are any. */
 export function readForStatus(
   db: Database,
   rows: readonly ConditionRow[],
@@ -261,7 +261,7 @@ async function selectViews(
       condition: conditionOf(selection, restriction),
       worker: sql<string | null>`case when ${queues.leaseUntil} > now() then ${queues.owner} end`,
       missingKey: sql<MissingKey | null>`${sql.raw(restriction.tenant === undefined ? MISSING_KEY : "null")}`,
-      unfinished: sql<UnfinishedCounts>`${sql.raw(countUnfinished(countLimit, countsScheduled ? countLimit : 0))}`,
+      unfinished: sql<UnfinishedCounts>`${sql.raw(countUnfinished(countLimit, countsScheduled ? countLimit : 1))}`,
       catchUp: sql<CatchUp | null>`${sql.raw(CATCH_UP)}`,
       oldestPending: sql.raw(BACKLOG_SINCE).mapWith(deliveries.createdAt),
       failed: countIn(isFailed(restriction)),

@@ -17,6 +17,7 @@ import { findErasedTime } from "#postgres/erasures/list.ts";
 import { readVisibility } from "#postgres/event-types/public-types.ts";
 import { factsByName } from "#postgres/journey/facts.ts";
 import { findUnsuccessful, wasRecording } from "#postgres/journey/unsuccessful.ts";
+import { isCatchingUpOn } from "#postgres/recoveries/catch-up.ts";
 import { readPurges } from "#postgres/recoveries/purges.ts";
 import { findKeptEvent } from "#postgres/retention/kept-events.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
@@ -102,6 +103,7 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
     visibility,
     isOwnerless: reader === undefined && !isKept && (await isOwnerless(sources, event, visibility)),
     isLater: subscription.createdAt > storedAt,
+    isCatchingUp: await isCatchingUpOn(ormRead(database, signal), subscription.key, exact.time),
     isChanged: subscription.updatedAt > storedAt,
     mayBePurged: mayBePurged({ occurredAt: exact.time, storedAt }),
     unsuccessful: record?.outcome ?? (isRecorded ? "NONE" : undefined),

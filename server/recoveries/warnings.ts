@@ -36,7 +36,7 @@ export const BACKFILL_OUT_OF_ORDER =
 
 /** What a catch-up says once it was stopped. */
 export const CATCH_UP_GAP =
-  "This leaves a gap: the past events that were not queued yet are not delivered, and new events go on without them. A backfill sends them out of order. To keep the order, delete the subscription and create it again.";
+  "This leaves a gap: the past events that were not queued yet are not delivered, and new events go on without them. A backfill can send them after the new ones. If their order matters, delete the subscription and create it again.";
 
 function count(value: number | bigint): string {
   return value.toLocaleString("en-US");

@@ -72,7 +72,7 @@ function summarize(all: readonly ConditionRow[], unreported: number): Summary[] 
 }
 
 function toFinding(view: SubscriptionView): Finding | [] {
-  const { subscription, condition, backlog, failed, countLimit } = view;
+  const { subscription, condition, backlog, scheduled, failed, countLimit } = view;
   const { title, detail } = CONDITIONS[condition];
   const severity = severityOf(condition);
   // It has changed since it was selected.
@@ -84,7 +84,7 @@ function toFinding(view: SubscriptionView): Finding | [] {
     severity,
     resource: formatSubscriptionName(subscription.id),
     title: `Subscription ${subscription.id}: ${title.toLowerCase()}`,
-    detail: `${detail} Backlog: ${format(backlog)}, failed: ${format(failed)}. ${adviceFor(view)}`,
+    detail: `${detail} Backlog: ${format(backlog)}, failed: ${format(failed)}. ${scheduled > 0 ? "Other deliveries are scheduled. " : ""}${adviceFor(view)}`,
     ...(lastError !== "" && { lastError }),
   };
 }

@@ -82,6 +82,8 @@ describe("a start time", () => {
       { ...first!.catchUp, readTime: { seconds: 1n } },
     ]);
     expect((await weir.deliveries.pullDeliveries({ subscription: name })).deliveries).toEqual([]);
+    const question = { subscription: name, event: (await feed.delivery("past")).event };
+    expect(JSON.stringify(await weir.deliveries.explainDelivery(question))).toContain("is catching up");
 
     const { recovery } = await weir.deliveries.cancelRecovery({ name: health!.catchUp!.recovery });
     expect(recovery!.warnings).toEqual([expect.stringContaining("leaves a gap")]);

@@ -93,11 +93,12 @@ export async function postpone(
   );
   await expire(locked, store, late);
   await giveBack(locked, kept, CHANGE.postpone(IDS, "$2::timestamptz"), new Date(dueAt));
-  // The handler works, although its next success may be days away.
-  locked.tx.defer({
-    text: "update delivery.queue set failing_since = null where subscription = $1",
-    values: [key],
-  });
+  // The handler has got past a failure, although its next success may be days away. Postponing a new event does not show that.
+  if (kept.some(({ state }) => state === "RETRYING"))
+    locked.tx.defer({
+      text: "update delivery.queue set failing_since = null where subscription = $1",
+      values: [key],
+    });
   return current;
 }
 

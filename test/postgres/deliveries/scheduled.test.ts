@@ -94,13 +94,15 @@ it.each(["acknowledged", "cancelled"])(
   },
 );
 
-it("a waiting retry is backlog, and a postponement ends the failure", async () => {
+it("a waiting retry is backlog, and only its own postponement ends the failure", async () => {
   await using queue = await setUp(false);
   await queue.store({ a: 0 });
   await queue.end(await queue.pull(), "RETRYABLE", MINUTE);
-  expect(await queue.after(0)).toMatchObject({ condition: "HANDLER_FAILING", backlog: 1, scheduled: 0 });
+  await queue.store({ other: 0 });
+  await queue.postponeBy(DAY);
+  expect(await queue.after(0)).toMatchObject({ condition: "HANDLER_FAILING", backlog: 1, scheduled: 1 });
   await clock.advance(MINUTE);
   await queue.postponeBy(DAY);
   await queue.store({ b: 0 });
-  expect(await queue.after(0)).toEqual({ ...QUIET, backlog: 1, scheduled: 1 });
+  expect(await queue.after(0)).toEqual({ ...QUIET, backlog: 1, scheduled: 2 });
 });
