@@ -39,7 +39,7 @@ function inUtc(time: string): string {
   const parsed = typeof time === "string" ? parseTimestamp(time) : undefined;
   if (parsed === undefined)
     throw new TypeError(
-      "markHandled needs the event's time as the RFC 3339 text that Weir sent. A Date has lost its microseconds.",
+      "markHandled needs the event's time as the RFC 3339 text that Weir sent. Do not convert it to a Date, which loses its microseconds.",
     );
   return timestampFrom(parsed.seconds, parsed.nanos).text;
 }

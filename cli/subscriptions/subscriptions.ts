@@ -91,7 +91,13 @@ export function define(command: WeirCommand): void {
   );
   handle(
     addSecretOptions(
-      addSettings(add("create", "Create a subscription to the events that are stored from now on"), "create"),
+      addSettings(
+        add(
+          "create",
+          "Create a subscription to the events that are stored from now on, or from the time in --since",
+        ),
+        "create",
+      ),
     )
       .addOption(SOURCE_OPTION)
       .option(

@@ -61,7 +61,7 @@ export function createLinks(
       if (source === undefined) continue;
       if (other === undefined && next === undefined) return { event: events[0]! };
       return {
-        doubt: `Several events have the id ${quote(id)}. To name one as a cause, set ${CAUSATION_SOURCE}.`,
+        doubt: `Several events have the id ${quote(id)}, which another names as its cause. Its producer can say which one in ${CAUSATION_SOURCE}.`,
       };
     }
     return { doubt: `The cause with the id ${quote(id)} ${MISSING}` };

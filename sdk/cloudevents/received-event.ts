@@ -22,7 +22,7 @@ export function checkReceived(user: string, event: ReceivedEvent): void {
     ![event.source, event.id].every((each) => typeof each === "string" && each !== "")
   )
     throw new TypeError(
-      `${user} needs an event as consume, tail, get or verifyWebhook gives it, with its source, id and extensions. A webhook template's result is no event.`,
+      `${user} needs an event as consume, tail, get or verifyWebhook gives it, with its source, id and extensions. A name, a receipt or a webhook template's result is no event.`,
     );
 }
 
