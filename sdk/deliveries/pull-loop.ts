@@ -23,7 +23,7 @@ export interface PullLoopOptions extends Pick<
   "service" | "subscription" | "onFailure" | "blockedMs"
 > {
   readonly acks: ResultQueue;
-  readonly scheduler: Pick<Scheduler, "demand" | "isIdle" | "resultExpectedMs">;
+  readonly scheduler: Pick<Scheduler, "demand" | "isHandling" | "resultExpectedMs">;
   /** Resolves when the scheduler's demand may have changed, or the consumer stops. */
   readonly nextChange: () => Promise<void>;
   /** Ends the loop, and cancels a wait. */
@@ -108,6 +108,12 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     }
   }
 
+  /** Gives running handlers a moment, so that one pull carries the results of all that finish together. */
+  async function gatherResults(): Promise<void> {
+    const timeUp = pause(0).then(() => true);
+    while (scheduler.isHandling()) if ((await Promise.race([timeUp, options.nextChange()])) === true) return;
+  }
+
   async function run(): Promise<void> {
     const isStopping = (): boolean => stopping.aborted;
     let isOpen = false;
@@ -117,8 +123,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       const demand = scheduler.demand(ackCount);
       if (demand === undefined) {
         await options.nextChange();
-        // So that one pull asks for all the slots that become free together.
-        await pause(0);
+        await gatherResults();
         continue;
       }
       const shouldPull = isMoreDue || ackCount > 0;
@@ -144,8 +149,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       }
       if (!isOpen) onOpen?.();
       [isOpen, failures] = [true, 0];
-      // Handlers that need no I/O finish meanwhile, so that the next pull carries all their acknowledgements.
-      if (!scheduler.isIdle()) await pause(0);
+      await gatherResults();
     }
   }
 

@@ -53,6 +53,8 @@ export interface Scheduler {
   awaitsResults(): boolean;
   /** How long it is worth waiting for the result of a quick handler. 0 if none is running. */
   resultExpectedMs(): number;
+  /** Whether a handler is running. */
+  isHandling(): boolean;
   /** Whether nothing is left but abandoned handlers. */
   isIdle(): boolean;
   /** From now on, releases deliveries instead of beginning them, where it may. */
@@ -223,6 +225,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       running.size > 0 && (meanMs ?? 0) < QUICK_MS
         ? Math.max(0, lastStartedAt + QUICK_MS - performance.now())
         : 0,
+    isHandling: () => running.size > 0,
     isIdle: () => waiting.size + active.size + unsent.size === 0,
     stop() {
       isStopping = true;
