@@ -3,7 +3,7 @@ import { reject } from "./violations.ts";
 import { percentDecode } from "./encoding/percent.ts";
 import { type Result } from "./reason.ts";
 
-const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
+const ENCODED = /* @__PURE__ */ asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
 
 /** The attributes that identify an event. */
 export interface EventIdentity {

@@ -1,6 +1,6 @@
 import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
 
-const TOKEN = asciiSet(`${LETTERS_AND_DIGITS}!#$%&'*+-.^_\`{|}~`);
+const TOKEN = /* @__PURE__ */ asciiSet(`${LETTERS_AND_DIGITS}!#$%&'*+-.^_\`{|}~`);
 
 /** Type and subtype of a media type in lower case, without its parameters: "application/json". */
 export function essenceOf(mediaType: string): string {

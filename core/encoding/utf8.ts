@@ -8,9 +8,10 @@ declare const TextDecoder: new (
   options: { fatal: boolean; ignoreBOM: true },
 ) => { decode(bytes: Uint8Array): string };
 
-const encoder = new TextEncoder();
+/** The runtime's own encoder, for code that a browser loads and that needs no fast path. */
+export const encoder: InstanceType<typeof TextEncoder> = /* @__PURE__ */ new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-const lossyDecoder = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });
+const lossyDecoder = /* @__PURE__ */ new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });
 
 /** Encodes text as UTF-8. A lone surrogate becomes U+FFFD, so check `isWellFormed` first if that matters. */
 export function encodeUtf8(text: string): Uint8Array {

@@ -1,5 +1,5 @@
 import { sha256 } from "../encoding/sha256.ts";
-import { encodeUtf8 } from "../encoding/utf8.ts";
+import { encoder } from "../encoding/utf8.ts";
 import { type EventIdentity } from "../event-name.ts";
 
 /** The attribute of the CloudEvents correlation extension that has the id of an event's cause. */
@@ -14,5 +14,5 @@ export const CORRELATION_ID = "correlationid";
  * later event. Stored events have it and the Python package repeats it, so it must not change.
  */
 export function newCorrelationId({ source, id }: EventIdentity): string {
-  return sha256(encodeUtf8(`${source} ${id}`)).slice(0, 32);
+  return sha256(encoder.encode(`${source} ${id}`)).slice(0, 32);
 }

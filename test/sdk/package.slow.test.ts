@@ -73,6 +73,7 @@ console.log(JSON.stringify([
       "AttemptOutcome",
       "DeliveryState",
       "IngestService",
+      "PostponeDelivery",
       "PublishError",
       "RejectDelivery",
       "RetryDelivery",
