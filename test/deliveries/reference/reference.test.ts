@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 
 import { SEED } from "../../support/seed.ts";
+import { type Command, type Job } from "./commands.ts";
 import { testAgainstModel } from "./compare.ts";
 
 const run = testAgainstModel(SEED, 5);
@@ -32,3 +33,46 @@ it.each([
     expect(statuses).toEqual([status]);
   },
 );
+
+const PUBLISH = { do: "publish", count: 2, key: 0, type: "good", waited: 0, store: true } as const;
+const BEGIN = { do: "begin attempts", limit: 1 } as const;
+const job = (mode: Job["mode"]): Command => ({ do: "start job", mode, type: undefined, steps: Infinity });
+
+// Random sequences seldom cancel and undo within a delay.
+it.each(["push", "pull"] as const)("an undo keeps the time of a delayed %s delivery", async (kind) => {
+  const settings = { kind, ordered: true, maxAge: undefined, delays: [], delay: 1.95 };
+  const end = { do: "end attempt", nth: 0, outcome: "SUCCEEDED" } as const;
+  const commands = [
+    PUBLISH,
+    job("CANCEL"),
+    job("UNDO_CANCEL"),
+    BEGIN,
+    end,
+    { do: "wait", hours: 2 } as const,
+    BEGIN,
+    end,
+  ];
+  expect(await run(settings, commands)).toEqual(["DELIVERED", "PENDING"]);
+});
+
+it("a postponed retry keeps its time through a resume and an undo, and holds up its key", async () => {
+  const statuses = await run({ kind: "pull", ordered: true, maxAge: undefined, delays: [0.5] }, [
+    PUBLISH,
+    BEGIN,
+    { do: "end attempt", nth: 0, outcome: "RETRYABLE" },
+    { do: "wait", hours: 1 },
+    BEGIN,
+    { do: "postpone", nth: 0, hours: 2.95 },
+    { do: "resume" },
+    BEGIN,
+    job("CANCEL"),
+    job("UNDO_CANCEL"),
+    { do: "retry", nth: 1 },
+    BEGIN,
+    { do: "count" },
+    { do: "retry", nth: 0 },
+    BEGIN,
+    { do: "end attempt", nth: 0, outcome: "SUCCEEDED" },
+  ]);
+  expect(statuses).toEqual(["DELIVERED", "PENDING"]);
+});
