@@ -151,8 +151,10 @@ export interface Facet {
   readonly field: FacetField;
   /** Most frequent first, with ties ordered by value. A severity is the first OpenTelemetry number of its range. */
   readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** Whether only the newest matches were counted because there are too many. */
+  /** Whether some matches were not counted. */
   readonly capped: boolean;
+  /** If there are so many matches that only the newest were counted, about how many those are. */
+  readonly sampleSize?: number;
 }
 
 /** The maximum number of buckets in a histogram. */

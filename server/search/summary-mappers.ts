@@ -5,13 +5,19 @@ import { type FacetSchema, type HistogramSchema } from "#gen/weir/v1/search_pb.t
 import { fromMicros, toSeverity } from "../rpc/mappers.ts";
 
 /** Maps a facet to its protobuf message. */
-export function toFacetMessage({ field, values, capped }: Facet): MessageInitShape<typeof FacetSchema> {
+export function toFacetMessage({
+  field,
+  values,
+  capped,
+  sampleSize = 0,
+}: Facet): MessageInitShape<typeof FacetSchema> {
   const nameOf = (value: string): string =>
     field === "severity" ? (SEVERITY_NAMES[Math.floor((Number(value) - 1) / 4)] ?? value) : value;
   return {
     field,
     values: values.map(({ value, count }) => ({ value: nameOf(value), count: BigInt(count) })),
     capped,
+    sampleSize,
   };
 }
 

@@ -41,9 +41,6 @@ export interface Traffic {
   readonly caveat?: string | undefined;
 }
 
-/** A capped facet counts this many events. */
-const FACET_SAMPLE = 3000;
-
 const overview = createClient(OverviewService, transport);
 export const search = createClient(SearchService, transport);
 
@@ -56,9 +53,12 @@ export function useTraffic(hours: number): UseQueryResult<Traffic> {
 }
 
 /** The counts of one field, and whether they cover only the newest events. */
-export function facetOf(facets: readonly Facet[], name: string): { counts: Counts; capped: boolean } {
-  const { values = [], capped = false } = facets.find(({ field }) => field === name) ?? {};
-  return { counts: toCounts(values), capped };
+export function facetOf(
+  facets: readonly Facet[],
+  name: string,
+): { counts: Counts; capped: boolean; sampleSize: number } {
+  const { values = [], capped = false, sampleSize = 0 } = facets.find(({ field }) => field === name) ?? {};
+  return { counts: toCounts(values), capped, sampleSize };
 }
 
 /** Adds up a histogram in the intervals of a chart, which must be at least as long as its own. */
@@ -124,9 +124,9 @@ async function searchLastHour(signal: AbortSignal): Promise<Traffic> {
   if (missing[0] !== undefined) throw new Error(missing[0].message);
   const [types, sources] = [facetOf(facets, "type"), facetOf(facets, "source")];
   const totals = totalsOf(histogram);
-  const estimate = ({ counts, capped }: typeof types): Counts =>
-    capped
-      ? new Map([...counts].map(([name, count]) => [name, Math.round((count / FACET_SAMPLE) * totals.count)]))
+  const estimate = ({ counts, sampleSize }: typeof types): Counts =>
+    sampleSize > 0
+      ? new Map([...counts].map(([name, count]) => [name, Math.round((count / sampleSize) * totals.count)]))
       : counts;
   return {
     range: { from: "now-1h" },

@@ -65,7 +65,7 @@ async function countMatches(
   const rest = fields.filter((field) => !exact.some((facet) => facet.field === field));
   const bounds = { from: last.occurredAt };
   const newest = await countValues(narrow(view, bounds), and(query, between("time", bounds)), rest, values);
-  return [...exact, ...newest.map((facet) => ({ ...facet, capped: true }))];
+  return [...exact, ...newest.map((facet) => ({ ...facet, capped: true, sampleSize: SHARD_VALUES }))];
 }
 
 /** A facet is `capped` if its counts are not exact. */

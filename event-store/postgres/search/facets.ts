@@ -101,12 +101,14 @@ async function countBySql(
   if (corrected.some((set, index) => set !== sets[index])) rows = await count(corrected);
   return fields.map((field) => {
     const fieldRows = rows.filter((row) => row.field === field);
+    const capped = fieldRows.some(isLarge);
     return {
       field,
       values: fieldRows.flatMap(({ value, count: n }) =>
         value === null ? [] : [{ value, count: Number(n) }],
       ),
-      capped: fieldRows.some(isLarge),
+      capped,
+      ...(capped && { sampleSize: query.sample }),
     };
   });
 }

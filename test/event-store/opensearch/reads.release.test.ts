@@ -166,7 +166,11 @@ describe("many events", () => {
     const [type, subject] = (await readerOf().facets({ ...ALL, filter, fields, values: 1 })).value;
     expect(type).toEqual({ field: "type", values: [{ value: "t0", count: count / 2 + 1 }], capped: false });
     // The oldest 200 are left out.
-    expect(subject).toMatchObject({ values: [{ value: "s1000", count: 1 }], capped: true });
+    expect(subject).toMatchObject({
+      values: [{ value: "s1000", count: 1 }],
+      capped: true,
+      sampleSize: SHARD_VALUES,
+    });
     const [tags] = (await readerOf().facets({ ...ALL, filter, fields: ["tags"], values: 1 })).value;
     expect(tags).toMatchObject({ values: [{ value: "t1000", count: 1 }], capped: true });
   });

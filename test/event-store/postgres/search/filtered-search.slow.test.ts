@@ -91,9 +91,10 @@ test("with too many matches, facets count a sample of the newest", async () => {
       const query = { filter, now: NOW, fields, candidates: max, sample, values: 20 };
       const facets = await facetEvents(suite.db, query);
       expect(facets.map(({ field }) => field)).toEqual(fields);
-      for (const { field, values, capped } of facets) {
+      for (const { field, values, capped, sampleSize } of facets) {
         const all = matching(withoutField(filter, fieldOf(field)), "time desc");
         expect(capped).toBe(all.length > max);
+        expect(sampleSize).toBe(capped ? sample : undefined);
         expect(values).toEqual(facetOf(all.slice(0, capped ? sample : max), field));
       }
     }),
