@@ -88,7 +88,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "export const schemas",
       "createWeirClient",
     ),
-    ...runBy("test/schemas/schemas.slow.test.ts", "types push"),
+    ...runBy("test/schemas/schemas.test.ts", "types push"),
   ],
   "docs/guides/tail.md": [
     {

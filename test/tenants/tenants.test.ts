@@ -40,6 +40,25 @@ async function send(tenant: string, type: string, id: string): Promise<void> {
 const countOf = (parent: string, state: DeliveryState) =>
   expect.poll(async () => (await operator.deliveries.listDeliveries({ parent, state })).deliveries.length);
 
+test("a tenant's token finds only its own events, and a viewer token only those of its filter and types", async () => {
+  await Promise.all([
+    send("viewed", "placed", "v0"),
+    send("viewed", "paid", "v1"),
+    send("viewed", "internal", "v2"),
+    send("elsewhere", "placed", "v3"),
+  ]);
+  const foundWith = async (token: Promise<{ secret: string }>) => {
+    const { events } = await createClients(weir.baseUrl, (await token).secret).search.searchEvents({});
+    return events.map(({ name }) => name.split(":")[1]!).toSorted();
+  };
+  const { tenants } = operator;
+  const [parent, filter] = ["tenants/viewed", "id = v1 OR id = v2 OR id = v3"];
+
+  expect(await foundWith(tenants.createTenantToken({ parent }))).toEqual(["v0", "v1"]);
+  expect(await foundWith(tenants.createViewerToken({ parent, filter }))).toEqual(["v1"]);
+  expect(await foundWith(tenants.createViewerToken({ types: ["placed"], filter }))).toEqual(["v3"]);
+});
+
 test("a tenant lists its deliveries of one type, page by page, and none of a private type", async () => {
   await using receiver = await startReceiver();
   await subscribe("typed", "all", receiver.url);

@@ -65,7 +65,7 @@ test("an event that does not fit fails its attempt with the path, and a correcte
   expect(delivery!.attempts.map(({ error }) => error).join()).toContain("data.size: ");
 });
 
-test("the guide's module is pushed, after a plan that says what it affects", async () => {
+test("the guide's module is pushed, after a plan that says what it affects", { tags: "slow" }, async () => {
   const [order, mail] = ["com.acme.order.placed", "com.acme.mail.sent"];
   const project = projectWith({
     "schemas.ts": blocksOf("docs/guides/schemas.md").find(({ language }) => language === "ts")!.text,
@@ -97,23 +97,27 @@ test("the guide's module is pushed, after a plan that says what it affects", asy
   expect((await suite.types("generate", "--from", path)).stdout).toContain("weightGrams?: number | string");
 });
 
-test("a date or a bigint that zod coerces is pushed as the JSON that carries it", async () => {
-  const project = projectWith({
-    "schemas.ts": `import { z } from "zod";
+test(
+  "a date or a bigint that zod coerces is pushed as the JSON that carries it",
+  { tags: "slow" },
+  async () => {
+    const project = projectWith({
+      "schemas.ts": `import { z } from "zod";
       export const schemas = { due: z.object({ at: z.coerce.date(), cents: z.coerce.bigint() }) };`,
-  });
-  const valid = { at: new Date().toISOString(), cents: "-17" };
-  await store(suite.client, "due", [
-    valid,
-    { ...valid, cents: 17 },
-    { ...valid, at: {} },
-    { ...valid, cents: "x" },
-  ]);
-  expect(await suite.types("push", join(project, "schemas.ts"), "--dry-run")).toMatchObject({
-    code: 0,
-    stdout: expect.stringContaining("2 of 4 recent events would not match"),
-  });
-});
+    });
+    const valid = { at: new Date().toISOString(), cents: "-17" };
+    await store(suite.client, "due", [
+      valid,
+      { ...valid, cents: 17 },
+      { ...valid, at: {} },
+      { ...valid, cents: "x" },
+    ]);
+    expect(await suite.types("push", join(project, "schemas.ts"), "--dry-run")).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining("2 of 4 recent events would not match"),
+    });
+  },
+);
 
 test("pushing a .proto file says what to push instead", async () => {
   const path = join(projectWith({ "order.proto": 'syntax = "proto3";' }), "order.proto");
@@ -135,7 +139,7 @@ test.each([
     'import { z } from "zod/v3"; export const schemas = { a: z.string() };',
     "a: The schema lacks Standard JSON Schema",
   ],
-])("pushing the module %j says what is wrong", async (text, message) => {
+])("pushing the module %j says what is wrong", { tags: "slow" }, async (text, message) => {
   const path = join(projectWith({ "schemas.ts": text }), "schemas.ts");
   expect(await suite.types("push", path)).toMatchObject({
     code: 2,
