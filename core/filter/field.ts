@@ -18,7 +18,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
   principal: { kind: "string", name: "principal" },
   partition: { kind: "position", name: "partition" },
   offset: { kind: "position", name: "offset" },
-};
+} satisfies Record<Exclude<FieldName, "ext" | "data">, Field>;
 const NAMES = [...Object.keys(FIELDS), "ext", "data"];
 
 /** The principal and the position describe the installation, and would tell a tenant about the others. */

@@ -123,8 +123,18 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
 /** The column of each time field. */
 const TIMES = { time: "occurred_at", receive_time: "receive_time" } as const;
 
-const stringColumn = ({ name }: StringField): string =>
-  name === "principal" ? "nullif(principal, '')" : name;
+/** The SQL for each string field, which is null if the event lacks it. */
+const STRINGS: Readonly<Record<StringField["name"], string>> = {
+  id: "id",
+  source: "source",
+  type: "type",
+  subject: "subject",
+  dataschema: "dataschema",
+  datacontenttype: "datacontenttype",
+  principal: "nullif(principal, '')",
+};
+
+const stringColumn = ({ name }: StringField): string => STRINGS[name];
 
 const extensionText = ({ name }: ExtensionField, { bind }: Parameters): string =>
   `(extensions ->> ${bind(name, "text")}) collate "C"`;

@@ -4,7 +4,7 @@ import { textOf } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent, type JsonNode } from "#core/filter/examine.ts";
 import { numberOf } from "#core/filter/nodes.ts";
 import { MAX_FILTER_BYTES } from "#core/filter/parse.ts";
-import { type Segment } from "#core/filter/tree.ts";
+import { type Segment, type StringField } from "#core/filter/tree.ts";
 import { ANY_ELEMENT, INCOMPLETE_TERM, MAX_PATH, MAX_TERMS, termsOf } from "#core/search/terms.ts";
 import { forEachWord } from "#core/search/words.ts";
 
@@ -31,7 +31,16 @@ const MAX_PATH_LENGTH = 6_000;
 /** Every leaf repeats its path, so a small payload can have large leaves. */
 const MAX_LEAVES_LENGTH = 2 ** 20;
 
-const ATTRIBUTES = ["id", "source", "type", "subject", "dataschema", "datacontenttype", "principal"] as const;
+/** Every string field. A new one fails to compile here, because the documents that are already stored lack its leaf. */
+const ATTRIBUTES = Object.keys({
+  id: true,
+  source: true,
+  type: true,
+  subject: true,
+  dataschema: true,
+  datacontenttype: true,
+  principal: true,
+} satisfies Record<StringField["name"], true>) as readonly StringField["name"][];
 
 /** Returns what an event is found by. Never throws, and takes linear time. */
 export function indexedTerms(stored: StoredEvent): IndexedTerms {
