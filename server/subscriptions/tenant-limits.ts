@@ -19,10 +19,12 @@ const MAX_TIMEOUT_MS = 30_000;
  * @param storedFilter the filter before an update, which stays valid.
  */
 export function checkTenantLimits(
-  { filter, retry, delayMs, destination }: SubscriptionSpec,
+  { filter, retry, delayMs, destination, ...unlimited }: SubscriptionSpec,
   check: Check,
   storedFilter?: string,
 ): void {
+  // A new field fails to compile until it is limited below, or listed here as free for tenants to set.
+  unlimited satisfies Record<Exclude<keyof typeof unlimited, "description" | "ordered">, never>;
   const parsed = parseStoredFilter(filter);
   if (parsed.ok && parsed.value !== undefined)
     check("filter", checkTenantFilter(parsed.value, filter !== storedFilter));
