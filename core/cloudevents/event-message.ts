@@ -85,12 +85,11 @@ function canonicalText(
       const range = "the years 0001 to 9999, or its nanos are outside 0 to 999,999,999";
       return fail(name, `The timestamp is outside ${range}.`, violations);
     }
-    case undefined:
-      return fail(
-        name,
-        'The attribute has no value: set one of ce_boolean to ce_timestamp, as in {"ce_string": "text"}.',
-        violations,
-      );
+    case undefined: {
+      const choices = "ce_boolean, ce_integer, ce_string, ce_bytes, ce_uri, ce_uri_ref or ce_timestamp";
+      const example = name === "time" ? '{"ce_timestamp": "2026-01-01T09:30:00Z"}' : '{"ce_string": "text"}';
+      return fail(name, `The attribute has no value. Set ${choices}, as in ${example}.`, violations);
+    }
   }
 }
 

@@ -66,7 +66,11 @@ function seekExplicit(offsets: readonly ExplicitOffset[], state: OffsetState): P
   const violations: Violation[] = [];
   const reject = (field: string, description: string): number =>
     violations.push({ field, reason: "INVALID_TARGET", description });
-  if (offsets.length === 0) reject("explicit.offsets", "At least one offset is required.");
+  if (offsets.length === 0)
+    reject(
+      "explicit.offsets",
+      'At least one offset is required, as in "offsets": [{"partition": 0, "offset": "0"}].',
+    );
   const first = new Map<number, number>();
   const seeks = offsets.flatMap(({ topic, partition, offset }, index) => {
     const at = `explicit.offsets[${index}]`;
