@@ -24,7 +24,7 @@ export const MAX_EXTRA_ATTEMPTS = 3;
 export interface ExpiredLease extends DeliveryProgress {
   readonly suspicion: Suspicion | null;
   /**
-   * Of the other leases that overlapped this one, how much later the first ends. At most 0 if one has ended
+   * The time from this lease's end to the earliest end of a lease that overlapped it. At most 0 if one has ended
    * before this one, and Infinity if there is none.
    */
   readonly nextExpiryMs: number;

@@ -51,7 +51,7 @@ export function createPostgresSender(connections: Connections, topic: string, co
 
   /**
    * Returns the offset of the batch's first record in each partition that exists. Calls `onSending` once it has a
-   * connection: after an earlier failure, the batch is certainly not written.
+   * connection. If it fails before that call, this attempt has written nothing.
    */
   async function append(batch: Batch, onSending: () => void): Promise<ReadonlyMap<number, bigint>> {
     const partitions = [...batch.keys()];

@@ -22,7 +22,7 @@ export interface Prefetch {
   readonly hasReady: boolean;
   /** Due deliveries may be waiting in the database. */
   readonly isDue: boolean;
-  /** Notes that something may have become due. `from` is where, if it may be behind what was read. */
+  /** Notes that a delivery may have become due. `from` is its position in the queue, if reads may have passed it. */
   wake(from?: QueuePosition): void;
   /** Starts a read of at most `limit` deliveries. */
   beginRead(limit: number, isProbe: boolean): Omit<DueRequest, "key">;

@@ -20,7 +20,7 @@ export interface SlotPool {
   readonly used: number;
 }
 
-/** A request takes one slot for each of these in its payload, so the pool also limits memory. */
+/** A request takes one slot for each 256 KiB of its payload, so the pool also limits memory. */
 const SLOT_BYTES = 256 * 1024;
 
 /** Waking every waiting webhook after every request would cost more than the requests. */

@@ -11,7 +11,7 @@ import { SLOTS_REMEDY } from "./slots.ts";
 /** A pool, as the allocator sees it. */
 export interface Borrower extends PoolPlan {
   readonly name: PoolName;
-  /** The pool that it is part of, or else itself. */
+  /** Its parent pool, or this pool if it has no parent. */
   readonly whole: { readonly name: PoolName; readonly poolSize: number };
   readonly session: Session;
 }
