@@ -56,16 +56,11 @@ function trackConsumers({ adminDatabase: database, config, log }: ServerContext)
   consumers: ConsumerTracker;
   task: Service;
 } {
-  // A server of Weir 0.6 does not save its consumers' calls, so they would seem silent. No consumer expires
-  // while such a server runs.
-  const areAllCallsSaved = createFeatureCheck(database, "the list of live consumers");
   const consumers = createConsumerTracker({
     save: (activity) => saveConsumers(database, activity),
     // A tenants-only server expires no consumers. It cannot tell whether the servers that the operator's consumers call are down.
     hasSilent: async () => !config.tenants.tenantsOnly && (await hasSilentConsumers(database)),
-    async expire() {
-      if (await areAllCallsSaved()) await expireConsumers(database);
-    },
+    expire: () => expireConsumers(database),
   });
   const steps = createPeriodicTask("Tracking consumers", 1_000, log.scope("deliveries"), () =>
     consumers.step(),
