@@ -9,6 +9,8 @@ export interface SubscriptionSpec {
   readonly retry: RetryPolicy;
   /** A new delivery is due this long after its event was accepted or recorded. Default 0. */
   readonly delayMs?: number;
+  /** A delivery that stays unfinished for this long is late. Null or absent means {@link DEFAULT_LATE_AFTER_MS}. */
+  readonly lateAfterMs?: number | null;
   readonly destination: Destination;
 }
 
@@ -154,6 +156,9 @@ const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
 
 /** The longest delay of a subscription, and the longest postponement of a delivery. */
 export const MAX_DELAY_MS: number = 90 * 24 * HOUR;
+
+/** How long a delivery may stay unfinished before it is late, unless its subscription sets another time. */
+export const DEFAULT_LATE_AFTER_MS: number = 15 * MINUTE;
 
 /** 17 retries over about five days. */
 export const DEFAULT_RETRY_DELAYS_MS: readonly number[] = [

@@ -69,6 +69,7 @@ const SUBSCRIPTION_COLUMNS = selectList<PushSubscription>({
   ordered: subscriptions.ordered,
   retry: subscriptions.retry,
   delayMs: `${subscriptions.delayMs.name}::float8`,
+  lateAfterMs: `${subscriptions.lateAfterMs.name}::float8`,
   destination: subscriptions.destination,
   state: subscriptions.state,
   secrets: subscriptions.secrets,

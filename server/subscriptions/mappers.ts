@@ -32,7 +32,7 @@ const SEVERITIES = {
 
 /** The fields of a subscription that a user writes. Credentials are left empty. */
 export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
-  const { description, filter, ordered, retry, delayMs, destination, ...unmapped } = spec;
+  const { description, filter, ordered, retry, delayMs, lateAfterMs, destination, ...unmapped } = spec;
   unmapped satisfies Record<string, never>;
   return create(SubscriptionSchema, {
     name: formatSubscriptionName(id),
@@ -40,6 +40,7 @@ export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription 
     filter,
     ordered,
     delay: delayMs ? toDuration(delayMs) : undefined,
+    lateAfter: lateAfterMs ? toDuration(lateAfterMs) : undefined,
     retry: toRetryMessage(retry),
     destination: isPush(destination)
       ? driverOf(destination.kind).toMessage(destination)

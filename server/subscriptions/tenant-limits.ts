@@ -24,7 +24,10 @@ export function checkTenantLimits(
   storedFilter?: string,
 ): void {
   // A new field fails to compile until it is limited below, or listed here as free for tenants to set.
-  unlimited satisfies Record<Exclude<keyof typeof unlimited, "description" | "ordered">, never>;
+  unlimited satisfies Record<
+    Exclude<keyof typeof unlimited, "description" | "ordered" | "lateAfterMs">,
+    never
+  >;
   const parsed = parseStoredFilter(filter);
   if (parsed.ok && parsed.value !== undefined)
     check("filter", checkTenantFilter(parsed.value, filter !== storedFilter));

@@ -15,6 +15,7 @@ import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
 
 export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
+const LATE_AFTER_RANGE: DurationRange = { min: 60_000, max: 30 * 86_400_000 };
 /** How far a client's clock may be ahead of the server's. */
 export const MAX_SKEW_MS = 300_000;
 const MAX_NOTE_BYTES = 1_024;
@@ -55,9 +56,10 @@ export function readSubscription(
     check("destination", `A destination is required. Give the subscription ${listChoices("destination")}.`);
   const retry = readRetry(message.retry, fieldChecks(violations, "subscription.retry"));
   const delayMs = Math.ceil(duration("delay", message.delay, { min: 0, max: MAX_DELAY_MS }) ?? 0);
+  const lateAfterMs = duration("late_after", message.lateAfter, LATE_AFTER_RANGE) ?? null;
   const fields = fieldChecks(violations, `subscription.${destination.case}`);
   const checked = (chosen: SubscriptionSpec["destination"]): Required<SubscriptionSpec> => {
-    const spec = { description, filter, ordered, retry, delayMs, destination: chosen };
+    const spec = { description, filter, ordered, retry, delayMs, lateAfterMs, destination: chosen };
     if (outbound.tenant !== undefined) checkTenantLimits(spec, check, before?.filter);
     return spec;
   };

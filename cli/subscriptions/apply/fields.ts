@@ -74,7 +74,7 @@ export function choicesIn(field: DescField): Map<string, string> {
 }
 
 /** An update mask with every setting that this version knows. Unlike "*", it leaves those of a newer server alone. */
-export function maskFor({ destination, delay }: Subscription): string[] {
+export function maskFor({ destination, delay, lateAfter }: Subscription): string[] {
   const pathsOf = (field: DescField): string[] =>
     isGroup(field)
       ? writableFields(field.message!).flatMap((inner) =>
@@ -84,6 +84,7 @@ export function maskFor({ destination, delay }: Subscription): string[] {
   // Weir 0.6 rejects the path "delay", so it is named only to set one, or to remove one with a delay of zero.
   return writableFields(SubscriptionSchema)
     .filter(({ name }) => name !== "delay" || delay !== undefined)
+    .filter(({ name }) => name !== "late_after" || lateAfter !== undefined)
     .filter(({ oneof, localName }) => oneof === undefined || localName === destination.case)
     .flatMap(pathsOf);
 }

@@ -46,6 +46,7 @@ export const subscriptions = schema.table("subscription", {
   ordered: boolean().notNull(),
   retry: jsonb().$type<SubscriptionSpec["retry"]>().notNull(),
   delayMs: bigint("delay_ms", { mode: "number" }).notNull().default(0),
+  lateAfterMs: bigint("late_after_ms", { mode: "number" }),
   destination: destinationColumn().notNull(),
   secrets: bytea(),
   state: text().$type<SubscriptionState>().notNull().default("ACTIVE"),

@@ -39,6 +39,7 @@ export function draftOf(subscription?: Subscription) {
     kind: destination?.case ?? "webhook",
     ordered,
     delay: formatExact(subscription?.delay),
+    lateAfter: formatExact(subscription?.lateAfter),
     /** Only for a new subscription. */
     startTime: "",
     delays: retry?.delays.map(formatExact).join(", ") ?? "",

@@ -64,8 +64,9 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
     ordered: undefined,
     retry: "retry",
     destination: draft.kind,
-    // A server of Weir 0.6 rejects this path.
+    // An older server rejects these paths.
     delay: draft.delay || original?.delay ? "delay" : undefined,
+    lateAfter: draft.lateAfter || original?.lateAfter ? "late_after" : undefined,
   };
   const { fields, problems, violations, error, isSaving, saved, onSubmit } = useSubscriptionForm({
     original,

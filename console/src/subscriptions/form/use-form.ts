@@ -116,6 +116,7 @@ function readDraft(draft: Draft) {
     filter: draft.filter.trim(),
     ordered: draft.ordered,
     delay: parser.optionalDuration("delay", draft.delay),
+    lateAfter: parser.optionalDuration("late_after", draft.lateAfter),
     retry: readRetry(draft, parser),
     destination: kind.read(draft, parser),
   } satisfies Record<WritableField, unknown>;
