@@ -6,7 +6,7 @@ import { and, type SQL, sql } from "../db/drizzle.ts";
 import { IS } from "../schema/delivery-states.ts";
 import { BACKLOG_SINCE, isKeyFreeSince } from "./backlog.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
-import { HAS_CONSUMER, HAS_LOST_CONSUMERS } from "./consumers.ts";
+import { HAS_CONSUMER, HAS_LIVE_LEASE, HAS_LOST_CONSUMERS, MAY_BE_HANDLING } from "./consumers.ts";
 import { LONG_AGO, LONG_WAIT } from "./long-wait.ts";
 import { unsignableAmong } from "./missing-keys.ts";
 import { type Restriction, shownBy } from "./restriction.ts";
@@ -33,7 +33,9 @@ const isUnattendedSince = (time: string): string => `
   and (select max(due_at) > now() from ${DELIVERIES} and ${IS.leased}) is not true
   and ${AWAITED_RECOVERY} is null`;
 
-const HAS_NO_CONSUMER = `${IS_PULL} and ${HAS_LOST_CONSUMERS} and ${isUnattendedSince("now()")}`;
+// A manual pull can lease all that was due. Those deliveries still need the consumer.
+const HAS_NO_CONSUMER = `${IS_PULL} and ${HAS_LOST_CONSUMERS}
+  and (${isUnattendedSince("now()")} or ${HAS_LIVE_LEASE}) and not ${MAY_BE_HANDLING}`;
 
 // This looks at leases and attempts instead of the list of live consumers, so it also holds if a consumer is
 // alive but pulls nothing.

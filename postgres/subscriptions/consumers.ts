@@ -3,6 +3,7 @@ import { CONSUMER_TIMEOUT_MS, MAX_CONSUMERS } from "#core/subscriptions/consumer
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction } from "../db/tx.ts";
+import { IS } from "../schema/delivery-states.ts";
 
 // The programs that pull a subscription. A consumer is live until it says that it stops, or goes silent. A silent one that has a
 // name has vanished, and is remembered until another takes its place.
@@ -44,6 +45,17 @@ export const HAS_CONSUMER: string = `exists (select from ${CONSUMERS} and not ha
 
 /** SQL: when a vanished consumer of the row `subscription` was last seen. */
 export const VANISHED_AT: string = `(select max(last_seen_at) from ${CONSUMERS} and has_vanished)`;
+
+const LIVE_LEASES = `delivery.delivery where delivery.subscription = subscription.key and ${IS.leased} and due_at > now()`;
+
+/** SQL: a delivery of the row `subscription` has a lease that has not expired. */
+export const HAS_LIVE_LEASE: string = `(select max(due_at) from ${LIVE_LEASES}) is not null`;
+
+/**
+ * SQL: a vanished consumer of the row `subscription` may only be busy, because a lease from before it vanished is still live.
+ * A later lease belongs to someone else, such as a person who pulls by hand.
+ */
+export const MAY_BE_HANDLING: string = `(select min(leased_at) < ${VANISHED_AT} + ${TIMEOUT} from ${LIVE_LEASES}) is true`;
 
 // Several servers save the same consumer, in any order, so the later time wins. The sorting prevents deadlocks between them.
 const SAVE = `

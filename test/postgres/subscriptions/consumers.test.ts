@@ -60,18 +60,37 @@ describe("consumers", () => {
     expect(await hasSilentConsumers(suite.db)).toBe(false);
   });
 
-  test("one that vanished is a problem only while deliveries are due and no lease is live", async () => {
+  test("one that vanished is a problem only while deliveries are due and no lease of its own is live", async () => {
     const queue = await start();
     await queue.call("a", 61);
     await expireConsumers(suite.db);
     expect(await queue.condition()).toBe("HEALTHY");
     await queue.store({ a: 0, b: 0 });
-    const leases = await queue.pull({ count: 1 });
+    await queue.pull({ count: 1 });
+    const ofQueue = `where subscription = ${queue.key}`;
+    await run(`update delivery.delivery set leased_at = leased_at - interval '61 s' ${ofQueue}`);
     expect(await queue.condition()).toBe("HEALTHY");
-    await queue.end(leases, "SUCCEEDED");
+    await run(`update delivery.delivery set due_at = now() ${ofQueue}`);
     expect(await queue.findings()).toMatchObject([{ code: "SUBSCRIPTION_NO_CONSUMER", severity: "problem" }]);
     await queue.call("a", 0);
     expect(await queue.condition()).toBe("HEALTHY");
+  });
+
+  test.each([
+    { count: 1, ordered: false },
+    { count: 1, ordered: true },
+    { count: 2, ordered: false },
+  ])("a manual pull does not hide one that vanished: %o", async ({ count, ordered }) => {
+    const queue = await start({ ordered });
+    await queue.store({ a: 0, b: 0 });
+    await queue.call("a", 120);
+    await expireConsumers(suite.db);
+    const leases = await queue.pull({ count });
+    expect(await queue.condition()).toBe("NO_CONSUMER");
+    await queue.end(leases, "SUCCEEDED");
+    await expireConsumers(suite.db);
+    await queue.store({ c: 0 });
+    expect(await queue.condition()).toBe("NO_CONSUMER");
   });
 
   test("a live one is blamed only for a delivery's second expired lease, since the first may be Weir's fault", async () => {
