@@ -142,8 +142,10 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     (mode !== "failed" &&
       (await client.subscriptions.getSubscription({ name: request.subscription })).subscription!.ordered);
   const plan = !dryRun && (await mayWarn()) ? await call(true) : undefined;
-  await printRecovery(context, await call(dryRun));
-  if (plan) printWarnings(plan);
+  const response = await call(dryRun);
+  await printRecovery(context, response);
+  for (const warning of plan?.recovery!.warnings ?? [])
+    if (!response.recovery!.warnings.includes(warning)) process.stderr.write(`${warning}\n`);
   if (mode === "undo-cancel") process.stderr.write(`${UNDO_SKIPS}\n`);
   if (mode === "all")
     process.stderr.write(

@@ -1,6 +1,7 @@
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
+import { describeRetried } from "../../sdk/deliveries/backlog.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
@@ -124,6 +125,14 @@ export function define(command: WeirCommand): void {
     });
   }
   handle(
+    add(
+      "retry-now",
+      "Make the deliveries that wait for a retry due now, for example after a fix. It leaves scheduled and failed deliveries alone, and does not resume the subscription",
+    ),
+    WRITE_SCOPE,
+    retryNow,
+  );
+  handle(
     addSecretOptions(add("rotate-secret", "Replace a webhook's signing key"))
       .option(
         "--extra-secret-env <variable>",
@@ -227,6 +236,13 @@ async function update(
   if (paths.includes("delay")) process.stderr.write("Deliveries that already wait keep their times.\n");
   process.stderr.write(describeKeptBacklog(current.subscription!, subscription!));
   process.stderr.write(describeMissingCredentials(subscription!));
+}
+
+async function retryNow({ client, options, print }: Context, id: string): Promise<void> {
+  const response = await client.deliveries.retryWaitingDeliveries({
+    subscription: subscriptionName(id, options),
+  });
+  await print([response], `${describeRetried(response)}\n`);
 }
 
 async function rotateSecret(

@@ -91,18 +91,36 @@ const MAX_RETRIED_AT_ONCE = 50_000;
 
 const EARLIEST = "greatest(now(), (select spent_until from admin.tenant_budget where tenant = $2))";
 
-const RETRY_ALL = CHANGE.bringForward(
-  `array(
-  select id from delivery.delivery where subscription = $1 and due_at > ${EARLIEST} and ${IS.waiting} and state = 'RETRYING'
-    and due_at is distinct from not_before
-  order by due_at desc limit ${MAX_RETRIED_AT_ONCE})`,
-  EARLIEST,
-);
+/** SQL: the deliveries of the subscription $1 whose retry comes after `time`. A postponed delivery is due at its `not_before`. */
+const retriesAfter = (time: string): string => `
+  select id from delivery.delivery where subscription = $1 and due_at > ${time} and ${IS.waiting} and state = 'RETRYING'
+    and due_at is distinct from not_before`;
 
-/**
- * Makes the deliveries that wait for a retry due now, up to {@link MAX_RETRIED_AT_ONCE} of them. Those of a tenant that
- * has overspent become due when its budget allows.
- */
-export async function retryAllNow({ tx, subscription }: LockedQueue): Promise<void> {
-  await tx.query({ text: RETRY_ALL, values: [subscription.key, subscription.tenant] });
+const RETRY_ALL = `
+with found as (select array(${retriesAfter(EARLIEST)} order by due_at desc limit $3::int4 + 1) as ids),
+  changed as (${CHANGE.bringForward("(select ids[:$3] from found)::int8[]", EARLIEST)} returning 1)
+select (select count(*)::int4 from changed) as count, cardinality(ids) > $3 as truncated, ${EARLIEST} > now() as "isOverBudget"
+from found`;
+
+/** What {@link retryAllNow} did. */
+export interface RetryResult {
+  readonly count: number;
+  /** More deliveries wait for a retry than the limit. */
+  readonly truncated: boolean;
+  /** The subscription's tenant has overspent, so the retries become due only when its budget allows. */
+  readonly isOverBudget: boolean;
+}
+
+/** Makes the deliveries that wait for a retry due now, up to `limit` of them. Scheduled deliveries keep their times. */
+export async function retryAllNow(
+  { tx, subscription }: LockedQueue,
+  limit: number = MAX_RETRIED_AT_ONCE,
+): Promise<RetryResult> {
+  const values = [subscription.key, subscription.tenant, limit];
+  return (await tx.query<RetryResult>({ text: RETRY_ALL, values })).rows[0]!;
+}
+
+/** Whether the subscription with this key has a delivery that waits for the time of its retry. */
+export async function hasWaitingRetries(db: Database, key: number): Promise<boolean> {
+  return (await db.pool.query(`${retriesAfter("now()")} limit 1`, [key])).rowCount === 1;
 }

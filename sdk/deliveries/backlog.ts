@@ -1,5 +1,10 @@
 import { type WeirDeliveryClient } from "../deliveries.ts";
-import { type Recovery, RecoveryMode, RecoveryState } from "../gen/weir/v1/delivery_pb.ts";
+import {
+  type Recovery,
+  RecoveryMode,
+  RecoveryState,
+  type RetryWaitingDeliveriesResponse,
+} from "../gen/weir/v1/delivery_pb.ts";
 import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { shellQuote } from "../shell.ts";
@@ -28,6 +33,17 @@ export const WHY_PAUSE = "The subscription goes on sending what is not cancelled
 /** Why an undo can queue fewer deliveries than were cancelled. */
 export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
+
+/** Says how many retries were made due, whether more are left, and why they are not sent yet. */
+export function describeRetried({ count, truncated, waitingFor }: RetryWaitingDeliveriesResponse): string {
+  return [
+    `Waiting retries made due: ${count.toLocaleString("en-US")}.`,
+    truncated && "That is the limit for one call. Repeat it for the rest.",
+    waitingFor,
+  ]
+    .filter(Boolean)
+    .join(" ");
+}
 
 /** The number of deliveries that are in the backlog or scheduled. If it is capped, there are more. */
 export function countUnfinished({ health }: Pick<Subscription, "health">): {

@@ -1,4 +1,5 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { describeObstacle } from "#core/deliveries/wait.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -9,7 +10,8 @@ import {
   NoDeliveryReason,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
-import { type LockedQueue, withQueue } from "#postgres/subscriptions/queue.ts";
+import { findObstacle } from "#postgres/subscriptions/obstacle.ts";
+import { type LockedQueue, retryAllNow, withQueue } from "#postgres/subscriptions/queue.ts";
 import { type DeliveryView, getDelivery, listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
 import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
@@ -18,20 +20,27 @@ import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
 import { fetchKeptEvents } from "#postgres/retention/kept-events.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
-import { toConnectError } from "../rpc/errors.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { failedPrecondition, found, subscriptionNotFound } from "../subscriptions/errors.ts";
-import { readChildName } from "../subscriptions/names.ts";
+import { readChildName, readSubscriptionName } from "../subscriptions/names.ts";
 import { workOf } from "../tenants/work.ts";
 import { explain, readQuestion } from "./explain.ts";
 import { readListRequest } from "./list-request.ts";
 import { toDeliveryMessage, visibleTo } from "./mappers.ts";
 
-type Methods = "listDeliveries" | "getDelivery" | "explainDelivery" | "retryDelivery" | "cancelDelivery";
+type Methods =
+  | "listDeliveries"
+  | "getDelivery"
+  | "explainDelivery"
+  | "retryDelivery"
+  | "retryWaitingDeliveries"
+  | "cancelDelivery";
 
 const NARROW_SEARCH = "Name one subscription, or narrow the search with since and until.";
+const OVER_BUDGET = "The tenant has used up its allowance, so retries wait until it has some again.";
 
-/** The methods of DeliveryService that show, explain and repair single deliveries. */
+/** The methods of DeliveryService that show, explain and repair deliveries without a recovery. */
 export function createRecordMethods(
   { adminDatabase: database, adminLimiter: withPermit, viewerOf }: ServerContext,
   store: EventLookup,
@@ -136,6 +145,21 @@ export function createRecordMethods(
     },
 
     retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retry) }),
+
+    retryWaitingDeliveries({ subscription }, context) {
+      const ref = valueOf(readSubscriptionName(context, subscription, "subscription"));
+      return withPermit(context, async (signal) => {
+        const { key } = found(await findSubscription(database, ref, signal), ref);
+        const response = await withQueue(database, key, async (locked) => {
+          const { count, truncated, isOverBudget } = await retryAllNow(locked);
+          const waitingFor =
+            describeObstacle(await findObstacle(locked)) || (isOverBudget ? OVER_BUDGET : "");
+          return { count, truncated, waitingFor };
+        });
+        wakeQueues(database, [key]);
+        return found(response, ref);
+      });
+    },
 
     async cancelDelivery({ name }, context) {
       const delivery = await repair(name, context, (locked, { id }) => cancelDelivery(locked, id));

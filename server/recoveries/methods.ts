@@ -26,6 +26,7 @@ import {
 import { findUndoEffects } from "#postgres/recoveries/undo-effects.ts";
 import { type LogEnds } from "#postgres/schema/tables/recoveries.ts";
 import { readCutoff } from "#postgres/subscriptions/cancellations.ts";
+import { hasWaitingRetries } from "#postgres/subscriptions/queue.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import {
   type ChildRef,
@@ -43,7 +44,13 @@ import { failedPrecondition, found } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { EARLIEST, readCancel, readRecover, type RecoveryRequest } from "./requests.ts";
-import { BACKFILL_OUT_OF_ORDER, CATCH_UP_GAP, warnOfCancellation, warnOfUndo } from "./warnings.ts";
+import {
+  BACKFILL_OUT_OF_ORDER,
+  CATCH_UP_GAP,
+  warnOfCancellation,
+  warnOfUndo,
+  warnOfWaitingRetries,
+} from "./warnings.ts";
 
 type Methods =
   | "recoverDeliveries"
@@ -148,6 +155,13 @@ export function createRecoveryMethods(
     return message;
   }
 
+  /** The advice names the console and the CLI, so it is not for tenants, who read it in the portal. */
+  async function adviseRetryNow(ref: SubscriptionRef, { mode }: RecoveryRange): Promise<string[]> {
+    if ((mode !== "FAILED" && mode !== "ALL") || ref.restriction.tenant !== undefined) return [];
+    const { key } = found(await findSubscription(database, ref), ref);
+    return (await hasWaitingRetries(database, key)) ? [warnOfWaitingRetries(ref.id)] : [];
+  }
+
   function run<Request extends { readonly dryRun?: boolean | undefined }>(
     read: (request: Request, context: HandlerContext) => RecoveryRequest,
     request: Request,
@@ -158,7 +172,12 @@ export function createRecoveryMethods(
     const planOrStart = async (of: RecoveryRange) =>
       request.dryRun === false ? { recovery: await start(ref, of, context) } : dryRun(ref, of, context);
     return withPermit(context, async () => {
-      if (range.mode !== "CANCEL") return planOrStart(range);
+      if (range.mode !== "CANCEL") {
+        const warnings = await adviseRetryNow(ref, range);
+        const response = await planOrStart(range);
+        response.recovery.warnings.push(...warnings);
+        return response;
+      }
       const cancellation = { ...range, logEnds: await readLogEnds() };
       // Before counting, so that an event that is stored meanwhile is in one of the two.
       const { unstored } = await readCutoff(database.pool, cancellation);

@@ -1,3 +1,4 @@
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
 import { type UndoEffects } from "#postgres/recoveries/undo-effects.ts";
 
@@ -28,6 +29,11 @@ export function warnOfUndo({ tooOld, overtaken, isTruncated }: UndoEffects): str
     tooOld > 0 &&
       `${count(tooOld)} of these will fail as EXPIRED because of the maximum age. To send them anyway, retry the failed deliveries afterwards.`,
   ].filter((warning) => warning !== false);
+}
+
+/** Points from a recovery to the command for deliveries that have not failed yet. */
+export function warnOfWaitingRetries(id: string): string {
+  return `Some deliveries still wait for a retry, and a recovery leaves those alone. To make them due, press "Retry now" on the subscription's page, or run: weir subscriptions retry-now ${formatSubscriptionName(id)}`;
 }
 
 /** What a plan says if it queues past events of an ordered subscription. */

@@ -18,6 +18,7 @@ import { sketch, toMessage } from "../server/events.ts";
 import { whileBlocked } from "../server/journey/journey.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
 import { startReceiver } from "./receiver.ts";
+import { describeWaits } from "./waits.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
@@ -327,3 +328,5 @@ Stopped at invoice.created, to ${receiver}: failed, SMTP 550\ufffd[2J
     });
   });
 });
+
+describeWaits(() => fixture);

@@ -114,6 +114,7 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
   AckDeliveries: leases,
   CancelDelivery: delivery,
   RetryDelivery: delivery,
+  RetryWaitingDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue]),
   GetRecovery: recovery,
   ListRecoveries: (r) => [
     ...each("parent", [r.queue, r.operatorQueue, `tenants/${r.tenant}/subscriptions/-`]),

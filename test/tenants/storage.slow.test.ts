@@ -210,6 +210,8 @@ test("a tenant that has overspent gets new events, while its retries and recover
     .toMatchObject([{ attemptCount: 2, state: DeliveryState.RETRYING }]);
   expect(await waitsLong()).toBe(true);
   await tenant.subscriptions.resumeSubscription({ name: tenant.main });
+  const { waitingFor } = await tenant.deliveries.retryWaitingDeliveries({ subscription: tenant.main });
+  expect(waitingFor).toContain("allowance");
   expect(await waitsLong()).toBe(true);
   expect(await getRecovery()).toMatchObject({
     state: RecoveryState.RUNNING,

@@ -6,21 +6,24 @@ import { Dialog } from "../ui/dialog.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
 import { toast } from "../ui/toast.tsx";
 
-interface ActionButtonProps extends Omit<ComponentProps<typeof Button>, "children" | "onClick" | "busy"> {
-  readonly run: () => Promise<unknown>;
+interface ActionButtonProps<Result> extends Omit<
+  ComponentProps<typeof Button>,
+  "children" | "onClick" | "busy"
+> {
+  readonly run: () => Promise<Result>;
   /** The toast shown on success. */
-  readonly done: string;
+  readonly done: string | ((result: Result) => string);
   /** Asks first, with this explanation of the consequences. */
   readonly warning?: ReactNode;
   readonly children: string;
 }
 
 /** A button for an action that can be undone. A failure opens a dialog, so that it cannot be missed. */
-export function ActionButton({ run, done, warning, children, ...button }: ActionButtonProps) {
+export function ActionButton<Result>({ run, done, warning, children, ...button }: ActionButtonProps<Result>) {
   const [isAsking, setAsking] = useState(false);
   const { mutate, reset, error, isPending } = useMutation({
     mutationFn: () => run(),
-    onSuccess: () => toast(done),
+    onSuccess: (result) => toast(typeof done === "string" ? done : done(result)),
     onSettled: () => setAsking(false),
   });
   const dismiss = (): void => setAsking(false);

@@ -1,9 +1,11 @@
-import { Ban, Ellipsis, History, KeyRound, Pencil, Trash2 } from "lucide-react";
+import { Ban, Ellipsis, FastForward, History, KeyRound, Pencil, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { describeRetried } from "#sdk/deliveries/backlog.ts";
 import { tenantIdIn } from "#sdk/index.ts";
+import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -35,6 +37,16 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
     <>
       <PauseButton subscription={subscription} scope={WRITE} />
       {isPush && <TestButton subscription={subscription} />}
+      {Boolean(subscription.health?.backlog) && (
+        <ActionButton
+          icon={FastForward}
+          scope={WRITE}
+          run={() => api.deliveries.retryWaitingDeliveries({ subscription: name })}
+          done={describeRetried}
+        >
+          Retry now
+        </ActionButton>
+      )}
       <Button icon={History} scope={WRITE} disabledReason={cannotRead} onClick={() => setDialog("recover")}>
         Recover…
       </Button>

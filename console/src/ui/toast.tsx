@@ -7,7 +7,8 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 export function toast(text: string): void {
   message.set(text);
   clearTimeout(timer);
-  timer = setTimeout(() => message.set(undefined), 4000);
+  // A long message stays until it can have been read.
+  timer = setTimeout(() => message.set(undefined), Math.max(4000, 60 * text.length));
 }
 
 /** Copies a text to the clipboard and reports the outcome. Resolves with whether it worked. */

@@ -5,6 +5,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { applyRetention } from "#postgres/deliveries/cleanup.ts";
 import { postpone } from "#postgres/deliveries/pull/leases.ts";
 import { readOverview } from "#postgres/deliveries/statistics.ts";
+import { retryAllNow } from "#postgres/subscriptions/queue.ts";
 import { getSubscription } from "#postgres/subscriptions/read.ts";
 import { deleteSubscription, updateSubscription } from "#postgres/subscriptions/store.ts";
 
@@ -105,4 +106,14 @@ it("a waiting retry is backlog, and only its own postponement ends the failure",
   await queue.postponeBy(DAY);
   await queue.store({ b: 0 });
   expect(await queue.after(0)).toEqual({ ...QUIET, backlog: 1, scheduled: 2 });
+});
+
+it("makes retries due up to a limit, and says whether any are left", async () => {
+  const queue = await setUp(false);
+  await queue.store({ a: 0, b: 0, c: 0, d: 0 });
+  await queue.end(await queue.pull(), "RETRYABLE");
+  for (const truncated of [true, false]) {
+    expect(await queue.locked((locked) => retryAllNow(locked, 2))).toMatchObject({ count: 2, truncated });
+    expect(await queue.drain()).toHaveLength(2);
+  }
 });

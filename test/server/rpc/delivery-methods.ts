@@ -94,6 +94,7 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     { ...RANGE, filter: 'type = "none"' },
     { recovery: { dryRun: true, filter: 'type = "none"' } },
   ],
+  "weir.v1.DeliveryService/RetryWaitingDeliveries": [{ subscription: HOOK }, {}],
   "weir.v1.DeliveryService/CancelDeliveries": [
     { subscription: QUEUE, all: true },
     { recovery: { dryRun: true, mode: "RECOVERY_MODE_CANCEL" } },

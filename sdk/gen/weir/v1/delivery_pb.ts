@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/delivery.proto.
  */
 export const file_weir_v1_delivery: GenFile = /*@__PURE__*/
-  fileDesc("ChZ3ZWlyL3YxL2RlbGl2ZXJ5LnByb3RvEgd3ZWlyLnYxIvoDCghEZWxpdmVyeRIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEiUKBXN0YXRlGAMgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAQgASgJEhUKDWF0dGVtcHRfY291bnQYBSABKAUSNQoRbmV4dF9hdHRlbXB0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiIKCGF0dGVtcHRzGAcgAygLMhAud2Vpci52MS5BdHRlbXB0Ei4KCmV2ZW50X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKd2ViaG9va19pZBgLIAEoCRIOCgZsZWFzZWQYDCABKAgSEgoKZXZlbnRfdHlwZRgNIAEoCRImCgxsYXN0X2F0dGVtcHQYDiABKAsyEC53ZWlyLnYxLkF0dGVtcHQSMQoNc2NoZWR1bGVfdGltZRgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi/wEKB0F0dGVtcHQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoIZHVyYXRpb24YAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoHb3V0Y29tZRgDIAEoDjIXLndlaXIudjEuQXR0ZW1wdE91dGNvbWUSEwoLaHR0cF9zdGF0dXMYBCABKAUSGAoQcmVzcG9uc2VfcHJldmlldxgFIAEoCRINCgVlcnJvchgGIAEoCRINCgVwcm9iZRgHIAEoCBIQCghsb2NhdGlvbhgIIAEoCRIUCgx0ZXh0X3JlbW92ZWQYCSABKAgiggIKFUxpc3REZWxpdmVyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSJQoFc3RhdGUYAiABKA4yFi53ZWlyLnYxLkRlbGl2ZXJ5U3RhdGUSDQoFZXZlbnQYAyABKAkSEQoJcGFnZV9zaXplGAQgASgFEhIKCnBhZ2VfdG9rZW4YBSABKAkSEgoKd2ViaG9va19pZBgGIAEoCRIpCgVzaW5jZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmV2ZW50X3R5cGUYCSABKAkiWAoWTGlzdERlbGl2ZXJpZXNSZXNwb25zZRIlCgpkZWxpdmVyaWVzGAEgAygLMhEud2Vpci52MS5EZWxpdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIgoSR2V0RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0RGVsaXZlcnlSZXNwb25zZRIjCghkZWxpdmVyeRgBIAEoCzIRLndlaXIudjEuRGVsaXZlcnkiZwoWRXhwbGFpbkRlbGl2ZXJ5UmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDQoFZXZlbnQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiegoXRXhwbGFpbkRlbGl2ZXJ5UmVzcG9uc2USIwoIZGVsaXZlcnkYASABKAsyES53ZWlyLnYxLkRlbGl2ZXJ5EikKBnJlYXNvbhgCIAEoDjIZLndlaXIudjEuTm9EZWxpdmVyeVJlYXNvbhIPCgdtZXNzYWdlGAMgASgJIiQKFFJldHJ5RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiPAoVUmV0cnlEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSIlChVDYW5jZWxEZWxpdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChZDYW5jZWxEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSLUBAoIUmVjb3ZlcnkSDAoEbmFtZRgBIAEoCRIUCgxzdWJzY3JpcHRpb24YAiABKAkSJQoFc3RhdGUYAyABKA4yFi53ZWlyLnYxLlJlY292ZXJ5U3RhdGUSIwoEbW9kZRgEIAEoDjIVLndlaXIudjEuUmVjb3ZlcnlNb2RlEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZHJ5X3J1bhgHIAEoCBInCgZjb3VudHMYCCABKAsyFy53ZWlyLnYxLlJlY292ZXJ5Q291bnRzEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgNIAEoCRIwCgxmYWlsZWRfc2luY2UYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC3dhaXRpbmdfZm9yGA8gASgJEg4KBmZpbHRlchgQIAEoCRIQCgh3YXJuaW5ncxgRIAMoCRIbChNoYXNfdW5zdG9yZWRfZXZlbnRzGBIgASgIEhAKCGNhdGNoX3VwGBMgASgIImsKDlJlY292ZXJ5Q291bnRzEg8KB3JldHJpZWQYASABKAMSDwoHY3JlYXRlZBgCIAEoAxISCgptYXlfcmVwZWF0GAMgASgDEhAKCHJlcGxheWVkGAQgASgDEhEKCWNhbmNlbGxlZBgFIAEoAyKPAgoYUmVjb3ZlckRlbGl2ZXJpZXNSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiMKBG1vZGUYBCABKA4yFS53ZWlyLnYxLlJlY292ZXJ5TW9kZRIUCgdkcnlfcnVuGAUgASgISACIAQESMAoMZmFpbGVkX3NpbmNlGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZmaWx0ZXIYByABKAlCCgoIX2RyeV9ydW4iUwoZUmVjb3ZlckRlbGl2ZXJpZXNSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3ZlcnkSEQoJdHJ1bmNhdGVkGAIgASgIIsQBChdDYW5jZWxEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGZmlsdGVyGAIgASgJEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBILCgNhbGwYBCABKAgSFAoHZHJ5X3J1bhgFIAEoCEgAiAEBEikKBXNpbmNlGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIKCghfZHJ5X3J1biJSChhDYW5jZWxEZWxpdmVyaWVzUmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5EhEKCXRydW5jYXRlZBgCIAEoCCL7AQoUU3RhcnRSZWNvdmVyeVJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIwoEbW9kZRgEIAEoDjIVLndlaXIudjEuUmVjb3ZlcnlNb2RlEhQKB2RyeV9ydW4YBSABKAhIAIgBARIwCgxmYWlsZWRfc2luY2UYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgoKCF9kcnlfcnVuIk8KFVN0YXJ0UmVjb3ZlcnlSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3ZlcnkSEQoJdHJ1bmNhdGVkGAIgASgIIiIKEkdldFJlY292ZXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJIjoKE0dldFJlY292ZXJ5UmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5Ik4KFUxpc3RSZWNvdmVyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiWAoWTGlzdFJlY292ZXJpZXNSZXNwb25zZRIlCgpyZWNvdmVyaWVzGAEgAygLMhEud2Vpci52MS5SZWNvdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJQoVQ2FuY2VsUmVjb3ZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiPQoWQ2FuY2VsUmVjb3ZlcnlSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3Zlcnki9QEKFVB1bGxEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSEQoJbWF4X2NvdW50GAIgASgFEicKBHdhaXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcHJlZmV0Y2hfY291bnQYBCABKAUSDwoHYWNrX2lkcxgFIAMoCRIUCgxhY2NlcHRzX3J1bnMYBiABKAgSFgoObWF4X3J1bl9sZW5ndGgYByABKAUSEQoJd2FpdF9vbmx5GAggASgIEhAKCGNvbnN1bWVyGAkgASgJEg4KBmNsaWVudBgKIAEoCSLGAQoWUHVsbERlbGl2ZXJpZXNSZXNwb25zZRIrCgpkZWxpdmVyaWVzGAEgAygLMhcud2Vpci52MS5QdWxsZWREZWxpdmVyeRIoCgVsZWFzZRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxtYXlfcHJlZmV0Y2gYAyABKAgSFAoMYWNjZXB0c19hY2tzGAQgASgIEhcKD2V4cGlyZWRfYWNrX2lkcxgFIAMoCRIQCghtb3JlX2R1ZRgGIAEoCCKyAQoOUHVsbGVkRGVsaXZlcnkSDAoEbmFtZRgBIAEoCRIOCgZhY2tfaWQYAiABKAkSHQoFZXZlbnQYAyABKAsyDi53ZWlyLnYxLkV2ZW50Eg8KB2F0dGVtcHQYBCABKAUSEAoIaXNvbGF0ZWQYBSABKAgSFAoMdHJhY2VfcGFyZW50GAYgASgJEhMKC3RyYWNlX3N0YXRlGAcgASgJEhUKDWNvbnRpbnVlc19ydW4YCCABKAgiPQoUQWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkiMAoVQWNrRGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJ3ChVOYWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSDQoFZXJyb3IYAyABKAkSKAoFZGVsYXkYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iMQoWTmFja0RlbGl2ZXJpZXNSZXNwb25zZRIXCg9leHBpcmVkX2Fja19pZHMYASADKAkiTwoXUmVqZWN0RGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSDQoFZXJyb3IYAyABKAkiMwoYUmVqZWN0RGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJvChhSZWxlYXNlRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSLAoIZHVlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjQKGVJlbGVhc2VEZWxpdmVyaWVzUmVzcG9uc2USFwoPZXhwaXJlZF9hY2tfaWRzGAEgAygJImAKFVJlcG9ydENvbnN1bWVyUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSEAoIY29uc3VtZXIYAiABKAkSDgoGY2xpZW50GAMgASgJEg8KB3N0b3BwZWQYBCABKAgiGAoWUmVwb3J0Q29uc3VtZXJSZXNwb25zZSJmChNFeHRlbmRMZWFzZXNSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIPCgdhY2tfaWRzGAIgAygJEigKBWxlYXNlGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIi8KFEV4dGVuZExlYXNlc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSrdAQoNRGVsaXZlcnlTdGF0ZRIeChpERUxJVkVSWV9TVEFURV9VTlNQRUNJRklFRBAAEhoKFkRFTElWRVJZX1NUQVRFX1BFTkRJTkcQARIbChdERUxJVkVSWV9TVEFURV9SRVRSWUlORxACEhwKGERFTElWRVJZX1NUQVRFX0RFTElWRVJFRBADEhkKFURFTElWRVJZX1NUQVRFX0ZBSUxFRBAEEhwKGERFTElWRVJZX1NUQVRFX0NBTkNFTExFRBAFEhwKGERFTElWRVJZX1NUQVRFX0NPQUxFU0NFRBAGKsYBCg5BdHRlbXB0T3V0Y29tZRIfChtBVFRFTVBUX09VVENPTUVfVU5TUEVDSUZJRUQQABIdChlBVFRFTVBUX09VVENPTUVfU1VDQ0VFREVEEAESHQoZQVRURU1QVF9PVVRDT01FX1JFVFJZQUJMRRACEhwKGEFUVEVNUFRfT1VUQ09NRV9SRUpFQ1RFRBADEh0KGUFUVEVNUFRfT1VUQ09NRV9USFJPVFRMRUQQBBIYChRBVFRFTVBUX09VVENPTUVfR09ORRAFKtsDChBOb0RlbGl2ZXJ5UmVhc29uEiIKHk5PX0RFTElWRVJZX1JFQVNPTl9VTlNQRUNJRklFRBAAEiEKHU5PX0RFTElWRVJZX1JFQVNPTl9PVEhFUl9UWVBFEAESJgoiTk9fREVMSVZFUllfUkVBU09OX0ZJTFRFUl9NSVNNQVRDSBACEikKJU5PX0RFTElWRVJZX1JFQVNPTl9VTlJFQURBQkxFX1BBWUxPQUQQAxIjCh9OT19ERUxJVkVSWV9SRUFTT05fRVZFTlRfRVJBU0VEEAQSKQolTk9fREVMSVZFUllfUkVBU09OX0xBVEVSX1NVQlNDUklQVElPThAFEiMKH05PX0RFTElWRVJZX1JFQVNPTl9QUklWQVRFX1RZUEUQBhIgChxOT19ERUxJVkVSWV9SRUFTT05fTk9fVEVOQU5UEAcSIwofTk9fREVMSVZFUllfUkVBU09OX09USEVSX1RFTkFOVBAIEiQKIE5PX0RFTElWRVJZX1JFQVNPTl9ERUFEX0xFVFRFUkVEEAkSJwojTk9fREVMSVZFUllfUkVBU09OX0RFTElWRVJZX1JFTU9WRUQQChIiCh5OT19ERUxJVkVSWV9SRUFTT05fTUFUQ0hFU19OT1cQCyqyAQoMUmVjb3ZlcnlNb2RlEh0KGVJFQ09WRVJZX01PREVfVU5TUEVDSUZJRUQQABIYChRSRUNPVkVSWV9NT0RFX0ZBSUxFRBABEhkKFVJFQ09WRVJZX01PREVfTUlTU0lORxACEhUKEVJFQ09WRVJZX01PREVfQUxMEAMSHQoZUkVDT1ZFUllfTU9ERV9VTkRPX0NBTkNFTBAEEhgKFFJFQ09WRVJZX01PREVfQ0FOQ0VMEAUqhwEKDVJlY292ZXJ5U3RhdGUSHgoaUkVDT1ZFUllfU1RBVEVfVU5TUEVDSUZJRUQQABIaChZSRUNPVkVSWV9TVEFURV9SVU5OSU5HEAESHAoYUkVDT1ZFUllfU1RBVEVfQ09NUExFVEVEEAISHAoYUkVDT1ZFUllfU1RBVEVfQ0FOQ0VMTEVEEAMy+w8KD0RlbGl2ZXJ5U2VydmljZRJwCg5MaXN0RGVsaXZlcmllcxIeLndlaXIudjEuTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0RGVsaXZlcmllc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJnCgtHZXREZWxpdmVyeRIbLndlaXIudjEuR2V0RGVsaXZlcnlSZXF1ZXN0Ghwud2Vpci52MS5HZXREZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJzCg9FeHBsYWluRGVsaXZlcnkSHy53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlcXVlc3QaIC53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJrCg1SZXRyeURlbGl2ZXJ5Eh0ud2Vpci52MS5SZXRyeURlbGl2ZXJ5UmVxdWVzdBoeLndlaXIudjEuUmV0cnlEZWxpdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISbgoOQ2FuY2VsRGVsaXZlcnkSHi53ZWlyLnYxLkNhbmNlbERlbGl2ZXJ5UmVxdWVzdBofLndlaXIudjEuQ2FuY2VsRGVsaXZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEncKEVJlY292ZXJEZWxpdmVyaWVzEiEud2Vpci52MS5SZWNvdmVyRGVsaXZlcmllc1JlcXVlc3QaIi53ZWlyLnYxLlJlY292ZXJEZWxpdmVyaWVzUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ0ChBDYW5jZWxEZWxpdmVyaWVzEiAud2Vpci52MS5DYW5jZWxEZWxpdmVyaWVzUmVxdWVzdBohLndlaXIudjEuQ2FuY2VsRGVsaXZlcmllc1Jlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISawoNU3RhcnRSZWNvdmVyeRIdLndlaXIudjEuU3RhcnRSZWNvdmVyeVJlcXVlc3QaHi53ZWlyLnYxLlN0YXJ0UmVjb3ZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmcKC0dldFJlY292ZXJ5Ehsud2Vpci52MS5HZXRSZWNvdmVyeVJlcXVlc3QaHC53ZWlyLnYxLkdldFJlY292ZXJ5UmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnAKDkxpc3RSZWNvdmVyaWVzEh4ud2Vpci52MS5MaXN0UmVjb3Zlcmllc1JlcXVlc3QaHy53ZWlyLnYxLkxpc3RSZWNvdmVyaWVzUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEm4KDkNhbmNlbFJlY292ZXJ5Eh4ud2Vpci52MS5DYW5jZWxSZWNvdmVyeVJlcXVlc3QaHy53ZWlyLnYxLkNhbmNlbFJlY292ZXJ5UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJuCg5QdWxsRGVsaXZlcmllcxIeLndlaXIudjEuUHVsbERlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5QdWxsRGVsaXZlcmllc1Jlc3BvbnNlIhuK5xgPZGVsaXZlcmllcy5wdWxskOcYAtjnGAESawoNQWNrRGVsaXZlcmllcxIdLndlaXIudjEuQWNrRGVsaXZlcmllc1JlcXVlc3QaHi53ZWlyLnYxLkFja0RlbGl2ZXJpZXNSZXNwb25zZSIbiucYD2RlbGl2ZXJpZXMucHVsbJDnGALY5xgBEm4KDk5hY2tEZWxpdmVyaWVzEh4ud2Vpci52MS5OYWNrRGVsaXZlcmllc1JlcXVlc3QaHy53ZWlyLnYxLk5hY2tEZWxpdmVyaWVzUmVzcG9uc2UiG4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgC2OcYARJ0ChBSZWplY3REZWxpdmVyaWVzEiAud2Vpci52MS5SZWplY3REZWxpdmVyaWVzUmVxdWVzdBohLndlaXIudjEuUmVqZWN0RGVsaXZlcmllc1Jlc3BvbnNlIhuK5xgPZGVsaXZlcmllcy5wdWxskOcYAtjnGAESdwoRUmVsZWFzZURlbGl2ZXJpZXMSIS53ZWlyLnYxLlJlbGVhc2VEZWxpdmVyaWVzUmVxdWVzdBoiLndlaXIudjEuUmVsZWFzZURlbGl2ZXJpZXNSZXNwb25zZSIbiucYD2RlbGl2ZXJpZXMucHVsbJDnGALY5xgBEm4KDlJlcG9ydENvbnN1bWVyEh4ud2Vpci52MS5SZXBvcnRDb25zdW1lclJlcXVlc3QaHy53ZWlyLnYxLlJlcG9ydENvbnN1bWVyUmVzcG9uc2UiG4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgC2OcYARJoCgxFeHRlbmRMZWFzZXMSHC53ZWlyLnYxLkV4dGVuZExlYXNlc1JlcXVlc3QaHS53ZWlyLnYxLkV4dGVuZExlYXNlc1Jlc3BvbnNlIhuK5xgPZGVsaXZlcmllcy5wdWxskOcYAtjnGAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChZ3ZWlyL3YxL2RlbGl2ZXJ5LnByb3RvEgd3ZWlyLnYxIvoDCghEZWxpdmVyeRIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEiUKBXN0YXRlGAMgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAQgASgJEhUKDWF0dGVtcHRfY291bnQYBSABKAUSNQoRbmV4dF9hdHRlbXB0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiIKCGF0dGVtcHRzGAcgAygLMhAud2Vpci52MS5BdHRlbXB0Ei4KCmV2ZW50X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKd2ViaG9va19pZBgLIAEoCRIOCgZsZWFzZWQYDCABKAgSEgoKZXZlbnRfdHlwZRgNIAEoCRImCgxsYXN0X2F0dGVtcHQYDiABKAsyEC53ZWlyLnYxLkF0dGVtcHQSMQoNc2NoZWR1bGVfdGltZRgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi/wEKB0F0dGVtcHQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoIZHVyYXRpb24YAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoHb3V0Y29tZRgDIAEoDjIXLndlaXIudjEuQXR0ZW1wdE91dGNvbWUSEwoLaHR0cF9zdGF0dXMYBCABKAUSGAoQcmVzcG9uc2VfcHJldmlldxgFIAEoCRINCgVlcnJvchgGIAEoCRINCgVwcm9iZRgHIAEoCBIQCghsb2NhdGlvbhgIIAEoCRIUCgx0ZXh0X3JlbW92ZWQYCSABKAgiggIKFUxpc3REZWxpdmVyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSJQoFc3RhdGUYAiABKA4yFi53ZWlyLnYxLkRlbGl2ZXJ5U3RhdGUSDQoFZXZlbnQYAyABKAkSEQoJcGFnZV9zaXplGAQgASgFEhIKCnBhZ2VfdG9rZW4YBSABKAkSEgoKd2ViaG9va19pZBgGIAEoCRIpCgVzaW5jZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmV2ZW50X3R5cGUYCSABKAkiWAoWTGlzdERlbGl2ZXJpZXNSZXNwb25zZRIlCgpkZWxpdmVyaWVzGAEgAygLMhEud2Vpci52MS5EZWxpdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIgoSR2V0RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0RGVsaXZlcnlSZXNwb25zZRIjCghkZWxpdmVyeRgBIAEoCzIRLndlaXIudjEuRGVsaXZlcnkiZwoWRXhwbGFpbkRlbGl2ZXJ5UmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDQoFZXZlbnQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiegoXRXhwbGFpbkRlbGl2ZXJ5UmVzcG9uc2USIwoIZGVsaXZlcnkYASABKAsyES53ZWlyLnYxLkRlbGl2ZXJ5EikKBnJlYXNvbhgCIAEoDjIZLndlaXIudjEuTm9EZWxpdmVyeVJlYXNvbhIPCgdtZXNzYWdlGAMgASgJIiQKFFJldHJ5RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiPAoVUmV0cnlEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSI1Ch1SZXRyeVdhaXRpbmdEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkiVwoeUmV0cnlXYWl0aW5nRGVsaXZlcmllc1Jlc3BvbnNlEg0KBWNvdW50GAEgASgFEhEKCXRydW5jYXRlZBgCIAEoCBITCgt3YWl0aW5nX2ZvchgDIAEoCSIlChVDYW5jZWxEZWxpdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChZDYW5jZWxEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSLUBAoIUmVjb3ZlcnkSDAoEbmFtZRgBIAEoCRIUCgxzdWJzY3JpcHRpb24YAiABKAkSJQoFc3RhdGUYAyABKA4yFi53ZWlyLnYxLlJlY292ZXJ5U3RhdGUSIwoEbW9kZRgEIAEoDjIVLndlaXIudjEuUmVjb3ZlcnlNb2RlEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZHJ5X3J1bhgHIAEoCBInCgZjb3VudHMYCCABKAsyFy53ZWlyLnYxLlJlY292ZXJ5Q291bnRzEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgNIAEoCRIwCgxmYWlsZWRfc2luY2UYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC3dhaXRpbmdfZm9yGA8gASgJEg4KBmZpbHRlchgQIAEoCRIQCgh3YXJuaW5ncxgRIAMoCRIbChNoYXNfdW5zdG9yZWRfZXZlbnRzGBIgASgIEhAKCGNhdGNoX3VwGBMgASgIImsKDlJlY292ZXJ5Q291bnRzEg8KB3JldHJpZWQYASABKAMSDwoHY3JlYXRlZBgCIAEoAxISCgptYXlfcmVwZWF0GAMgASgDEhAKCHJlcGxheWVkGAQgASgDEhEKCWNhbmNlbGxlZBgFIAEoAyKPAgoYUmVjb3ZlckRlbGl2ZXJpZXNSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiMKBG1vZGUYBCABKA4yFS53ZWlyLnYxLlJlY292ZXJ5TW9kZRIUCgdkcnlfcnVuGAUgASgISACIAQESMAoMZmFpbGVkX3NpbmNlGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZmaWx0ZXIYByABKAlCCgoIX2RyeV9ydW4iUwoZUmVjb3ZlckRlbGl2ZXJpZXNSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3ZlcnkSEQoJdHJ1bmNhdGVkGAIgASgIIsQBChdDYW5jZWxEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDgoGZmlsdGVyGAIgASgJEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBILCgNhbGwYBCABKAgSFAoHZHJ5X3J1bhgFIAEoCEgAiAEBEikKBXNpbmNlGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIKCghfZHJ5X3J1biJSChhDYW5jZWxEZWxpdmVyaWVzUmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5EhEKCXRydW5jYXRlZBgCIAEoCCL7AQoUU3RhcnRSZWNvdmVyeVJlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIwoEbW9kZRgEIAEoDjIVLndlaXIudjEuUmVjb3ZlcnlNb2RlEhQKB2RyeV9ydW4YBSABKAhIAIgBARIwCgxmYWlsZWRfc2luY2UYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgoKCF9kcnlfcnVuIk8KFVN0YXJ0UmVjb3ZlcnlSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3ZlcnkSEQoJdHJ1bmNhdGVkGAIgASgIIiIKEkdldFJlY292ZXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJIjoKE0dldFJlY292ZXJ5UmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5Ik4KFUxpc3RSZWNvdmVyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiWAoWTGlzdFJlY292ZXJpZXNSZXNwb25zZRIlCgpyZWNvdmVyaWVzGAEgAygLMhEud2Vpci52MS5SZWNvdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJQoVQ2FuY2VsUmVjb3ZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiPQoWQ2FuY2VsUmVjb3ZlcnlSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3Zlcnki9QEKFVB1bGxEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSEQoJbWF4X2NvdW50GAIgASgFEicKBHdhaXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcHJlZmV0Y2hfY291bnQYBCABKAUSDwoHYWNrX2lkcxgFIAMoCRIUCgxhY2NlcHRzX3J1bnMYBiABKAgSFgoObWF4X3J1bl9sZW5ndGgYByABKAUSEQoJd2FpdF9vbmx5GAggASgIEhAKCGNvbnN1bWVyGAkgASgJEg4KBmNsaWVudBgKIAEoCSLGAQoWUHVsbERlbGl2ZXJpZXNSZXNwb25zZRIrCgpkZWxpdmVyaWVzGAEgAygLMhcud2Vpci52MS5QdWxsZWREZWxpdmVyeRIoCgVsZWFzZRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxtYXlfcHJlZmV0Y2gYAyABKAgSFAoMYWNjZXB0c19hY2tzGAQgASgIEhcKD2V4cGlyZWRfYWNrX2lkcxgFIAMoCRIQCghtb3JlX2R1ZRgGIAEoCCKyAQoOUHVsbGVkRGVsaXZlcnkSDAoEbmFtZRgBIAEoCRIOCgZhY2tfaWQYAiABKAkSHQoFZXZlbnQYAyABKAsyDi53ZWlyLnYxLkV2ZW50Eg8KB2F0dGVtcHQYBCABKAUSEAoIaXNvbGF0ZWQYBSABKAgSFAoMdHJhY2VfcGFyZW50GAYgASgJEhMKC3RyYWNlX3N0YXRlGAcgASgJEhUKDWNvbnRpbnVlc19ydW4YCCABKAgiPQoUQWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkiMAoVQWNrRGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJ3ChVOYWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSDQoFZXJyb3IYAyABKAkSKAoFZGVsYXkYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iMQoWTmFja0RlbGl2ZXJpZXNSZXNwb25zZRIXCg9leHBpcmVkX2Fja19pZHMYASADKAkiTwoXUmVqZWN0RGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSDQoFZXJyb3IYAyABKAkiMwoYUmVqZWN0RGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJvChhSZWxlYXNlRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSLAoIZHVlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjQKGVJlbGVhc2VEZWxpdmVyaWVzUmVzcG9uc2USFwoPZXhwaXJlZF9hY2tfaWRzGAEgAygJImAKFVJlcG9ydENvbnN1bWVyUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSEAoIY29uc3VtZXIYAiABKAkSDgoGY2xpZW50GAMgASgJEg8KB3N0b3BwZWQYBCABKAgiGAoWUmVwb3J0Q29uc3VtZXJSZXNwb25zZSJmChNFeHRlbmRMZWFzZXNSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIPCgdhY2tfaWRzGAIgAygJEigKBWxlYXNlGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIi8KFEV4dGVuZExlYXNlc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSrdAQoNRGVsaXZlcnlTdGF0ZRIeChpERUxJVkVSWV9TVEFURV9VTlNQRUNJRklFRBAAEhoKFkRFTElWRVJZX1NUQVRFX1BFTkRJTkcQARIbChdERUxJVkVSWV9TVEFURV9SRVRSWUlORxACEhwKGERFTElWRVJZX1NUQVRFX0RFTElWRVJFRBADEhkKFURFTElWRVJZX1NUQVRFX0ZBSUxFRBAEEhwKGERFTElWRVJZX1NUQVRFX0NBTkNFTExFRBAFEhwKGERFTElWRVJZX1NUQVRFX0NPQUxFU0NFRBAGKsYBCg5BdHRlbXB0T3V0Y29tZRIfChtBVFRFTVBUX09VVENPTUVfVU5TUEVDSUZJRUQQABIdChlBVFRFTVBUX09VVENPTUVfU1VDQ0VFREVEEAESHQoZQVRURU1QVF9PVVRDT01FX1JFVFJZQUJMRRACEhwKGEFUVEVNUFRfT1VUQ09NRV9SRUpFQ1RFRBADEh0KGUFUVEVNUFRfT1VUQ09NRV9USFJPVFRMRUQQBBIYChRBVFRFTVBUX09VVENPTUVfR09ORRAFKtsDChBOb0RlbGl2ZXJ5UmVhc29uEiIKHk5PX0RFTElWRVJZX1JFQVNPTl9VTlNQRUNJRklFRBAAEiEKHU5PX0RFTElWRVJZX1JFQVNPTl9PVEhFUl9UWVBFEAESJgoiTk9fREVMSVZFUllfUkVBU09OX0ZJTFRFUl9NSVNNQVRDSBACEikKJU5PX0RFTElWRVJZX1JFQVNPTl9VTlJFQURBQkxFX1BBWUxPQUQQAxIjCh9OT19ERUxJVkVSWV9SRUFTT05fRVZFTlRfRVJBU0VEEAQSKQolTk9fREVMSVZFUllfUkVBU09OX0xBVEVSX1NVQlNDUklQVElPThAFEiMKH05PX0RFTElWRVJZX1JFQVNPTl9QUklWQVRFX1RZUEUQBhIgChxOT19ERUxJVkVSWV9SRUFTT05fTk9fVEVOQU5UEAcSIwofTk9fREVMSVZFUllfUkVBU09OX09USEVSX1RFTkFOVBAIEiQKIE5PX0RFTElWRVJZX1JFQVNPTl9ERUFEX0xFVFRFUkVEEAkSJwojTk9fREVMSVZFUllfUkVBU09OX0RFTElWRVJZX1JFTU9WRUQQChIiCh5OT19ERUxJVkVSWV9SRUFTT05fTUFUQ0hFU19OT1cQCyqyAQoMUmVjb3ZlcnlNb2RlEh0KGVJFQ09WRVJZX01PREVfVU5TUEVDSUZJRUQQABIYChRSRUNPVkVSWV9NT0RFX0ZBSUxFRBABEhkKFVJFQ09WRVJZX01PREVfTUlTU0lORxACEhUKEVJFQ09WRVJZX01PREVfQUxMEAMSHQoZUkVDT1ZFUllfTU9ERV9VTkRPX0NBTkNFTBAEEhgKFFJFQ09WRVJZX01PREVfQ0FOQ0VMEAUqhwEKDVJlY292ZXJ5U3RhdGUSHgoaUkVDT1ZFUllfU1RBVEVfVU5TUEVDSUZJRUQQABIaChZSRUNPVkVSWV9TVEFURV9SVU5OSU5HEAESHAoYUkVDT1ZFUllfU1RBVEVfQ09NUExFVEVEEAISHAoYUkVDT1ZFUllfU1RBVEVfQ0FOQ0VMTEVEEAMyhBEKD0RlbGl2ZXJ5U2VydmljZRJwCg5MaXN0RGVsaXZlcmllcxIeLndlaXIudjEuTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0RGVsaXZlcmllc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJnCgtHZXREZWxpdmVyeRIbLndlaXIudjEuR2V0RGVsaXZlcnlSZXF1ZXN0Ghwud2Vpci52MS5HZXREZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJzCg9FeHBsYWluRGVsaXZlcnkSHy53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlcXVlc3QaIC53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJrCg1SZXRyeURlbGl2ZXJ5Eh0ud2Vpci52MS5SZXRyeURlbGl2ZXJ5UmVxdWVzdBoeLndlaXIudjEuUmV0cnlEZWxpdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIShgEKFlJldHJ5V2FpdGluZ0RlbGl2ZXJpZXMSJi53ZWlyLnYxLlJldHJ5V2FpdGluZ0RlbGl2ZXJpZXNSZXF1ZXN0Gicud2Vpci52MS5SZXRyeVdhaXRpbmdEZWxpdmVyaWVzUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJuCg5DYW5jZWxEZWxpdmVyeRIeLndlaXIudjEuQ2FuY2VsRGVsaXZlcnlSZXF1ZXN0Gh8ud2Vpci52MS5DYW5jZWxEZWxpdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISdwoRUmVjb3ZlckRlbGl2ZXJpZXMSIS53ZWlyLnYxLlJlY292ZXJEZWxpdmVyaWVzUmVxdWVzdBoiLndlaXIudjEuUmVjb3ZlckRlbGl2ZXJpZXNSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnQKEENhbmNlbERlbGl2ZXJpZXMSIC53ZWlyLnYxLkNhbmNlbERlbGl2ZXJpZXNSZXF1ZXN0GiEud2Vpci52MS5DYW5jZWxEZWxpdmVyaWVzUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJrCg1TdGFydFJlY292ZXJ5Eh0ud2Vpci52MS5TdGFydFJlY292ZXJ5UmVxdWVzdBoeLndlaXIudjEuU3RhcnRSZWNvdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISZwoLR2V0UmVjb3ZlcnkSGy53ZWlyLnYxLkdldFJlY292ZXJ5UmVxdWVzdBocLndlaXIudjEuR2V0UmVjb3ZlcnlSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAEScAoOTGlzdFJlY292ZXJpZXMSHi53ZWlyLnYxLkxpc3RSZWNvdmVyaWVzUmVxdWVzdBofLndlaXIudjEuTGlzdFJlY292ZXJpZXNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESbgoOQ2FuY2VsUmVjb3ZlcnkSHi53ZWlyLnYxLkNhbmNlbFJlY292ZXJ5UmVxdWVzdBofLndlaXIudjEuQ2FuY2VsUmVjb3ZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEm4KDlB1bGxEZWxpdmVyaWVzEh4ud2Vpci52MS5QdWxsRGVsaXZlcmllc1JlcXVlc3QaHy53ZWlyLnYxLlB1bGxEZWxpdmVyaWVzUmVzcG9uc2UiG4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgC2OcYARJrCg1BY2tEZWxpdmVyaWVzEh0ud2Vpci52MS5BY2tEZWxpdmVyaWVzUmVxdWVzdBoeLndlaXIudjEuQWNrRGVsaXZlcmllc1Jlc3BvbnNlIhuK5xgPZGVsaXZlcmllcy5wdWxskOcYAtjnGAESbgoOTmFja0RlbGl2ZXJpZXMSHi53ZWlyLnYxLk5hY2tEZWxpdmVyaWVzUmVxdWVzdBofLndlaXIudjEuTmFja0RlbGl2ZXJpZXNSZXNwb25zZSIbiucYD2RlbGl2ZXJpZXMucHVsbJDnGALY5xgBEnQKEFJlamVjdERlbGl2ZXJpZXMSIC53ZWlyLnYxLlJlamVjdERlbGl2ZXJpZXNSZXF1ZXN0GiEud2Vpci52MS5SZWplY3REZWxpdmVyaWVzUmVzcG9uc2UiG4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgC2OcYARJ3ChFSZWxlYXNlRGVsaXZlcmllcxIhLndlaXIudjEuUmVsZWFzZURlbGl2ZXJpZXNSZXF1ZXN0GiIud2Vpci52MS5SZWxlYXNlRGVsaXZlcmllc1Jlc3BvbnNlIhuK5xgPZGVsaXZlcmllcy5wdWxskOcYAtjnGAESbgoOUmVwb3J0Q29uc3VtZXISHi53ZWlyLnYxLlJlcG9ydENvbnN1bWVyUmVxdWVzdBofLndlaXIudjEuUmVwb3J0Q29uc3VtZXJSZXNwb25zZSIbiucYD2RlbGl2ZXJpZXMucHVsbJDnGALY5xgBEmgKDEV4dGVuZExlYXNlcxIcLndlaXIudjEuRXh0ZW5kTGVhc2VzUmVxdWVzdBodLndlaXIudjEuRXh0ZW5kTGVhc2VzUmVzcG9uc2UiG4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgC2OcYAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * One event on its way to one subscription.
@@ -486,6 +486,62 @@ export const RetryDeliveryResponseSchema: GenMessage<RetryDeliveryResponse> = /*
   messageDesc(file_weir_v1_delivery, 9);
 
 /**
+ * The request of RetryWaitingDeliveries.
+ *
+ * @generated from message weir.v1.RetryWaitingDeliveriesRequest
+ */
+export type RetryWaitingDeliveriesRequest = Message<"weir.v1.RetryWaitingDeliveriesRequest"> & {
+  /**
+   * "subscriptions/{id}".
+   *
+   * @generated from field: string subscription = 1;
+   */
+  subscription: string;
+};
+
+/**
+ * Describes the message weir.v1.RetryWaitingDeliveriesRequest.
+ * Use `create(RetryWaitingDeliveriesRequestSchema)` to create a new message.
+ */
+export const RetryWaitingDeliveriesRequestSchema: GenMessage<RetryWaitingDeliveriesRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 10);
+
+/**
+ * The response of RetryWaitingDeliveries.
+ *
+ * @generated from message weir.v1.RetryWaitingDeliveriesResponse
+ */
+export type RetryWaitingDeliveriesResponse = Message<"weir.v1.RetryWaitingDeliveriesResponse"> & {
+  /**
+   * How many retries were brought forward.
+   *
+   * @generated from field: int32 count = 1;
+   */
+  count: number;
+
+  /**
+   * The call reached its limit. Call again for the remaining retries.
+   *
+   * @generated from field: bool truncated = 2;
+   */
+  truncated: boolean;
+
+  /**
+   * Why retries are not sent at once, as sentences that may change. Empty if nothing holds them back.
+   *
+   * @generated from field: string waiting_for = 3;
+   */
+  waitingFor: string;
+};
+
+/**
+ * Describes the message weir.v1.RetryWaitingDeliveriesResponse.
+ * Use `create(RetryWaitingDeliveriesResponseSchema)` to create a new message.
+ */
+export const RetryWaitingDeliveriesResponseSchema: GenMessage<RetryWaitingDeliveriesResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 11);
+
+/**
  * The request of CancelDelivery.
  *
  * @generated from message weir.v1.CancelDeliveryRequest
@@ -504,7 +560,7 @@ export type CancelDeliveryRequest = Message<"weir.v1.CancelDeliveryRequest"> & {
  * Use `create(CancelDeliveryRequestSchema)` to create a new message.
  */
 export const CancelDeliveryRequestSchema: GenMessage<CancelDeliveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 10);
+  messageDesc(file_weir_v1_delivery, 12);
 
 /**
  * The response of CancelDelivery.
@@ -525,7 +581,7 @@ export type CancelDeliveryResponse = Message<"weir.v1.CancelDeliveryResponse"> &
  * Use `create(CancelDeliveryResponseSchema)` to create a new message.
  */
 export const CancelDeliveryResponseSchema: GenMessage<CancelDeliveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 11);
+  messageDesc(file_weir_v1_delivery, 13);
 
 /**
  * A bulk retry, backfill, replay or cancellation for one subscription.
@@ -646,7 +702,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   filter: string;
 
   /**
-   * What to know before starting it, as sentences that may change. Only in a dry run, and in the response of CancelDeliveries.
+   * What to know before starting it, as sentences that may change. A dry run has all, and the call that starts it has some.
    * A catch-up that was stopped also warns of the gap that it leaves.
    *
    * @generated from field: repeated string warnings = 17;
@@ -674,7 +730,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
  * Use `create(RecoverySchema)` to create a new message.
  */
 export const RecoverySchema: GenMessage<Recovery> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 12);
+  messageDesc(file_weir_v1_delivery, 14);
 
 /**
  * The deliveries that a recovery queued or cancelled. Each queued one is in exactly one of the first three counts.
@@ -724,7 +780,7 @@ export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
  * Use `create(RecoveryCountsSchema)` to create a new message.
  */
 export const RecoveryCountsSchema: GenMessage<RecoveryCounts> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 13);
+  messageDesc(file_weir_v1_delivery, 15);
 
 /**
  * The request of RecoverDeliveries.
@@ -789,7 +845,7 @@ export type RecoverDeliveriesRequest = Message<"weir.v1.RecoverDeliveriesRequest
  * Use `create(RecoverDeliveriesRequestSchema)` to create a new message.
  */
 export const RecoverDeliveriesRequestSchema: GenMessage<RecoverDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 14);
+  messageDesc(file_weir_v1_delivery, 16);
 
 /**
  * The response of RecoverDeliveries.
@@ -817,7 +873,7 @@ export type RecoverDeliveriesResponse = Message<"weir.v1.RecoverDeliveriesRespon
  * Use `create(RecoverDeliveriesResponseSchema)` to create a new message.
  */
 export const RecoverDeliveriesResponseSchema: GenMessage<RecoverDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 15);
+  messageDesc(file_weir_v1_delivery, 17);
 
 /**
  * The request of CancelDeliveries. Set all, or at least one of filter, since and until.
@@ -874,7 +930,7 @@ export type CancelDeliveriesRequest = Message<"weir.v1.CancelDeliveriesRequest">
  * Use `create(CancelDeliveriesRequestSchema)` to create a new message.
  */
 export const CancelDeliveriesRequestSchema: GenMessage<CancelDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 16);
+  messageDesc(file_weir_v1_delivery, 18);
 
 /**
  * The response of CancelDeliveries.
@@ -902,7 +958,7 @@ export type CancelDeliveriesResponse = Message<"weir.v1.CancelDeliveriesResponse
  * Use `create(CancelDeliveriesResponseSchema)` to create a new message.
  */
 export const CancelDeliveriesResponseSchema: GenMessage<CancelDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 17);
+  messageDesc(file_weir_v1_delivery, 19);
 
 /**
  * The request of StartRecovery.
@@ -959,7 +1015,7 @@ export type StartRecoveryRequest = Message<"weir.v1.StartRecoveryRequest"> & {
  * Use `create(StartRecoveryRequestSchema)` to create a new message.
  */
 export const StartRecoveryRequestSchema: GenMessage<StartRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 18);
+  messageDesc(file_weir_v1_delivery, 20);
 
 /**
  * The response of StartRecovery.
@@ -987,7 +1043,7 @@ export type StartRecoveryResponse = Message<"weir.v1.StartRecoveryResponse"> & {
  * Use `create(StartRecoveryResponseSchema)` to create a new message.
  */
 export const StartRecoveryResponseSchema: GenMessage<StartRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 19);
+  messageDesc(file_weir_v1_delivery, 21);
 
 /**
  * The request of GetRecovery.
@@ -1008,7 +1064,7 @@ export type GetRecoveryRequest = Message<"weir.v1.GetRecoveryRequest"> & {
  * Use `create(GetRecoveryRequestSchema)` to create a new message.
  */
 export const GetRecoveryRequestSchema: GenMessage<GetRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 20);
+  messageDesc(file_weir_v1_delivery, 22);
 
 /**
  * The response of GetRecovery.
@@ -1029,7 +1085,7 @@ export type GetRecoveryResponse = Message<"weir.v1.GetRecoveryResponse"> & {
  * Use `create(GetRecoveryResponseSchema)` to create a new message.
  */
 export const GetRecoveryResponseSchema: GenMessage<GetRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 21);
+  messageDesc(file_weir_v1_delivery, 23);
 
 /**
  * The request of ListRecoveries.
@@ -1064,7 +1120,7 @@ export type ListRecoveriesRequest = Message<"weir.v1.ListRecoveriesRequest"> & {
  * Use `create(ListRecoveriesRequestSchema)` to create a new message.
  */
 export const ListRecoveriesRequestSchema: GenMessage<ListRecoveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 22);
+  messageDesc(file_weir_v1_delivery, 24);
 
 /**
  * The response of ListRecoveries.
@@ -1092,7 +1148,7 @@ export type ListRecoveriesResponse = Message<"weir.v1.ListRecoveriesResponse"> &
  * Use `create(ListRecoveriesResponseSchema)` to create a new message.
  */
 export const ListRecoveriesResponseSchema: GenMessage<ListRecoveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 23);
+  messageDesc(file_weir_v1_delivery, 25);
 
 /**
  * The request of CancelRecovery.
@@ -1113,7 +1169,7 @@ export type CancelRecoveryRequest = Message<"weir.v1.CancelRecoveryRequest"> & {
  * Use `create(CancelRecoveryRequestSchema)` to create a new message.
  */
 export const CancelRecoveryRequestSchema: GenMessage<CancelRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 24);
+  messageDesc(file_weir_v1_delivery, 26);
 
 /**
  * The response of CancelRecovery.
@@ -1134,7 +1190,7 @@ export type CancelRecoveryResponse = Message<"weir.v1.CancelRecoveryResponse"> &
  * Use `create(CancelRecoveryResponseSchema)` to create a new message.
  */
 export const CancelRecoveryResponseSchema: GenMessage<CancelRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 25);
+  messageDesc(file_weir_v1_delivery, 27);
 
 /**
  * The request of PullDeliveries.
@@ -1223,7 +1279,7 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
  * Use `create(PullDeliveriesRequestSchema)` to create a new message.
  */
 export const PullDeliveriesRequestSchema: GenMessage<PullDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 26);
+  messageDesc(file_weir_v1_delivery, 28);
 
 /**
  * The response of PullDeliveries.
@@ -1281,7 +1337,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
  * Use `create(PullDeliveriesResponseSchema)` to create a new message.
  */
 export const PullDeliveriesResponseSchema: GenMessage<PullDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 27);
+  messageDesc(file_weir_v1_delivery, 29);
 
 /**
  * A delivery that a pull client holds.
@@ -1354,7 +1410,7 @@ export type PulledDelivery = Message<"weir.v1.PulledDelivery"> & {
  * Use `create(PulledDeliverySchema)` to create a new message.
  */
 export const PulledDeliverySchema: GenMessage<PulledDelivery> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 28);
+  messageDesc(file_weir_v1_delivery, 30);
 
 /**
  * The request of AckDeliveries.
@@ -1382,7 +1438,7 @@ export type AckDeliveriesRequest = Message<"weir.v1.AckDeliveriesRequest"> & {
  * Use `create(AckDeliveriesRequestSchema)` to create a new message.
  */
 export const AckDeliveriesRequestSchema: GenMessage<AckDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 29);
+  messageDesc(file_weir_v1_delivery, 31);
 
 /**
  * The response of AckDeliveries.
@@ -1403,7 +1459,7 @@ export type AckDeliveriesResponse = Message<"weir.v1.AckDeliveriesResponse"> & {
  * Use `create(AckDeliveriesResponseSchema)` to create a new message.
  */
 export const AckDeliveriesResponseSchema: GenMessage<AckDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 30);
+  messageDesc(file_weir_v1_delivery, 32);
 
 /**
  * The request of NackDeliveries.
@@ -1445,7 +1501,7 @@ export type NackDeliveriesRequest = Message<"weir.v1.NackDeliveriesRequest"> & {
  * Use `create(NackDeliveriesRequestSchema)` to create a new message.
  */
 export const NackDeliveriesRequestSchema: GenMessage<NackDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 31);
+  messageDesc(file_weir_v1_delivery, 33);
 
 /**
  * The response of NackDeliveries.
@@ -1466,7 +1522,7 @@ export type NackDeliveriesResponse = Message<"weir.v1.NackDeliveriesResponse"> &
  * Use `create(NackDeliveriesResponseSchema)` to create a new message.
  */
 export const NackDeliveriesResponseSchema: GenMessage<NackDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 32);
+  messageDesc(file_weir_v1_delivery, 34);
 
 /**
  * The request of RejectDeliveries.
@@ -1501,7 +1557,7 @@ export type RejectDeliveriesRequest = Message<"weir.v1.RejectDeliveriesRequest">
  * Use `create(RejectDeliveriesRequestSchema)` to create a new message.
  */
 export const RejectDeliveriesRequestSchema: GenMessage<RejectDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 33);
+  messageDesc(file_weir_v1_delivery, 35);
 
 /**
  * The response of RejectDeliveries.
@@ -1522,7 +1578,7 @@ export type RejectDeliveriesResponse = Message<"weir.v1.RejectDeliveriesResponse
  * Use `create(RejectDeliveriesResponseSchema)` to create a new message.
  */
 export const RejectDeliveriesResponseSchema: GenMessage<RejectDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 34);
+  messageDesc(file_weir_v1_delivery, 36);
 
 /**
  * The request of ReleaseDeliveries.
@@ -1560,7 +1616,7 @@ export type ReleaseDeliveriesRequest = Message<"weir.v1.ReleaseDeliveriesRequest
  * Use `create(ReleaseDeliveriesRequestSchema)` to create a new message.
  */
 export const ReleaseDeliveriesRequestSchema: GenMessage<ReleaseDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 35);
+  messageDesc(file_weir_v1_delivery, 37);
 
 /**
  * The response of ReleaseDeliveries.
@@ -1581,7 +1637,7 @@ export type ReleaseDeliveriesResponse = Message<"weir.v1.ReleaseDeliveriesRespon
  * Use `create(ReleaseDeliveriesResponseSchema)` to create a new message.
  */
 export const ReleaseDeliveriesResponseSchema: GenMessage<ReleaseDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 36);
+  messageDesc(file_weir_v1_delivery, 38);
 
 /**
  * The request of ReportConsumer.
@@ -1623,7 +1679,7 @@ export type ReportConsumerRequest = Message<"weir.v1.ReportConsumerRequest"> & {
  * Use `create(ReportConsumerRequestSchema)` to create a new message.
  */
 export const ReportConsumerRequestSchema: GenMessage<ReportConsumerRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 37);
+  messageDesc(file_weir_v1_delivery, 39);
 
 /**
  * The response of ReportConsumer.
@@ -1638,7 +1694,7 @@ export type ReportConsumerResponse = Message<"weir.v1.ReportConsumerResponse"> &
  * Use `create(ReportConsumerResponseSchema)` to create a new message.
  */
 export const ReportConsumerResponseSchema: GenMessage<ReportConsumerResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 38);
+  messageDesc(file_weir_v1_delivery, 40);
 
 /**
  * The request of ExtendLeases.
@@ -1673,7 +1729,7 @@ export type ExtendLeasesRequest = Message<"weir.v1.ExtendLeasesRequest"> & {
  * Use `create(ExtendLeasesRequestSchema)` to create a new message.
  */
 export const ExtendLeasesRequestSchema: GenMessage<ExtendLeasesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 39);
+  messageDesc(file_weir_v1_delivery, 41);
 
 /**
  * The response of ExtendLeases.
@@ -1694,7 +1750,7 @@ export type ExtendLeasesResponse = Message<"weir.v1.ExtendLeasesResponse"> & {
  * Use `create(ExtendLeasesResponseSchema)` to create a new message.
  */
 export const ExtendLeasesResponseSchema: GenMessage<ExtendLeasesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 40);
+  messageDesc(file_weir_v1_delivery, 42);
 
 /**
  * How far a delivery has come.
@@ -2105,6 +2161,17 @@ export const DeliveryService: GenService<{
     methodKind: "unary";
     input: typeof RetryDeliveryRequestSchema;
     output: typeof RetryDeliveryResponseSchema;
+  },
+  /**
+   * Makes a subscription's deliveries that wait for a retry due now, up to 50,000 in one call. Scheduled and failed deliveries
+   * stay as they are. It neither resumes the subscription nor closes its circuit. Weir 0.7 and earlier lack this method.
+   *
+   * @generated from rpc weir.v1.DeliveryService.RetryWaitingDeliveries
+   */
+  retryWaitingDeliveries: {
+    methodKind: "unary";
+    input: typeof RetryWaitingDeliveriesRequestSchema;
+    output: typeof RetryWaitingDeliveriesResponseSchema;
   },
   /**
    * Cancels an unfinished delivery. A request that is already in flight may still succeed, and then it is delivered.
