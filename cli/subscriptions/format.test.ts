@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { CircuitState, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
 import { SubscriptionSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
-import { describeSubscription, describeWait } from "./format.ts";
+import { describeSubscription, describeSubscriptions, describeWait } from "./format.ts";
 
 const waitOf = (health: object): string =>
   describeWait({ state: SubscriptionState.ACTIVE, destination: {}, health } as Subscription);
@@ -13,6 +13,20 @@ test("a delivery waits while the circuit is open or the endpoint has asked Weir 
   expect(waitOf({ circuit: CircuitState.OPEN, holdTime })).toMatch(/circuit is open.* 1970-01-01T00:01:00Z/);
   expect(waitOf({ circuit: CircuitState.CLOSED, holdTime })).toContain("Retry-After");
   expect(waitOf({ circuit: CircuitState.CLOSED })).toBe("");
+});
+
+test("late deliveries are shown beside the backlog, but only if there are any", () => {
+  const withLate = (late: bigint, lateCapped = false) =>
+    create(SubscriptionSchema, {
+      state: SubscriptionState.ACTIVE,
+      destination: { case: "pull", value: {} },
+      health: { backlog: 90n, late, lateCapped },
+    });
+  expect(describeSubscription(withLate(71n))).toMatch(/^Backlog:? +90\nLate:? +71$/m);
+  expect(describeSubscriptions([withLate(0n), withLate(71n, true)])).toMatch(
+    /BACKLOG +LATE .*\n.* 90 +0 .*\n.* 90 +71\+ /,
+  );
+  expect(describeSubscription(withLate(0n)) + describeSubscriptions([withLate(0n)])).not.toMatch(/late/i);
 });
 
 test.each([

@@ -13,6 +13,7 @@ import { describeDestination, describeRetriedStatuses } from "./options.ts";
 
 /** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
 export function describeSubscriptions(subscriptions: readonly Subscription[], showsTenant = false): string {
+  const showsLate = subscriptions.some(({ health }) => health?.late);
   const showsSchedule = subscriptions.some(({ delay, health }) => delay ?? health?.scheduled);
   const showsConsumers = subscriptions.some(({ destination }) => destination.case === "pull");
   const rows = subscriptions.map((each) => [
@@ -20,6 +21,7 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
     each.name.split("/").at(-1)!,
     stateOf(each) + (each.health?.catchUp ? ` (${catchUpOf(each)})` : ""),
     backlogOf(each),
+    ...(showsLate ? [lateOf(each)] : []),
     failedOf(each),
     ...(showsSchedule ? [scheduledOf(each), each.delay ? formatDuration(each.delay) : ""] : []),
     ...(showsConsumers
@@ -35,6 +37,7 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
       "ID ",
       "STATE ",
       "BACKLOG",
+      ...(showsLate ? ["LATE"] : []),
       "FAILED",
       ...(showsSchedule ? ["SCHEDULED", "DELAY"] : []),
       ...(showsConsumers ? ["CONSUMERS"] : []),
@@ -62,6 +65,7 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Retry delays", delaysOf(subscription)],
     ["Retry statuses", describeRetriedStatuses(subscription)],
     ["Maximum age", subscription.retry?.maxAge && formatDuration(subscription.retry.maxAge)],
+    ["Late after", subscription.lateAfter && formatDuration(subscription.lateAfter)],
     ["State", health && stateOf(subscription)],
     ["Condition", subscription.condition?.detail],
     [
@@ -71,6 +75,7 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Catch-up", health?.catchUp && `${catchUpOf(subscription)} (${health.catchUp.recovery})`],
     ...(health === undefined || isPush ? [] : describeConsumers(health.consumers)),
     ["Backlog", health && backlogOf(subscription)],
+    ["Late", Boolean(health?.late) && lateOf(subscription)],
     ["Oldest pending", time(health?.oldestPendingTime)],
     ["Scheduled", Boolean(health?.scheduled) && scheduledOf(subscription)],
     [
@@ -172,6 +177,10 @@ function scheduledOf({ health }: Subscription): string {
 
 function backlogOf({ health }: Subscription): string {
   return formatCount(Number(health?.backlog ?? 0)) + (health?.backlogCapped ? "+" : "");
+}
+
+function lateOf({ health }: Subscription): string {
+  return formatCount(Number(health?.late ?? 0)) + (health?.lateCapped ? "+" : "");
 }
 
 /** The number of failed deliveries. */

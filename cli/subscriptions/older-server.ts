@@ -1,17 +1,19 @@
 import { type Subscription } from "../../sdk/deliveries.ts";
-import { ignoresTimes, type RequestedTimes, TIMES_NEED_UPGRADE } from "../../sdk/deliveries/older-server.ts";
-import { weirErrorOf } from "../../sdk/index.ts";
+import {
+  describeIgnoredSetting,
+  describeRejectedSetting,
+  type NewerSettings,
+} from "../../sdk/deliveries/older-server.ts";
 import { UsageError } from "../command/usage-error.ts";
 
-/** Throws a UsageError if a creation's dry run lacks the delay or the start time, because the server would ignore it. */
-export function checkTimesAccepted(request: RequestedTimes, validated: Subscription): void {
-  if (ignoresTimes(request, validated)) throw new UsageError(TIMES_NEED_UPGRADE);
+/** Throws a UsageError if a creation's dry run lacks a requested setting, because the server would ignore it. */
+export function checkSettingsAccepted(request: NewerSettings, validated: Subscription): void {
+  const message = describeIgnoredSetting(request, validated);
+  if (message !== undefined) throw new UsageError(message);
 }
 
-/** Rethrows the error of an update, with a clearer message if the server does not know delays. */
-export function explainUnknownDelay(error: unknown): never {
-  const isUnknown = weirErrorOf(error)?.violations.some(
-    ({ field, description }) => field.startsWith("update_mask") && description.includes('"delay"'),
-  );
-  throw isUnknown ? new UsageError(TIMES_NEED_UPGRADE) : error;
+/** Rethrows the error of an update, with a clearer message if the server does not know one of its settings. */
+export function explainUnknownSetting(error: unknown): never {
+  const message = describeRejectedSetting(error);
+  throw message === undefined ? error : new UsageError(message);
 }

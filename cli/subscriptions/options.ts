@@ -119,6 +119,15 @@ export const SETTINGS: readonly Setting[] = [
     ),
     unlessZero,
   ),
+  setting(
+    "late_after",
+    flag(
+      "--late-after <duration>",
+      "report a delivery as late if it stays unfinished this long, from 1m to 30d (0: the default, 15m)",
+      duration,
+    ),
+    unlessZero,
+  ),
   ...[
     flag(
       "--header <name:value>",

@@ -2,6 +2,7 @@ import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
 import { describeRetried } from "../../sdk/deliveries/backlog.ts";
+import { hasNewerSettings } from "../../sdk/deliveries/older-server.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
@@ -36,7 +37,7 @@ import {
   unfinishedOf,
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
-import { checkTimesAccepted, explainUnknownDelay } from "./older-server.ts";
+import { checkSettingsAccepted, explainUnknownSetting } from "./older-server.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
 import { addSettings, hasSettings, kindOf, pathsOf, type Settings, toSubscription } from "./settings.ts";
 import {
@@ -204,8 +205,7 @@ async function create(
   };
   const call = (validateOnly: boolean) =>
     client.subscriptions.createSubscription({ ...request, validateOnly }, ENDPOINT_CALL);
-  if (request.startTime || request.subscription.delay)
-    checkTimesAccepted(request, (await call(true)).subscription!);
+  if (hasNewerSettings(request)) checkSettingsAccepted(request, (await call(true)).subscription!);
   const response = await call(dryRun);
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
@@ -227,7 +227,7 @@ async function update(
   const changes = await toSubscription(keepSource(options, filter), destination.case, destination);
   const { subscription } = await client.subscriptions
     .updateSubscription({ subscription: { ...changes, name, etag }, updateMask: { paths } }, ENDPOINT_CALL)
-    .catch(explainUnknownDelay);
+    .catch(explainUnknownSetting);
   await print([subscription!], describeSubscription(subscription!));
   if (paths.includes("filter")) {
     await warnOfUnknownTypes(options, subscription!.filter, { subscription: name });

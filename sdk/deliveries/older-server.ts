@@ -1,20 +1,40 @@
 import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "../rpc/error.ts";
 
-// How the CLI and the console notice a server that would silently ignore a new subscription's delay or start time.
+// An older server silently ignores a setting that it does not know in a new subscription, and rejects it in an update mask.
+// This is how the CLI and the console notice either.
 
-/** What to tell the user then. */
-export const TIMES_NEED_UPGRADE = "A delay or a start time needs Weir 0.7 or newer. Upgrade the server.";
+const TIMES_NEED_UPGRADE = "A delay or a start time needs Weir 0.7 or newer. Upgrade the server.";
+const LATE_AFTER_NEEDS_UPGRADE =
+  "Setting when a delivery is late needs Weir 0.8 or newer. Upgrade the server.";
 
-/** The part of a CreateSubscriptionRequest that Weir 0.6 ignores. */
-export interface RequestedTimes {
-  readonly subscription: { readonly delay?: unknown };
+/** The part of a CreateSubscriptionRequest that an older server may ignore. */
+export interface NewerSettings {
+  readonly subscription: { readonly delay?: unknown; readonly lateAfter?: unknown };
   readonly startTime?: unknown;
 }
 
-/** Whether the result of a creation's dry run lacks the delay or the start time. */
-export function ignoresTimes(
-  { subscription, startTime }: RequestedTimes,
-  { delay, health }: Subscription,
-): boolean {
-  return Boolean((subscription.delay && !delay) || (startTime && !health?.catchUp));
+/** Whether a creation needs a dry run first, for {@link describeIgnoredSetting}. */
+export function hasNewerSettings({ subscription, startTime }: NewerSettings): boolean {
+  return Boolean(subscription.delay || subscription.lateAfter || startTime);
+}
+
+/** What to tell the user if the result of a creation's dry run lacks a requested setting. Otherwise undefined. */
+export function describeIgnoredSetting(
+  { subscription, startTime }: NewerSettings,
+  { delay, lateAfter, health }: Subscription,
+): string | undefined {
+  if (subscription.lateAfter && !lateAfter) return LATE_AFTER_NEEDS_UPGRADE;
+  return (subscription.delay && !delay) || (startTime && !health?.catchUp) ? TIMES_NEED_UPGRADE : undefined;
+}
+
+/** What to tell the user if an update failed because the server does not know a setting. Otherwise undefined. */
+export function describeRejectedSetting(error: unknown): string | undefined {
+  const violations = weirErrorOf(error)?.violations ?? [];
+  const rejects = (path: string): boolean =>
+    violations.some(
+      ({ field, description }) => field.startsWith("update_mask") && description.includes(`"${path}"`),
+    );
+  if (rejects("late_after")) return LATE_AFTER_NEEDS_UPGRADE;
+  return rejects("delay") ? TIMES_NEED_UPGRADE : undefined;
 }

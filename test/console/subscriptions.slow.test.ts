@@ -94,6 +94,7 @@ describe("subscriptions", () => {
     const { subscription } = await clients.subscriptions.getSubscription({ name: NAME });
     expect(subscription?.retry?.delays.map(({ seconds }) => seconds)).toEqual([90n, 7200n]);
     expect(subscription?.retry?.maxAge?.seconds).toBe(172_800n);
+    expect(subscription?.lateAfter?.seconds).toBe(7_200n);
 
     await page.keyboard.press("Escape");
     await button(page, "Edit").click();
@@ -269,7 +270,7 @@ describe("a subscription that misses events", () => {
   });
 });
 
-it("starts one in the past with a delay, which an edit keeps, and counts what is scheduled", async () => {
+it("starts one in the past with a delay and late_after, which an edit keeps, and counts what is scheduled", async () => {
   await send("/reminders", "past");
   const page = await suite.open("subscriptions");
   await button(page, "New subscription").click();
@@ -277,6 +278,7 @@ it("starts one in the past with a delay, which an edit keeps, and counts what is
   await page.getByRole("textbox", { name: "Filter" }).fill('source = "/reminders"');
   await page.getByLabel("Start time").fill("2020-01-01T00:00");
   await page.getByLabel("Delay", { exact: true }).fill("48h");
+  await page.getByLabel("Late after").fill("2h");
   await button(page, "Pull").click();
   await screenshot(page, "subscription-form-later");
   await button(page, "Create subscription").click();

@@ -3,10 +3,13 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
+
 import { runWithEnv, startCommand } from "../cli/command.ts";
 import { runCli } from "../cli/status.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../import/svix-server.ts";
+import { silentLogger } from "../support/logger.ts";
 import { install } from "./installation.ts";
 
 // This CLI can be pointed at an installation that has not been upgraded.
@@ -62,17 +65,23 @@ test("on 0.5.0, the status shows the dependencies, and fails because the rest wa
   expect(code).toBe(1);
 }, 150_000);
 
+/** Runs `weir subscriptions` against a server. `apply` writes a file with one pull subscription into `folder`. */
+async function subscriptionCommands({ weir }: DeliveryFixture, folder: string) {
+  const cliEnv = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
+  const run = (words: string) => runWithEnv(cliEnv, ["subscriptions", ...words.split(" ")]);
+  const apply = (id: string, setting: string) => {
+    const file = join(folder, "subscriptions.yaml");
+    writeFileSync(file, `subscriptions: {${id}: {pull: {}, ${setting}}}`);
+    return run(`apply ${file} --yes`);
+  };
+  return { run, apply };
+}
+
 test("on 0.6.0, a delay or a start time changes nothing, and a file without them is applied", async () => {
   await using installation = await install("0.6.0");
   const { databaseUrl, env, released } = installation;
   await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-  const cliEnv = { WEIR_URL: old.weir.baseUrl, WEIR_TOKEN: await old.weir.token() };
-  const run = (words: string) => runWithEnv(cliEnv, ["subscriptions", ...words.split(" ")]);
-  const apply = (id: string, setting: string) => {
-    const file = join(released.root, "subscriptions.yaml");
-    writeFileSync(file, `subscriptions: {${id}: {pull: {}, ${setting}}}`);
-    return run(`apply ${file} --yes`);
-  };
+  const { run, apply } = await subscriptionCommands(old, released.root);
   await run("create a --pull");
   expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
   for (const refused of [
@@ -89,5 +98,31 @@ test("on 0.6.0, a delay or a start time changes nothing, and a file without them
     });
   expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
     { description: "Kept" },
+  ]);
+}, 150_000);
+
+test("a server of 0.7.0 cannot set late_after, and its updates keep the stored value", async () => {
+  await using installation = await install("0.7.0");
+  const { databaseUrl, env, released } = installation;
+  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+  await migrate({ url: databaseUrl, logger: silentLogger });
+  await using current = await startDeliveryFixture({ databaseUrl, env, workers: false });
+  await (await subscriptionCommands(current, released.root)).run("create a --pull --late-after 2h");
+
+  const { run, apply } = await subscriptionCommands(old, released.root);
+  await old.clients.subscriptions.updateSubscription({
+    subscription: { name: "subscriptions/a", destination: { case: "pull", value: {} } },
+    updateMask: { paths: ["*"] },
+  });
+  expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
+  for (const refused of [
+    await run("create b --pull --late-after 1h"),
+    await run("update a --late-after 1h --description Lost"),
+    await apply("a", "late_after: 1h"),
+    await apply("b", "late_after: 1h"),
+  ])
+    expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("needs Weir 0.8") as string });
+  expect((await current.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
+    { description: "Kept", lateAfter: { seconds: 7_200n } },
   ]);
 }, 150_000);

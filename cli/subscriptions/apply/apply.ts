@@ -66,7 +66,7 @@ async function make(
   }
   const { wanted } = change;
   if (change.action === "update") {
-    const updated = await update(client, wanted.subscription);
+    const updated = await update(client, wanted.subscription, change.before);
     const filter = includesPath(wanted.hidden ?? [], ["filter"]) ? "THE NEW FILTER" : updated.filter;
     return [
       concealed(updated, wanted.hidden),

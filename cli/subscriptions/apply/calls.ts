@@ -7,7 +7,7 @@ import { Code, hasCode } from "../../command/failure.ts";
 import { type Timestamp } from "../../command/time.ts";
 import { ENDPOINT_CALL, parentOf } from "../../deliveries/subcommand.ts";
 import { listSubscriptions } from "../list.ts";
-import { explainUnknownDelay } from "../older-server.ts";
+import { explainUnknownSetting } from "../older-server.ts";
 import { isTemporary } from "../temporary.ts";
 import { maskFor } from "./fields.ts";
 
@@ -53,10 +53,11 @@ export async function create(
 export async function validateUpdate(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
+  before: Subscription,
 ): Promise<Subscription> {
-  const request = { subscription, updateMask: { paths: maskFor(subscription) } };
+  const request = { subscription, updateMask: { paths: maskFor(subscription, before) } };
   return (
-    await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)).catch(explainUnknownDelay)
+    await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)).catch(explainUnknownSetting)
   ).subscription!;
 }
 
@@ -64,8 +65,9 @@ export async function validateUpdate(
 export async function update(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
+  before: Subscription,
 ): Promise<Subscription> {
-  const request = { subscription, updateMask: { paths: maskFor(subscription) } };
+  const request = { subscription, updateMask: { paths: maskFor(subscription, before) } };
   return (await withinLimit(() => subscriptions.updateSubscription(request, ENDPOINT_CALL))).subscription!;
 }
 

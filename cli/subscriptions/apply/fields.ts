@@ -3,6 +3,7 @@ import {
   type DescMessage,
   fromJson,
   getOption,
+  isFieldSet,
   type JsonObject,
   type JsonValue,
   toJson,
@@ -41,6 +42,11 @@ export const SIGNING_SECRET: Path = ["secret"];
 export const START_TIME = "start_time";
 
 const IDENTITY: readonly DescField[] = [SubscriptionSchema.field.name, SubscriptionSchema.field.etag];
+/** An older server rejects these in an update mask, so a mask names them only to set or remove a value. */
+const NEWER_FIELDS: readonly DescField[] = [
+  SubscriptionSchema.field.delay,
+  SubscriptionSchema.field.lateAfter,
+];
 const TOKEN_PARAMETER = /token|key|secret|sig|auth|pass|code/i;
 /** Like the end of a Slack or Discord URL, and unlike a UUID or a word. */
 const TOKEN_SEGMENT = /^(?=.*[a-z])(?=.*[A-Z])(?=.*\d)[\w-]{20,}$|^[A-Za-z\d]{24}$/;
@@ -74,18 +80,18 @@ export function choicesIn(field: DescField): Map<string, string> {
 }
 
 /** An update mask with every setting that this version knows. Unlike "*", it leaves those of a newer server alone. */
-export function maskFor({ destination, delay, lateAfter }: Subscription): string[] {
+export function maskFor(wanted: Subscription, before: Subscription): string[] {
   const pathsOf = (field: DescField): string[] =>
     isGroup(field)
       ? writableFields(field.message!).flatMap((inner) =>
           pathsOf(inner).map((path) => `${field.name}.${path}`),
         )
       : [field.name];
-  // Weir 0.6 rejects the path "delay", so it is named only to set one, or to remove one with a delay of zero.
   return writableFields(SubscriptionSchema)
-    .filter(({ name }) => name !== "delay" || delay !== undefined)
-    .filter(({ name }) => name !== "late_after" || lateAfter !== undefined)
-    .filter(({ oneof, localName }) => oneof === undefined || localName === destination.case)
+    .filter(
+      (field) => !NEWER_FIELDS.includes(field) || isFieldSet(wanted, field) || isFieldSet(before, field),
+    )
+    .filter(({ oneof, localName }) => oneof === undefined || localName === wanted.destination.case)
     .flatMap(pathsOf);
 }
 

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { isFieldSet } from "@bufbuild/protobuf";
-import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
 import { WebhookSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
@@ -8,7 +7,7 @@ import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
 import { type Timestamp } from "../../command/time.ts";
 import { missingCredentialsIn } from "../format.ts";
-import { checkTimesAccepted } from "../older-server.ts";
+import { checkSettingsAccepted } from "../older-server.ts";
 import { create, listOwned, remove, validateUpdate } from "./calls.ts";
 import {
   choicesIn,
@@ -125,7 +124,7 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
 
 async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise<Change> {
   const after = await create(client, wanted, true);
-  checkTimesAccepted(wanted, after);
+  checkSettingsAccepted(wanted, after);
   return { action: "create", name: after.name, wanted, after };
 }
 
@@ -145,13 +144,8 @@ async function planUpdate(
     return setting === undefined ? [] : [[path, setting.value] as const];
   });
   const settings = withValues(withStoredDefaults(wanted.subscription, before), kept);
-  const subscription = {
-    ...settings,
-    name,
-    etag,
-    delay: settings.delay ?? (before.delay && durationFromMs(0)),
-  };
-  const after = await validateUpdate(client, subscription);
+  const subscription = { ...settings, name, etag };
+  const after = await validateUpdate(client, subscription, before);
   const is = settingsOf(after);
 
   const [wasMissing, isMissing] = [missingPathsOf(before), missingPathsOf(after)];

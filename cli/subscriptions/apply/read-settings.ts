@@ -130,8 +130,8 @@ export function readSettings(members: unknown, report: Report): FileSettings {
   }
 
   const json = readMessage(SubscriptionSchema, members, [], [...SIGNING_SECRET, START_TIME]);
-  // Weir returns a delay of zero as none.
-  if (json["delay"] === "0s") delete json["delay"];
+  // Zero means that these are not set, as it does for their flags.
+  for (const name of ["delay", "late_after"]) if (json[name] === "0s") delete json[name];
   const given = isObject(members) ? members : {};
   if (isObject(members) && !KINDS.some((kind) => kind in given))
     report([], `Give a destination: ${KINDS.slice(0, -1).join(", ")} or ${KINDS.at(-1)}.`);

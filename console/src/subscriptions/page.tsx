@@ -21,10 +21,18 @@ import { DeliveryDetail } from "./delivery.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { SubscriptionDetail } from "./detail.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
-import { formatBacklog, formatFailed, formatScheduled, StatusBadge } from "./status.tsx";
+import { formatBacklog, formatFailed, formatLate, formatScheduled, StatusBadge } from "./status.tsx";
 
 // Only the form needs the filter parser.
 const SubscriptionForm = lazy(() => import("./form/form.tsx"));
+
+const LATE: Column<Subscription> = {
+  header: "Late",
+  wideOnly: true,
+  width: 80,
+  align: "right",
+  cell: formatLate,
+};
 
 const COLUMNS: readonly Column<Subscription>[] = [
   {
@@ -52,6 +60,7 @@ const COLUMNS: readonly Column<Subscription>[] = [
     ),
   },
   { header: "Backlog", width: 90, align: "right", cell: formatBacklog },
+  LATE,
   { header: "Scheduled", wideOnly: true, width: 96, align: "right", cell: formatScheduled },
   { header: "Failed", wideOnly: true, width: 80, align: "right", cell: formatFailed },
   {
@@ -137,7 +146,9 @@ function SubscriptionList() {
           <>
             <Table
               label="Subscriptions"
-              columns={COLUMNS}
+              columns={COLUMNS.filter(
+                (column) => column !== LATE || subscriptions.some(({ health }) => health?.late),
+              )}
               rows={subscriptions}
               rowKey={({ name }) => name}
               rowHref={({ name }) => href("/subscriptions", { name })}

@@ -33,6 +33,7 @@ export function Settings({ subscription }: { readonly subscription: Subscription
             ["Order", ordered ? "In order for each partition key" : "Any order"],
             ["Delay", formatExact(subscription.delay)],
             ...(retry ? retryDetails(retry) : []),
+            ["Late after", formatExact(subscription.lateAfter)],
             ["Created", <Time value={createTime} />],
             ["Updated", <Time value={updateTime} />],
           ]}

@@ -6,7 +6,7 @@ import { href, useParams } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Time } from "../ui/time.tsx";
 import { formatExact } from "./destinations/values.ts";
-import { formatBacklog, formatFailed, formatScheduled, statusOf } from "./status.tsx";
+import { formatBacklog, formatFailed, formatLate, formatScheduled, statusOf } from "./status.tsx";
 
 interface DeliveryStatsProps {
   readonly subscription: Subscription;
@@ -16,7 +16,7 @@ interface DeliveryStatsProps {
 /** A subscription's backlog, failures and last success, for an element with the class "stats". */
 export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
   const { oldestPendingTime, lastSuccessTime, scheduled, catchUp } = health;
-  const { delay } = subscription;
+  const { delay, lateAfter } = subscription;
   const [path] = useLocation();
   const name = useParams().get("name") ?? undefined;
   return (
@@ -36,6 +36,14 @@ export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
           )
         }
       />
+      {health.late > 0n && (
+        <Stat
+          label="Late"
+          value={formatLate(subscription)}
+          tone="warning"
+          note={`Unfinished after ${formatExact(lateAfter) || "15m"}`}
+        />
+      )}
       {(scheduled > 0n || delay) && (
         <Stat
           label="Scheduled"

@@ -60,6 +60,11 @@ export function formatBacklog({ health }: Subscription): string {
   return `${formatCount(health?.backlog ?? 0)}${health?.backlogCapped ? "+" : ""}`;
 }
 
+/** The number of late deliveries, likewise. */
+export function formatLate({ health }: Subscription): string {
+  return `${formatCount(health?.late ?? 0)}${health?.lateCapped ? "+" : ""}`;
+}
+
 /** The number of failed deliveries, likewise. */
 export function formatFailed({ health }: Subscription): string {
   return `${formatCount(health?.failed ?? 0)}${health?.failedCapped ? "+" : ""}`;

@@ -8,7 +8,13 @@ import { formatCompact, formatCount, plural } from "../../lib/format.ts";
 import { href } from "../../lib/url-state.ts";
 import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { subscriptionLabel } from "../../subscriptions/names.ts";
-import { formatBacklog, formatFailed, formatScheduled, statusOf } from "../../subscriptions/status.tsx";
+import {
+  formatBacklog,
+  formatFailed,
+  formatLate,
+  formatScheduled,
+  statusOf,
+} from "../../subscriptions/status.tsx";
 import { Badge, type Tone } from "../../ui/feedback.tsx";
 import { Swatch } from "../../ui/swatch.tsx";
 import { type Breakdown, filterOf } from "../breakdown.ts";
@@ -58,6 +64,7 @@ export function subscriptionNode(subscription: Subscription): FlowNode {
   const counts = [
     health?.failed ? `${formatFailed(subscription)} failed` : [],
     health?.scheduled ? `${formatScheduled(subscription)} scheduled` : [],
+    health?.late ? `${formatLate(subscription)} late` : [],
     `Backlog ${formatBacklog(subscription)}`,
   ];
   return {

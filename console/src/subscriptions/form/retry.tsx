@@ -77,6 +77,14 @@ export function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
         onChange={(maxAge) => change({ maxAge })}
         error={errorAt("retry.max_age")}
       />
+      <TextField
+        label="Late after"
+        placeholder="15m"
+        hint="Weir warns when a delivery stays unfinished this long. Raise it for long handlers, periodic jobs and rate limits."
+        value={draft.lateAfter}
+        onChange={(lateAfter) => change({ lateAfter })}
+        error={errorAt("late_after")}
+      />
       {isNew && (
         <Checkbox
           label="Deliver in order for each partition key (cannot be changed later)"

@@ -2,7 +2,11 @@ import { useMutation } from "@tanstack/react-query";
 import { type SyntheticEvent, useState } from "react";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { ignoresTimes, TIMES_NEED_UPGRADE } from "#sdk/deliveries/older-server.ts";
+import {
+  describeIgnoredSetting,
+  describeRejectedSetting,
+  hasNewerSettings,
+} from "#sdk/deliveries/older-server.ts";
 import { weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { fromTimeInput } from "../../admin/plan.tsx";
@@ -53,18 +57,24 @@ export function useSubscriptionForm(options: FormOptions) {
     async mutationFn(): Promise<{ name: string; newSecret: string }> {
       if (original === undefined) {
         const request = { subscriptionId: draft.id, subscription, secret, startTime };
-        if (startTime || subscription.delay) {
+        if (hasNewerSettings(request)) {
           const validated = await api.subscriptions.createSubscription({ ...request, validateOnly: true });
-          if (ignoresTimes(request, validated.subscription!)) throw new Error(TIMES_NEED_UPGRADE);
+          const ignored = describeIgnoredSetting(request, validated.subscription!);
+          if (ignored !== undefined) throw new Error(ignored);
         }
         const created = await api.subscriptions.createSubscription(request);
         const newSecret = needsSecret && secret === "" ? created.secret : "";
         return { name: created.subscription?.name ?? "", newSecret };
       }
-      await api.subscriptions.updateSubscription({
-        subscription: { ...subscription, name: original.name, etag: original.etag },
-        updateMask: { paths },
-      });
+      await api.subscriptions
+        .updateSubscription({
+          subscription: { ...subscription, name: original.name, etag: original.etag },
+          updateMask: { paths },
+        })
+        .catch((error: unknown) => {
+          const rejected = describeRejectedSetting(error);
+          throw rejected === undefined ? error : new Error(rejected);
+        });
       return { name: original.name, newSecret: "" };
     },
     onSuccess({ name, newSecret }) {
