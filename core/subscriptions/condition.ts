@@ -1,6 +1,3 @@
-/** How long a due delivery may wait before its subscription gets a warning. */
-export const LONG_WAIT_MINUTES = 15;
-
 /** The `code` of weir.v1.SubscriptionCondition. */
 export type ConditionCode =
   | "DISABLED"
@@ -17,10 +14,11 @@ export type ConditionCode =
   | "FAILING"
   | "RECENT_FAILURES"
   | "SLOW"
-  | "CATCHING_UP"
-  | "AWAITING_CANCELLATION"
   | "KEY_BLOCKED"
   | "FALLING_BEHIND"
+  | "LATE"
+  | "CATCHING_UP"
+  | "AWAITING_CANCELLATION"
   | "HEALTHY";
 
 /** What a condition means. Tenants read its words too. */
@@ -30,7 +28,8 @@ export interface Condition {
   readonly detail: string;
 }
 
-const NOT_PULLED = `Deliveries have been due for ${LONG_WAIT_MINUTES} minutes, and nobody pulls them. Start the consumer, or pause the subscription.`;
+const NOT_PULLED =
+  "Deliveries are due, and nobody pulls them. Start the consumer, or pause the subscription.";
 const FAILED = "Deliveries failed in the last 24 hours. They are sent again only on request.";
 
 /** The conditions of a subscription. postgres/subscriptions/condition.ts decides which one holds. */
@@ -65,6 +64,17 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
   ),
   RECENT_FAILURES: define("problem", "Recent failures", FAILED),
   SLOW: define("problem", "Slow", "The endpoint gets fewer requests until it responds faster."),
+  KEY_BLOCKED: define(
+    "warning",
+    "Key blocked",
+    "Deliveries wait behind an earlier one with the same key, which is being retried.",
+  ),
+  FALLING_BEHIND: define(
+    "warning",
+    "Falling behind",
+    "The receiver does not keep up. Make it faster, or let it handle more at once.",
+  ),
+  LATE: define("warning", "Late", ""),
   CATCHING_UP: define(
     "note",
     "Catching up",
@@ -74,16 +84,6 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
     "note",
     "Awaiting cancellation",
     "A cancellation, or the undoing of one, is still running. The deliveries that it covers wait for it.",
-  ),
-  KEY_BLOCKED: define(
-    "warning",
-    "Key blocked",
-    `Deliveries have waited for ${LONG_WAIT_MINUTES} minutes behind an earlier one with the same key, which is being retried.`,
-  ),
-  FALLING_BEHIND: define(
-    "warning",
-    "Falling behind",
-    `Deliveries have waited for ${LONG_WAIT_MINUTES} minutes, because the receiver does not keep up. Make it faster, or let it handle more at once.`,
   ),
   HEALTHY: define("ok", "Active", ""),
 };

@@ -1,37 +1,36 @@
 import { LEASE_EXPIRED } from "#core/deliveries/delivery.ts";
-import { WEIR_SOURCE } from "#core/own-events.ts";
-import { type ConditionCode, CONDITIONS, LONG_WAIT_MINUTES } from "#core/subscriptions/condition.ts";
+import { type ConditionCode, CONDITIONS } from "#core/subscriptions/condition.ts";
 
 import { and, type SQL, sql } from "../db/drizzle.ts";
-import { IS } from "../schema/delivery-states.ts";
-import { BACKLOG_SINCE, isKeyFreeSince } from "./backlog.ts";
+import { BACKLOG_SINCE, isKeyFreeSince, ITS_DELIVERIES } from "./backlog.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
 import { HAS_CONSUMER, HAS_LIVE_LEASE, HAS_LOST_CONSUMERS, MAY_BE_HANDLING } from "./consumers.ts";
-import { LONG_AGO, LONG_WAIT } from "./long-wait.ts";
+import { LATE_CUTOFF } from "./late-deliveries.ts";
+import { deserveFinding, LATE_CODE } from "./lateness.ts";
 import { unsignableAmong } from "./missing-keys.ts";
 import { type Restriction, shownBy } from "./restriction.ts";
 
-// The one judgement of a subscription's health. It is SQL so that lists can select and count by it. Every expression here
-// is about a row `subscription`, joined to its `queue` and, if it has one, its `failure_summary`.
+// The one judgement of a subscription's health. It is SQL so that lists can select and count by it.
+//
+// It looks for known causes first, because they show sooner and say what to do. Then it looks at the outcome: with a late
+// delivery, the subscription has a warning even if no cause is known (invariant 19). For example, a consumer that crashes is
+// NO_CONSUMER after a minute. One whose handlers hang shows no such symptom, and is LATE after `late_after`.
+//
+// Every expression here is about a row `subscription`, joined to its `queue` and, if it has one, its `failure_summary`.
 
 /** SQL: a failed delivery needs attention for a day. It cannot be dismissed, and is kept much longer. */
 export const RECENT_FAILURES_SINCE = "now() - interval '24 h'";
 
-const DELIVERIES = "delivery.delivery where delivery.subscription = subscription.key";
 const IS_PULL = "subscription.destination ->> 'kind' = 'pull'";
+const LAST_ATTEMPT_AT = "greatest(queue.last_success_at, failure_summary.last_error_at)";
+const HAS_BACKLOG = `${BACKLOG_SINCE} is not null`;
 
-const OLDEST_PENDING = sql.raw(BACKLOG_SINCE);
+const dueSince = (time: string): string => `
+  (select * from ${ITS_DELIVERIES} and due_at < ${time} order by due_at limit 10000) as delivery where ${isKeyFreeSince(time)}`;
 
-/**
- * SQL: deliveries have been due since `time`, and no lease is live. Weir's own events count only from 100 on. Otherwise the
- * event `weir.problem.resolved` about a subscription without a filter would itself be due, and raise the next alert.
- */
-const isUnattendedSince = (time: string): string => `
-  (select bool_or(source <> '${WEIR_SOURCE}') or count(*) = 100 from (
-    select source from (select * from ${DELIVERIES} and due_at < ${time} order by due_at limit 10000) as delivery
-    where ${isKeyFreeSince(time)} limit 100) as due) is true
-  and (select max(due_at) > now() from ${DELIVERIES} and ${IS.leased}) is not true
-  and ${AWAITED_RECOVERY} is null`;
+/** SQL: deliveries have been due since `time`, a pull would get them, and no lease is live. */
+const isUnattendedSince = (time: string): string => `${deserveFinding(dueSince(time))}
+  and not ${HAS_LIVE_LEASE} and ${AWAITED_RECOVERY} is null`;
 
 // A manual pull can lease all that was due. Those deliveries still need the consumer.
 const HAS_NO_CONSUMER = `${IS_PULL} and ${HAS_LOST_CONSUMERS}
@@ -39,20 +38,23 @@ const HAS_NO_CONSUMER = `${IS_PULL} and ${HAS_LOST_CONSUMERS}
 
 // This looks at leases and attempts instead of the list of live consumers, so it also holds if a consumer is
 // alive but pulls nothing.
-const IS_NOT_PULLED = `${IS_PULL}
-  and greatest(subscription.updated_at, queue.last_success_at, failure_summary.last_error_at) < ${LONG_AGO}
-  and ${isUnattendedSince(LONG_AGO)}`;
+const IS_NOT_PULLED = `${IS_PULL} and greatest(subscription.updated_at, ${LAST_ATTEMPT_AT}) < ${LATE_CUTOFF}
+  and ${isUnattendedSince(LATE_CUTOFF)}`;
+
+const IS_THROTTLED = "(queue.circuit ->> 'holdUntil')::float8 > date_part('epoch', now()) * 1000";
 
 // An outage of Weir ends the lease of a long handler too. So a live consumer is not blamed for an expired lease until the retry
-// has failed as well, provided that the retry is running or comes soon.
+// has failed as well.
 const AWAITS_SECOND_LEASE = `(failure_summary.last_error = '${LEASE_EXPIRED}' and ${HAS_CONSUMER} and (
-  select bool_and(attempt_count = schedule_start + 1
-    and (${IS.leased} or due_at between ${LONG_AGO} and now() + interval '${LONG_WAIT_MINUTES} min'))
-  from (select * from ${DELIVERIES} and state = 'RETRYING' order by created_at limit 1000) as delivery)) is true`;
+  select bool_and(attempt_count = schedule_start + 1)
+  from (select * from ${ITS_DELIVERIES} and state = 'RETRYING' order by created_at limit 1000) as delivery)) is true`;
 
-const AWAITS_CANCELLATION = `subscription.key in (
-    select subscription from delivery.recovery where state = 'RUNNING' and started_at < now() - interval '1 min')
-  and ${AWAITED_RECOVERY} is not null`;
+const runsRecovery = (condition: string): string =>
+  `subscription.key in (select subscription from delivery.recovery where state = 'RUNNING' and ${condition})`;
+
+const IS_CATCHING_UP = runsRecovery("is_catch_up");
+const AWAITS_CANCELLATION = `${runsRecovery("started_at < now() - interval '1 min'")}
+  and ${AWAITED_RECOVERY} is not null and ${HAS_BACKLOG}`;
 
 /** SQL: the row `delivery` has failed, and the caller may see it. */
 export function isFailed(restriction: Restriction): SQL {
@@ -61,20 +63,27 @@ export function isFailed(restriction: Restriction): SQL {
 
 /** SQL: when the latest of the failed deliveries failed. */
 export function lastFailure(restriction: Restriction): SQL {
-  return sql`(select finished_at from ${sql.raw(DELIVERIES)} and ${isFailed(restriction)} order by finished_at desc limit 1)`;
+  return sql`(select finished_at from ${sql.raw(ITS_DELIVERIES)} and ${isFailed(restriction)} order by finished_at desc limit 1)`;
 }
 
 /**
  * SQL: the most pressing condition. It reads no deliveries of an idle webhook that has never failed.
  *
  * @param among selects at least the subscriptions that are judged.
+ * @param lateCode a column with the subscription's `Lateness.code`. Without it, lateness is left out of the judgement.
  */
-export function conditionOf(among: SQL, restriction: Restriction): SQL<ConditionCode> {
+export function conditionOf(
+  among: SQL,
+  restriction: Restriction,
+  lateCode: SQL = sql`null`,
+): SQL<ConditionCode> {
   const failedAt = lastFailure(restriction);
   const hasRecentFailures = sql`failure_summary.subscription is not null and ${failedAt} > ${sql.raw(RECENT_FAILURES_SINCE)}`;
-  const isFailing = sql`queue.failing_since is not null and coalesce(${OLDEST_PENDING}, ${failedAt}) is not null`;
+  const isFailing = sql`queue.failing_since is not null and (${sql.raw(HAS_BACKLOG)} or ${failedAt} is not null)`;
   const isUnsignable =
     restriction.tenant === undefined ? sql`subscription.key in (${unsignableAmong(among)})` : sql`false`;
+  // While successes and failures alternate, a late subscription keeps one condition, whichever of them came last.
+  const isLateButWorking = sql`(${lateCode} is not null and queue.last_success_at > now() - interval '1 min') is true`;
   return sql`case
     when subscription.state = 'DISABLED' then 'DISABLED'
     when subscription.state = 'PAUSED' then case when ${hasRecentFailures} then 'PAUSED_WITH_FAILURES' else 'PAUSED' end
@@ -83,20 +92,28 @@ export function conditionOf(among: SQL, restriction: Restriction): SQL<Condition
     when ${sql.raw(IS_NOT_PULLED)} then
       case when ${isFailing} or ${hasRecentFailures} then 'NOT_PULLED_WITH_FAILURES' else 'NOT_PULLED' end
     when queue.circuit ->> 'state' <> 'CLOSED' then 'CIRCUIT_OPEN'
-    when (queue.circuit ->> 'holdUntil')::float8 > date_part('epoch', now()) * 1000 then 'THROTTLED'
-    when ${isFailing} and not ${sql.raw(AWAITS_SECOND_LEASE)} or ${isUnsignable} then
+    when ${sql.raw(IS_THROTTLED)} then 'THROTTLED'
+    when ${isFailing} and not ${isLateButWorking} and not ${sql.raw(AWAITS_SECOND_LEASE)} or ${isUnsignable} then
       case when ${sql.raw(IS_PULL)} then 'HANDLER_FAILING' when ${failedAt} is null then 'RETRYING' else 'FAILING' end
     when ${hasRecentFailures} then 'RECENT_FAILURES'
     when queue.lane = 'SLOW' then 'SLOW'
-    when subscription.key in (select subscription from delivery.recovery where state = 'RUNNING' and is_catch_up) then 'CATCHING_UP'
-    when ${sql.raw(AWAITS_CANCELLATION)} and ${OLDEST_PENDING} is not null then 'AWAITING_CANCELLATION'
-    else coalesce(${sql.raw(LONG_WAIT)} ->> 'code', 'HEALTHY') end`;
+    when ${lateCode} is not null then ${lateCode}
+    when ${sql.raw(IS_CATCHING_UP)} then 'CATCHING_UP'
+    when ${sql.raw(AWAITS_CANCELLATION)} then 'AWAITING_CANCELLATION'
+    else 'HEALTHY' end`;
 }
 
-/** SQL: the condition is a problem or a warning. */
+// FALLING_BEHIND needs a recent attempt, and KEY_BLOCKED a failure. So no deliveries of idle tenants have to be read.
+const MAY_HAVE_KNOWN_REASON = `${LAST_ATTEMPT_AT} >= ${LATE_CUTOFF}
+  or subscription.ordered and failure_summary.subscription is not null`;
+
+const NEEDS_ATTENTION_FOR_LATENESS = `case when subscription.tenant is null or ${MAY_HAVE_KNOWN_REASON} then (
+  select code <> 'LATE' or code = 'LATE' and subscription.tenant is null from (select ${LATE_CODE} as code offset 0) as judged) end`;
+
+/** SQL: the condition is a problem or a warning. For a tenant's subscription, LATE does not count. */
 export function needsAttention(among: SQL, restriction: Restriction): SQL {
   const codes = Object.entries(CONDITIONS).flatMap(([code, { severity }]) =>
     severity === "problem" || severity === "warning" ? code : [],
   );
-  return sql`${conditionOf(among, restriction)} = any(${sql.param(codes)}::text[])`;
+  return sql`(${conditionOf(among, restriction)} = any(${sql.param(codes)}::text[]) or ${sql.raw(NEEDS_ATTENTION_FOR_LATENESS)})`;
 }

@@ -7,7 +7,8 @@ import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { conditionOf, isFailed, lastFailure, needsAttention } from "./condition.ts";
 import { LIVE_CONSUMERS, type LiveConsumer, VANISHED_AT } from "./consumers.ts";
-import { LONG_WAIT, type LongWait } from "./long-wait.ts";
+import { MAY_BE_LATE } from "./late-deliveries.ts";
+import { LATE_CODE, type Lateness, selectLateness } from "./lateness.ts";
 import { MISSING_KEY, type MissingKey } from "./missing-keys.ts";
 import { type SubscriptionRow } from "./queue.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
@@ -44,7 +45,7 @@ export interface SubscriptionView extends UnfinishedCounts {
   /** When a consumer that has vanished was last seen. */
   readonly vanishedAt: bigint | null;
   /** Set even if another condition is more pressing. */
-  readonly longWait: LongWait | null;
+  readonly lateness: Lateness | null;
 }
 
 /** How far a subscription has caught up from its start time. The numbers are in decimal. */
@@ -106,7 +107,7 @@ export function withoutDeliveries(
     catchUp,
     consumers: [],
     vanishedAt: null,
-    longWait: null,
+    lateness: null,
     failures: null,
     worker: null,
     missingKey: null,
@@ -158,20 +159,31 @@ export interface ConditionRow extends Pick<SubscriptionRow, "key" | "id" | "stat
 }
 
 /** Lists the conditions of all the operator's subscriptions, by id. */
-export function listConditions(db: Database, signal: AbortSignal): Promise<readonly ConditionRow[]> {
+export async function listConditions(db: Database, signal: AbortSignal): Promise<readonly ConditionRow[]> {
   const isOwn = isNull(subscriptions.tenant);
-  return ormRead(db, signal)
-    .select({
-      key: subscriptions.key,
-      id: subscriptions.id,
-      state: subscriptions.state,
-      condition: conditionOf(isOwn, OPERATOR),
-    })
-    .from(subscriptions)
-    .leftJoin(queues, ITS_QUEUE)
-    .leftJoin(failureSummaries, ITS_FAILURES)
-    .where(and(isOwn, isNull(subscriptions.deletedAt)))
-    .orderBy(subscriptions.tenant, subscriptions.id);
+  const judge = (lateCode: string) =>
+    ormRead(db, signal)
+      .select({
+        key: subscriptions.key,
+        id: subscriptions.id,
+        state: subscriptions.state,
+        condition: conditionOf(isOwn, OPERATOR, sql`judged.lateness`),
+        mayBeLate: sql<boolean>`${sql.raw(MAY_BE_LATE)}`,
+      })
+      .from(subscriptions)
+      .leftJoin(queues, ITS_QUEUE)
+      .leftJoin(failureSummaries, ITS_FAILURES)
+      .crossJoinLateral(asLateness(lateCode))
+      .where(and(isOwn, isNull(subscriptions.deletedAt)))
+      .orderBy(subscriptions.tenant, subscriptions.id);
+  // Planning the search for late deliveries takes longer than all the rest, and usually none is old enough.
+  const rows = await judge("null");
+  return rows.some(({ mayBeLate }) => mayBeLate) ? judge(LATE_CODE) : rows;
+}
+
+/** A table whose column `judged.lateness` is computed once, however often a statement uses it. */
+function asLateness(expression: string): SQL {
+  return sql.raw(`(select ${expression} as lateness offset 0) as judged`);
 }
 
 /** Returns these subscriptions as the operator sees them, with a low limit on counting. `scheduled` only says whether there are any. */
@@ -269,14 +281,14 @@ async function selectViews(
       subscription: subscriptions,
       queue: queues,
       failures: failureSummaries,
-      condition: conditionOf(selection, restriction),
+      condition: conditionOf(selection, restriction, sql`judged.lateness ->> 'code'`),
       worker: sql<string | null>`case when ${queues.leaseUntil} > now() then ${queues.owner} end`,
       missingKey: sql<MissingKey | null>`${sql.raw(restriction.tenant === undefined ? MISSING_KEY : "null")}`,
       unfinished: sql<UnfinishedCounts>`${sql.raw(countUnfinished(countLimit, countsScheduled ? countLimit : 1))}`,
       catchUp: sql<CatchUp | null>`${sql.raw(CATCH_UP)}`,
       consumers: sql<LiveConsumer[]>`${sql.raw(LIVE_CONSUMERS)}`,
       vanishedAt: sql.raw(VANISHED_AT).mapWith(deliveries.createdAt),
-      longWait: sql<LongWait | null>`${sql.raw(LONG_WAIT)}`,
+      lateness: sql<Lateness | null>`judged.lateness`,
       oldestPending: sql.raw(BACKLOG_SINCE).mapWith(deliveries.createdAt),
       failed: countIn(isFailed(restriction)),
       lastFailure: lastFailure(restriction).mapWith(deliveries.createdAt),
@@ -284,6 +296,7 @@ async function selectViews(
     .from(subscriptions)
     .innerJoin(queues, ITS_QUEUE)
     .leftJoin(failureSummaries, ITS_FAILURES)
+    .crossJoinLateral(asLateness(selectLateness(countLimit)))
     .where(selection)
     .orderBy(subscriptions.id);
   return rows.map(({ unfinished, ...row }) => ({ ...row, ...unfinished, countLimit }));

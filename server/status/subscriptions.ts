@@ -10,7 +10,8 @@ import {
 } from "#postgres/subscriptions/read.ts";
 import { EVERY_TENANT } from "#postgres/subscriptions/restriction.ts";
 
-import { describeCondition, lastErrorOf } from "../subscriptions/mappers.ts";
+import { describeCondition } from "../subscriptions/condition.ts";
+import { lastErrorOf } from "../subscriptions/mappers.ts";
 import { type Finding, levelOfCount, type Report, type Summary } from "./finding.ts";
 
 const MAX_LISTED = 50;
@@ -50,7 +51,7 @@ export async function checkSubscriptions(
     all.filter(({ condition }) => severityOf(condition) === severity),
   );
   const findings = (await readForStatus(database, reported.slice(0, maxListed), signal))
-    .flatMap(withLongWait)
+    .flatMap(withLateness)
     .flatMap(toFinding);
   const severity = severityOf(reported[maxListed]?.condition ?? "HEALTHY");
   if (severity !== undefined) {
@@ -97,15 +98,24 @@ function summarize(all: readonly ConditionRow[], unreported: number): Summary[] 
   return [{ part: "subscriptions", detail: counts.join(", ") || "none" }];
 }
 
-/** Whether deliveries arrive despite this problem. */
+/** Whether new deliveries can arrive despite this condition. */
 function isWorking(condition: ConditionCode): boolean {
-  return condition === "RECENT_FAILURES" || condition === "SLOW";
+  return condition === "RECENT_FAILURES" || condition === "SLOW" || condition === "LATE";
 }
 
-/** One failure decides the condition for a day, so a long wait during that day is a second finding. */
-function withLongWait(view: SubscriptionView): SubscriptionView[] {
-  const { condition, longWait } = view;
-  return longWait !== null && isWorking(condition) ? [view, { ...view, condition: longWait.code }] : [view];
+/**
+ * Lateness is a second finding beside failures that do not stop everything. Such failures may be a day old, or come and go
+ * with the latest attempt, and an alert needs a finding that lasts.
+ */
+function withLateness(view: SubscriptionView): SubscriptionView[] {
+  const { condition, lateness } = view;
+  if (lateness === null || REPORTED_AS[condition] !== "FAILING") return [view];
+  return isWorking(condition) || lateness.hasRecentSuccess
+    ? [
+        { ...view, lateness: null },
+        { ...view, condition: lateness.code },
+      ]
+    : [view];
 }
 
 function toFinding(view: SubscriptionView): Finding | [] {
@@ -115,7 +125,8 @@ function toFinding(view: SubscriptionView): Finding | [] {
   // It has changed since it was selected.
   if (severity === undefined) return [];
   const format = (count: number): string => `${count.toLocaleString("en")}${count >= countLimit ? "+" : ""}`;
-  const lastError = severity === "problem" ? (subscription.disabledReason ?? lastErrorOf(view)) : "";
+  const hasFailures = severity === "problem" || Boolean(view.lateness?.places.retrying);
+  const lastError = hasFailures ? (subscription.disabledReason ?? lastErrorOf(view)) : "";
   return {
     code: `SUBSCRIPTION_${REPORTED_AS[condition] ?? condition}`,
     severity,
@@ -135,14 +146,42 @@ function levelOf({ condition, backlog, failed }: SubscriptionView): number {
   return level + Number(isOutage) + levelOfCount(Math.min(failed, MAX_FAILED_FOR_LEVEL));
 }
 
-function adviceFor({ subscription: { id }, condition, backlog, failed, longWait }: SubscriptionView): string {
+function adviceFor(view: SubscriptionView): string {
+  const {
+    subscription: { id },
+    condition,
+    backlog,
+    lateness,
+  } = view;
+  const { retrying = 0, withConsumer = 0, waiting = 0 } = lateness?.places ?? {};
+  const hasRetries = retrying > 0 || (LEVELS[condition] === LEVELS.FAILING && backlog > 0);
+  const mayBeNormal =
+    severityOf(condition) === "warning" && withConsumer + waiting > 0 && !lateness?.awaitsRecovery;
+  const sentences = [
+    hasRetries &&
+      `Once the cause is fixed, \`weir subscriptions retry-now ${id}\` makes the waiting retries due.`,
+    mayBeNormal &&
+      `If long handlers, a periodic job or a rate limit make this normal, allow more time with \`weir subscriptions update ${id} --late-after DURATION\`.`,
+    nextCommandFor(view),
+  ];
+  return sentences.filter(Boolean).join(" ");
+}
+
+function nextCommandFor({
+  subscription: { id },
+  condition,
+  backlog,
+  failed,
+  lateness,
+}: SubscriptionView): string {
   // Without a backlog there is no probe that could close the circuit.
   if (condition === "DISABLED" || (condition === "CIRCUIT_OPEN" && backlog === 0))
     return `Once the endpoint works, run: weir subscriptions resume ${id}`;
   if (condition === "KEY_BLOCKED")
-    return `Fix the cause and use \`weir deliveries retry\`, or skip it with \`weir deliveries cancel\`. To see its event and errors, run: weir deliveries get ${formatSubscriptionName(id)}/deliveries/${longWait!.blockedBy}`;
+    return `To skip that delivery, use \`weir deliveries cancel\`. To see its event and errors, run: weir deliveries get ${formatSubscriptionName(id)}/deliveries/${lateness!.blockedBy}`;
   if (condition === "CATCHING_UP") return `To see how far it is, run: weir subscriptions get ${id}`;
-  if (condition === "AWAITING_CANCELLATION") return `To see why, run: weir deliveries recoveries ${id}`;
+  if (condition === "AWAITING_CANCELLATION" || (condition === "LATE" && lateness!.awaitsRecovery))
+    return `To see why, run: weir deliveries recoveries ${id}`;
   const list = `weir deliveries list ${id}`;
   if (failed === 0) return `To see its deliveries, run: ${list}`;
   return `To see its deliveries, run \`${list}\`. To retry the last day's failures, run: weir deliveries recover ${id} --failed-since now-1d`;

@@ -20,7 +20,7 @@ import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
-import { formatTime } from "../status/problem.ts";
+import { describeCondition } from "./condition.ts";
 import { toRetryMessage } from "./retry-policy.ts";
 
 const SEVERITIES = {
@@ -71,17 +71,6 @@ export function toSubscriptionMessage(view: SubscriptionView, context: HandlerCo
   });
 }
 
-/** What a subscription's condition means. It names the delivery that blocks a key, if one does. */
-export function describeCondition({ condition, longWait, vanishedAt }: SubscriptionView): string {
-  const { detail } = CONDITIONS[condition];
-  if (condition === "NO_CONSUMER")
-    return `${detail} The consumer was last seen at ${formatTime(vanishedAt!)}.`;
-  if (condition === "KEY_BLOCKED") return `${detail} Its id is ${longWait!.blockedBy}.`;
-  return longWait?.blockedBy
-    ? `${detail} Delivery ${longWait.blockedBy} holds up the later ones with its key.`
-    : detail;
-}
-
 /** Why the latest unsuccessful attempt failed, or "". Without a caller who may read events, it quotes no receiver. */
 export function lastErrorOf(
   { subscription, failures, missingKey }: SubscriptionView,
@@ -103,12 +92,14 @@ function toHealthMessage(
   view: SubscriptionView,
   context: HandlerContext,
 ): MessageInitShape<typeof SubscriptionHealthSchema> {
-  const { subscription, queue, failures, missingKey, backlog, failed, countLimit, catchUp, longWait } = view;
+  const { subscription, queue, failures, missingKey, backlog, failed, countLimit, catchUp, lateness } = view;
   const lastErrorAt = failures?.lastErrorAt ?? null;
   const holdUntil = queue.circuit?.holdUntil ?? 0;
   return {
     backlog: BigInt(backlog),
     backlogCapped: view.isBacklogCapped,
+    late: BigInt(lateness?.count ?? 0),
+    lateCapped: lateness?.isCapped ?? false,
     scheduled: BigInt(view.scheduled),
     scheduledCapped: view.isScheduledCapped,
     ...(catchUp !== null && {
@@ -123,8 +114,8 @@ function toHealthMessage(
       client,
       lastSeenTime: fromMicros(BigInt(lastSeenAt)),
     })),
-    blockingDelivery: longWait?.blockedBy
-      ? formatChildName("deliveries", subscription.id, BigInt(longWait.blockedBy))
+    blockingDelivery: lateness?.blockedBy
+      ? formatChildName("deliveries", subscription.id, BigInt(lateness.blockedBy))
       : "",
     failed: BigInt(failed),
     failedCapped: failed >= countLimit,

@@ -130,7 +130,7 @@ describe("a wait of 15 minutes", () => {
       update delivery.delivery set ${back("created_at, queued_at, due_at, not_before, finished_at")};
       update delivery.queue set ${back("last_success_at, resumed_at")};
       update delivery.failure_summary set ${back("last_error_at")};
-      update delivery.recovery set ${back("updated_at")}`);
+      update delivery.recovery set ${back("started_at, updated_at, ended_at")}`);
   }
 
   test.each([false, true])("despite recent attempts is a warning (ordered: %s)", async (ordered) => {
@@ -161,7 +161,7 @@ describe("a wait of 15 minutes", () => {
     ]);
   });
 
-  test("behind a retry names that delivery, while the retry's own wait is no warning", async () => {
+  test("behind a retry names that delivery, while the retry's own wait blocks no key", async () => {
     const queue = await start({ ordered: true, delaysMs: [120 * MINUTE] });
     await queue.store({ a: 0 });
     const [blocker] = await queue.pull();
@@ -173,7 +173,7 @@ describe("a wait of 15 minutes", () => {
     );
     await queue.store({ b: 0 });
     expect(await queue.pull()).toEqual([]);
-    expect(await queue.condition()).toBe("HEALTHY");
+    expect(await queue.condition()).toBe("LATE");
     await pass(16);
     const detail = expect.stringContaining(
       `weir deliveries get subscriptions/${queue.topic}/deliveries/${blocker!.id}`,

@@ -182,7 +182,8 @@ export type SubscriptionCondition = Message<"weir.v1.SubscriptionCondition"> & {
   /**
    * The first that applies of DISABLED, PAUSED_WITH_FAILURES, PAUSED, CREDENTIALS_MISSING, NO_CONSUMER,
    * NOT_PULLED_WITH_FAILURES, NOT_PULLED, CIRCUIT_OPEN, THROTTLED, HANDLER_FAILING, FAILING, RETRYING, RECENT_FAILURES, SLOW,
-   * CATCHING_UP, AWAITING_CANCELLATION, KEY_BLOCKED, FALLING_BEHIND and HEALTHY. Later versions may add codes.
+   * KEY_BLOCKED, FALLING_BEHIND, LATE, CATCHING_UP, AWAITING_CANCELLATION and HEALTHY. Later versions may add codes. An active
+   * subscription with a late delivery always has a warning or a problem.
    *
    * @generated from field: string code = 1;
    */
@@ -796,21 +797,22 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   consumers: LiveConsumer[];
 
   /**
-   * The name of a delivery that is being retried, if a later one with its order key has waited for it for 15 minutes.
+   * The name of a delivery that is being retried, if a later one with its order key is late because it waits for it.
    *
    * @generated from field: string blocking_delivery = 19;
    */
   blockingDelivery: string;
 
   /**
-   * The deliveries in the backlog that are still unfinished after the subscription's late_after.
+   * The number of deliveries in the backlog that are still unfinished after late_after. It leaves out the backlog of a pause,
+   * catch-up or recovery that is being worked off, and is 0 unless the subscription is active.
    *
    * @generated from field: int64 late = 20;
    */
   late: bigint;
 
   /**
-   * Counting stopped at a limit: more deliveries may be late.
+   * Counting stopped at a limit: more deliveries may be late. The limit is about 10,000, or that of backlog if that is lower.
    *
    * @generated from field: bool late_capped = 21;
    */
@@ -1065,7 +1067,8 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
   state: SubscriptionState;
 
   /**
-   * Only subscriptions that need attention: those whose condition is a warning or a problem.
+   * Only subscriptions that need attention: those whose condition is a warning or a problem. For a tenant's
+   * subscription, LATE does not count.
    *
    * @generated from field: bool failing = 5;
    */

@@ -1,0 +1,115 @@
+import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
+
+import { IS } from "../schema/delivery-states.ts";
+import { FIRST_OF_KEY, ITS_DELIVERIES, startedBy } from "./backlog.ts";
+import { AWAITED_RECOVERY } from "./cancellations.ts";
+
+// Decides which deliveries are late. A delivery is late if it is still unfinished `late_after` after its clock started,
+// whatever the reason. The one exception is a backlog that somebody built up on purpose, while it is being worked off.
+//
+// For example, with the default of 15 minutes, a subscription is paused at 9:00 and resumed at 10:00:
+//
+//   Delivery   Queued   What happens                                      Late from
+//   1          9:10     Its handler fails at 10:01, and on every retry    10:15
+//   2          9:50     It waits its turn, and is delivered at 10:40      never, because the backlog was moving
+//   3          11:00    Its handler hangs                                 11:15
+//   4          11:00    It is postponed to 14:00, and then not pulled     14:15
+//
+// Every expression here is about a row `subscription`, joined to its `queue`.
+
+/** SQL: `late_after`, as an interval. */
+export const LATE_AFTER: string = `coalesce(subscription.late_after_ms, ${DEFAULT_LATE_AFTER_MS}) * interval '1 ms'`;
+
+/** SQL: the time `late_after` ago. */
+export const LATE_CUTOFF: string = `(now() - ${LATE_AFTER})`;
+
+/** SQL: false if no delivery can be late. It reads at most one index entry. */
+export const MAY_BE_LATE: string = `(subscription.state = 'ACTIVE' and exists (select from ${startedBy(LATE_CUTOFF, 1)}))`;
+
+// Invariant 19 states these limits.
+const MAX_OLDEST = 10_000;
+const MAX_PER_STATE = 1_000;
+const MAX_RECOVERIES = 100;
+
+// One row:
+// - `restarted_at` is when the latest pause, hold, catch-up or undo ended. No clock starts before it. A catch-up or undo that
+//   is running counts until its latest step, so that one that is stuck does not stop the clocks for ever.
+// - `recovery_periods` are the times during which recoveries were queuing deliveries.
+const HISTORY = `
+  select
+    greatest('-infinity', queue.resumed_at, (select max(coalesce(released_at, now())) from admin.restore),
+      max(active_until) filter (where is_catch_up or mode like 'UNDO%')) as restarted_at,
+    range_agg(tstzrange(started_at, active_until, '[]')) filter (where retried + created + replayed > 0) as recovery_periods
+  from (
+    select *, greatest(started_at, updated_at, ended_at) as active_until from delivery.recovery
+    where recovery.subscription = subscription.key order by id desc limit ${MAX_RECOVERIES}) as recovery`;
+
+// The events that came after a restart have to wait for its backlog. They get until `late_after` after its newest delivery.
+const IS_CLEARING_RESTART = `(
+  select finished_at >= ${LATE_CUTOFF} and greatest(queued_at, not_before) <= restarted_at
+  from ${ITS_DELIVERIES} and state = 'DELIVERED' and created_at <= restarted_at order by created_at desc, id desc limit 1)`;
+
+const IS_DELIVERING = `queue.last_success_at >= ${LATE_CUTOFF} and ${AWAITED_RECOVERY} is null`;
+
+/** SQL, beside {@link WITH_LATE_DELIVERIES}: some deliveries that may be late were not examined. */
+export const HAS_UNEXAMINED: string = `(select count(*) = ${MAX_OLDEST} from oldest)`;
+
+const COLUMNS =
+  "id, subscription, order_key, state, created_at, queued_at, not_before, due_at, leased_at, source";
+const firstOf = (condition: string, order: string): string =>
+  `(select ${COLUMNS} from ${ITS_DELIVERIES} and ${condition} order by ${order} limit ${MAX_PER_STATE})`;
+
+// The oldest deliveries can all be on time, for example behind a postponed one of their key. So that they hide no late one,
+// the first of those that are due, leased and being retried are then examined too.
+const EXAMINED = `
+  select * from oldest
+  union all
+  select * from (
+    ${firstOf(`due_at < ${LATE_CUTOFF}`, "due_at")}
+    union ${firstOf(IS.leased, "due_at")}
+    union ${firstOf("state = 'RETRYING'", "created_at")}
+    offset 0
+  ) as others where ${HAS_UNEXAMINED} and id not in (select id from oldest)`;
+
+// From here on, the row `first` is the first unfinished delivery with the order key of the row `delivery`. A delivery without
+// an order key is its own `first`.
+const FIRST = `
+  select delivery.* where delivery.order_key is null
+  union all
+  (select ${COLUMNS} from ${FIRST_OF_KEY})`;
+
+const READY_AT = "greatest(delivery.created_at, delivery.queued_at, delivery.not_before, first.not_before)";
+const CLOCK_START = `greatest(${READY_AT}, restarted_at)`;
+
+const HANGS = `first.leased_at < ${LATE_CUTOFF}`;
+
+// Resuming makes the retries due, so one that failed before the pause simply waits its turn.
+const STILL_FAILS = `first.state = 'RETRYING' and (first.leased_at is null and first.due_at > restarted_at
+  or (select max(time) from delivery.attempt where attempt.delivery = first.id) > restarted_at)`;
+
+const WAS_BUILT_UP = `(${READY_AT} <= restarted_at or delivery.queued_at <@ recovery_periods)`;
+const IS_EXCUSED = `(${WAS_BUILT_UP} and is_delivering or is_clearing_restart) and (${HANGS} or ${STILL_FAILS}) is not true`;
+
+const PLACE = `case
+  when delivery.leased_at is not null then 'withConsumer'
+  when delivery.id <> first.id or delivery.due_at is null then 'behindKey'
+  when delivery.state = 'RETRYING' then 'retrying'
+  else 'waiting' end`;
+
+/**
+ * SQL: a `with` clause that defines the table `late`, which has the late deliveries, oldest first. PostgreSQL computes only
+ * as many of its rows as are read. The columns that begin with `first_` describe the first delivery of the order key.
+ */
+export const WITH_LATE_DELIVERIES: string = `
+with history as materialized (
+  select *, ${IS_DELIVERING} as is_delivering, ${IS_CLEARING_RESTART} as is_clearing_restart
+  from (${HISTORY}) as times where restarted_at < ${LATE_CUTOFF}
+), oldest as materialized (
+  select ${COLUMNS} from ${startedBy(LATE_CUTOFF, MAX_OLDEST)}
+), late as materialized (
+  select found.* from history, lateral (
+    select delivery.source, delivery.due_at, ${PLACE} as place, ${CLOCK_START} as clock_start,
+      first.id as first_id, first.state as first_state, first.due_at as first_due_at
+    from (${EXAMINED}) as delivery, lateral (${FIRST}) as first
+    where ${CLOCK_START} < ${LATE_CUTOFF} and (${IS_EXCUSED}) is not true offset 0) as found
+)`;

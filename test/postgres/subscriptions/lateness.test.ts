@@ -1,0 +1,154 @@
+import { beforeEach, expect, test } from "vitest";
+
+import { type Destination } from "#core/subscriptions/subscription.ts";
+import { countSubscriptions, getSubscription, readTenantHealth } from "#postgres/subscriptions/read.ts";
+import { updateSubscription } from "#postgres/subscriptions/store.ts";
+
+import { isBrokenChannel } from "../../../server/alerts/watch.ts";
+import { checkSubscriptions, checkTenants } from "../../../server/status/subscriptions.ts";
+import { createQueue, MINUTE, type QueueOptions } from "../deliveries/queue.ts";
+import { useDatabase } from "../fixture.ts";
+
+// The cases that the random histories in test/deliveries/lateness/ do not reach.
+
+const suite = useDatabase();
+const { signal } = new AbortController();
+const run = (text: string) => suite.db.pool.query(text);
+const restriction = { tenant: undefined };
+const WEBHOOK = { destination: { kind: "webhook" } as Destination };
+const HANG = { count: 1, leaseMs: 60 * MINUTE };
+
+beforeEach(async () => {
+  await run(
+    "update delivery.subscription set deleted_at = now(); delete from delivery.delivery; delete from admin.restore",
+  );
+});
+
+function pass(minutes: number) {
+  const back = (columns: string) => columns.replaceAll(/\w+/g, `$& = $& - interval '${minutes} min'`);
+  return run(`
+    update delivery.delivery set ${back("created_at, queued_at, due_at, leased_at, not_before, finished_at")};
+    update delivery.queue set ${back("last_success_at")};
+    update delivery.failure_summary set ${back("last_error_at")};
+    update delivery.recovery set ${back("started_at, updated_at, ended_at")};
+    update admin.restore set ${back("released_at")}`);
+}
+
+const findings = async () => (await checkSubscriptions(suite.db, signal)).findings;
+
+async function start(options?: QueueOptions) {
+  const queue = await createQueue(suite.db, options);
+  return { ...queue, view: async () => (await getSubscription(suite.db, { id: queue.topic, restriction }))! };
+}
+
+test("the finding says how many deliveries are late, where they are, since when, and what to do", async () => {
+  const queue = await start({ ordered: true });
+  await queue.locked((locked) => updateSubscription(locked, { lateAfterMs: 5 * MINUTE }));
+  await queue.store({ fails: 0, succeeds: 0, hangs: 0, waits: 0, behind1: 0, behind2: 0 });
+  await run("update delivery.delivery set order_key = id where event_id in ('fails', 'succeeds', 'waits')");
+  await queue.end(await queue.pull({ count: 1 }), "RETRYABLE");
+  await queue.end(await queue.pull({ count: 1 }), "SUCCEEDED");
+  await queue.pull(HANG);
+  await pass(4);
+  expect(await findings()).toEqual([]);
+  await pass(2);
+  const [{ since }] = (await run("select min(created_at) + '5 min' as since from delivery.delivery")).rows;
+  const [finding] = await findings();
+  expect(finding).toMatchObject({ code: "SUBSCRIPTION_LATE", severity: "warning" });
+  for (const text of [
+    "5 deliveries are still unfinished after 5 min: 1 retrying, 1 with a consumer, 2 behind another with the same key, 1 waiting.",
+    `late since ${new Date(since).toISOString()}`,
+    `weir subscriptions retry-now ${queue.topic}`,
+    `weir subscriptions update ${queue.topic} --late-after`,
+  ])
+    expect(finding!.detail).toContain(text);
+});
+
+test("time on hold does not count", async () => {
+  await (await start(WEBHOOK)).store({ a: 0 });
+  await run("insert into admin.restore default values");
+  await pass(60);
+  expect(await findings()).toEqual([]);
+  await run("update admin.restore set released_at = now()");
+  await pass(14);
+  expect(await findings()).toEqual([]);
+  await pass(2);
+  expect(await findings()).toMatchObject([{ code: "SUBSCRIPTION_LATE" }]);
+});
+
+test.each(["cancel", "undo"] as const)(
+  "a job to %s that never ends does not hide late deliveries",
+  async (job) => {
+    const queue = await start({ ordered: true });
+    await queue.store({ a: 0 });
+    await queue[job]();
+    await pass(16);
+    expect(await findings()).toMatchObject([
+      { code: "SUBSCRIPTION_LATE", detail: expect.stringContaining("weir deliveries recoveries") },
+    ]);
+  },
+);
+
+test("a long queue behind a postponed delivery does not hide the late deliveries of other keys", async () => {
+  const queue = await start({ ordered: true });
+  await queue.store({ fails: 0, hangs: 0, waits: 0 });
+  await run("update delivery.delivery set order_key = id");
+  await queue.end(await queue.pull({ count: 1 }), "RETRYABLE");
+  await queue.pull(HANG);
+  await pass(16);
+  await run(`
+    insert into delivery.delivery
+      (subscription, source, event_id, occurred_at, event_hash, data_size, order_key, created_at, queued_at, due_at, not_before)
+    select ${queue.key}, '/behind', n, queued, gen_random_uuid(), 0, 0, queued, queued, due, due from generate_series(0, 10100) as n,
+      lateral (select now() - interval '1 d' as queued, case when n = 0 then now() + interval '1 d' end as due) as times order by n`);
+  expect((await queue.view()).lateness).toMatchObject({
+    count: 3,
+    isCapped: true,
+    places: { retrying: 1, withConsumer: 1, waiting: 1 },
+  });
+});
+
+test("Weir's own events are late only in large numbers", async () => {
+  const queue = await start(WEBHOOK);
+  for (const [count, condition] of [
+    [99, "HEALTHY"],
+    [1, "LATE"],
+  ] as const) {
+    await queue.store(
+      Object.fromEntries(Array.from({ length: count }, (_, index) => [`${count}-${index}`, 0])),
+    );
+    await run("update delivery.delivery set source = '/weir'");
+    await pass(16);
+    expect((await queue.view()).condition).toBe(condition);
+  }
+});
+
+test("LATE needs the operator's attention, but neither breaks a channel for alerts nor counts as a failing tenant", async () => {
+  const queue = await start(WEBHOOK);
+  const rename = (id: string) =>
+    run(`update delivery.subscription set id = '${id}' where key = ${queue.key}`);
+  await queue.store({ a: 0 });
+  await pass(16);
+  await rename("alerts");
+  const failing = { owner: undefined, restriction, text: "", state: undefined, isFailing: true };
+  expect(await countSubscriptions(suite.db, failing)).toBe(1);
+  expect((await findings()).map(isBrokenChannel)).toEqual([false]);
+
+  await rename("acme/shop");
+  await run(
+    `update delivery.delivery set state = 'RETRYING', due_at = now() + '1 h'; update delivery.queue set last_success_at = now()`,
+  );
+  expect(await getSubscription(suite.db, { id: "acme/shop", restriction })).toMatchObject({
+    condition: "LATE",
+  });
+  expect(await checkTenants(suite.db, signal)).toEqual([]);
+  expect((await readTenantHealth(suite.db, ["acme"])).get("acme")).toMatchObject({
+    failingSubscriptionCount: 0,
+  });
+
+  // Falling behind does both.
+  await run("update delivery.delivery set state = 'PENDING', due_at = queued_at");
+  expect(await checkTenants(suite.db, signal)).toHaveLength(1);
+  await rename("alerts");
+  expect((await findings()).map(isBrokenChannel)).toEqual([true]);
+});
