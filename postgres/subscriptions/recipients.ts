@@ -102,10 +102,7 @@ export async function changeRecipients(tx: Tx, tenant: string | null): Promise<v
 /** Whether an update changes something that storing has read, and so needs {@link changeRecipients}. */
 export function affectsRecipients(before: Subscription, after: Subscription): boolean {
   const fields = Object.keys(FIELDS) as (keyof typeof FIELDS)[];
-  // A worker of Weir 0.6 also caches the maximum age.
-  return (
-    fields.some((field) => before[field] !== after[field]) || before.retry.maxAgeMs !== after.retry.maxAgeMs
-  );
+  return fields.some((field) => before[field] !== after[field]);
 }
 
 function hasTenant({ event }: StoredEvent): boolean {

@@ -9,10 +9,8 @@ import { openPool, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createRecoveryMethods } from "../recoveries/methods.ts";
 import { createAdminLimiter } from "../rpc/admin-limiter.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { type ConsumerTracker, createConsumerTracker } from "./consumers.ts";
-import { createFeatureCheck } from "./feature-check.ts";
 import { createPullWaiters } from "./pull-waiters.ts";
 import { createPullMethods } from "./pull.ts";
 import { createPuller, pullCapacityReached } from "./puller.ts";
@@ -20,7 +18,6 @@ import { createRecordMethods } from "./records.ts";
 
 const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 const LAST_SAVE_MS = 1_000;
-const SCHEDULING = "a start time, a delay or a postponement";
 
 /** Shows and repairs deliveries, and serves pull clients. */
 export function deliveriesFeature(context: ServerContext): FeatureParts {
@@ -30,7 +27,6 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
     { ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize },
     config.tenants.tenantsOnly,
   );
-  const isSchedulingSupported = createFeatureCheck(pullDatabase, SCHEDULING);
   const { consumers, task } = trackConsumers(context);
   const service = {
     ...createRecordMethods(context, context.storeOn(adminDatabase)),
@@ -44,9 +40,6 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
         consumers,
         stopping,
       }),
-      async (call) => {
-        if (!(await isSchedulingSupported())) await requireFeature(context, SCHEDULING, call);
-      },
     ),
   };
   return { rpcServices: [rpcService(DeliveryService, ["postgresql"], service)], tasks: [task] };

@@ -46,10 +46,7 @@ const MAX_TENANT_NACK_BYTES = 128 * 1_024;
 const RELEASE_BYTES = 2 * WRITTEN_BYTES.delivery;
 
 /** The methods of DeliveryService for pull clients. */
-export function createPullMethods(
-  puller: Puller,
-  requireScheduling: (context: HandlerContext) => Promise<void>,
-): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
+export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   /** Applies `work` to the leases of a request, and reports those that were no longer current. */
   async function withLeases(
     request: { readonly subscription: string; readonly ackIds: readonly string[] },
@@ -123,7 +120,6 @@ export function createPullMethods(
 
     async releaseDeliveries(request, context) {
       const dueAt = readDueTime(request, allowedRef(request.subscription, context));
-      if (dueAt !== undefined) await requireScheduling(context);
       return withLeases(request, createViolationCollector(), context, async (locked, leases, store) => {
         if (dueAt !== undefined) return postpone(locked, store, leases, dueAt);
         const released = await release(locked, leases);

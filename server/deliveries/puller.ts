@@ -14,7 +14,6 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { workOf } from "../tenants/work.ts";
 import { type Consumer, type ConsumerTracker } from "./consumers.ts";
-import { createFeatureCheck } from "./feature-check.ts";
 import { createPullQueues } from "./pull-queues.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
 
@@ -85,9 +84,6 @@ export function createPuller({
   stopping,
 }: PullOptions): Puller {
   const rejectIfHeld = createHoldCheck();
-  // Runs are off while an older process is running. It would count an attempt for every delivery of an
-  // expired run, even those not begun.
-  const areRunsSupported = createFeatureCheck(database, "runs of an ordered key");
   const usePullQueue = createPullQueues(database);
 
   function withQueue<T>(
@@ -127,13 +123,11 @@ export function createPuller({
     demand: Demand,
     acks: readonly PullLease[],
   ): Promise<Pulled> {
-    const { maxRunLength = 1 } = demand;
-    const mayRun = queue.ordered && maxRunLength > 1 && (await areRunsSupported());
     let pulled: Pulled;
     try {
       await rejectIfHeld(database.pool);
       workOf(context).charge();
-      pulled = await pull(database, store, queue, mayRun ? demand : { ...demand, maxRunLength: 1 }, acks);
+      pulled = await pull(database, store, queue, demand, acks);
     } catch (error) {
       // The pull can fail on a database hold, a tenant's limit or an outage of the event store. Its
       // acknowledgements are still recorded, or the client would have to handle those events again.

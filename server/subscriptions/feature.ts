@@ -5,7 +5,6 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createHoldCheck } from "../restores/check.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
@@ -24,7 +23,6 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
     withPermit: adminLimiter,
     outboundFor: destinations.outboundFor,
     tenantLimits,
-    requireScheduling: (call) => requireFeature(context, "a start time, a delay or a postponement", call),
     webhookDefaults: context.webhookDefaults,
     setup: createDestinationSetup(destinations, checkHold),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),

@@ -64,8 +64,6 @@ export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantL
   readonly outboundFor: Destinations["outboundFor"];
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
-  /** Rejects a call while an older process would ignore a start time or a delay. */
-  readonly requireScheduling: (context: HandlerContext) => Promise<void>;
 }
 
 const OPERATOR_LIMITS = { subscriptions: MAX_SUBSCRIPTIONS, recoveries: Infinity };
@@ -77,7 +75,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, outboundFor, setup, findSample, tenantLimits, requireScheduling } = options;
+  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -153,7 +151,6 @@ export function createSubscriptionService(
       checkDisabledReason(disabledReason, violations);
       const since = readStartTime(request.startTime, violations);
       valueOf(violations.result(() => spec));
-      if (spec.delayMs || since !== undefined) await requireScheduling(context);
       if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) {
@@ -197,7 +194,6 @@ export function createSubscriptionService(
         if (isOutdated(changes.etag, current)) break;
         const { read, before } = readUpdate(current, changes, updateMask?.paths, context);
         const { spec } = read;
-        if (spec.delayMs && spec.delayMs !== current.delayMs) await requireScheduling(context);
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;

@@ -41,9 +41,10 @@ async function subscribe(source: string, startMs?: number, parent = "") {
 async function failRecoveries(): Promise<AsyncDisposable> {
   const run = async (text: string) => void (await queryOnce(fixture.weir.databaseUrl, text));
   await run(
-    "create trigger fail before update of updated_at on delivery.recovery execute function delivery.reject_catch_up()",
+    `create function fail() returns trigger language plpgsql as $$ begin raise object_not_in_prerequisite_state; end $$;
+    create trigger fail before update of updated_at on delivery.recovery execute function fail()`,
   );
-  return { [Symbol.asyncDispose]: () => run("drop trigger fail on delivery.recovery") };
+  return { [Symbol.asyncDispose]: () => run("drop function fail cascade") };
 }
 
 describe("a start time", () => {

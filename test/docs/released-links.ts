@@ -1,4 +1,4 @@
-/** What the messages and alert rules of releases up to 0.7.0 cite. */
+/** What the messages and alert rules of releases up to 0.7.1 cite. */
 export const RELEASED_LINKS: readonly string[] = [
   "docs/authentication.md",
   "docs/backup.md",
@@ -56,6 +56,8 @@ export const RELEASED_LINKS: readonly string[] = [
   "docs/operating/running.md",
   "docs/operating/scaling.md",
   "docs/operating/scaling.md#the-write-ahead-log",
+  "docs/operating/security-updates.md",
+  "docs/operating/security-updates.md#postgresql",
   "docs/operating/status.md",
   "docs/operating/upgrading.md",
   "docs/operations.md",
@@ -76,6 +78,7 @@ export const RELEASED_LINKS: readonly string[] = [
   "docs/outbox.md",
   "docs/postgresql.md",
   "docs/receiving-webhooks.md",
+  "docs/reference/database.md",
   "docs/reference/delivery-limits.md",
   "docs/reference/delivery-topics.md",
   "docs/reference/filter.md",

@@ -2,12 +2,13 @@ import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 
 import { track } from "#core/alerts/tracking.ts";
+import { MINIMUM } from "#postgres/db/version-gate.ts";
 
 import { checkOutReleased, RELEASES } from "./released.ts";
 
 const trackers: Record<string, typeof track> = { new: track };
 beforeAll(async () => {
-  using released = await checkOutReleased(RELEASES["0.6.0"]);
+  using released = await checkOutReleased(RELEASES[MINIMUM.version]);
   trackers["old"] = (await import(join(released.root, "core/alerts/tracking.ts"))).track;
 });
 
@@ -40,29 +41,23 @@ function shareState() {
   };
 }
 
-test("0.6.0 and this release continue each other's alerts", () => {
+test("the oldest supported release and this one continue each other's alerts", () => {
   const watch = shareState();
   expect(watch(["old"], ["FAILING a"], 1)).toEqual(["opened FAILING a"]);
   expect(watch(["old", "new"], ["FAILING a"], 1)).toEqual([]);
   expect(watch(["old", "new"], ["FAILING a"], 2)).toEqual(["opened FAILING a"]);
   expect(watch(["new"], ["DISABLED a"])).toEqual(["opened DISABLED a"]);
-  expect(watch(["old"], ["DISABLED a"])).toEqual(["resolved FAILING a"]);
-  expect(watch(["new"], ["DISABLED a"])).toEqual(["opened DISABLED a"]);
-  expect(watch(["old"], [])).toEqual(["resolved DISABLED a"]);
+  expect(watch(["old", "new"], ["DISABLED a"])).toEqual([]);
+  expect(watch(["old"], [])).toEqual(["resolved DISABLED a", "resolved FAILING a"]);
 });
 
-test("0.6.0 leaves a summary open, and what it opens again is resolved separately", () => {
+test.each([
+  ["old", "new"],
+  ["new", "old"],
+])("a summary that the %s release opened is resolved by the %s one", (first, second) => {
   const watch = shareState();
   const flood = Array.from({ length: 12 }, (_, at) => `FAILING r${at}`);
-  expect(watch(["new"], flood)).toEqual(["opened FAILING summary"]);
-  // For an hour after ten alerts of one code, 0.6.0 opens no other.
-  for (let turn = 0; turn < 6; turn += 1) expect(watch(["old"], flood)).toEqual([]);
-  expect(watch(["old"], flood.slice(1))).toEqual(["resolved FAILING r0"]);
-  expect(watch(["old"], flood)).toEqual(["opened FAILING r0"]);
-  // Because r0 has returned once, it is resolved last, and the summary first shrinks to it.
-  expect(watch(["new"], []).toSorted()).toEqual([
-    "opened FAILING summary",
-    "resolved FAILING r0",
-    "resolved FAILING summary",
-  ]);
+  expect(watch([first], flood)).toEqual(["opened FAILING summary"]);
+  expect(watch([first, second], flood)).toEqual([]);
+  expect(watch([second], [])).toEqual(["resolved FAILING summary"]);
 });

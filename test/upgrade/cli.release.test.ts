@@ -1,18 +1,21 @@
 /** @module-tag kafka */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { createConnectTransport } from "@connectrpc/connect-web";
 import { expect, test } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 
+import { createWeirClient } from "../../sdk/index.ts";
 import { runWithEnv, startCommand } from "../cli/command.ts";
 import { runCli } from "../cli/status.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../import/svix-server.ts";
+import { startConsuming } from "../sdk/consuming.ts";
 import { silentLogger } from "../support/logger.ts";
 import { install } from "./installation.ts";
 
-// This CLI can be pointed at an installation that has not been upgraded.
+// This CLI and its SDK can be pointed at an installation that has not been upgraded.
 
 test(
   "an import into 0.3.0, which would send without Svix's signature, changes nothing",
@@ -63,6 +66,29 @@ test("on 0.5.0, the status shows the dependencies, and fails because the rest wa
   const { code, stdout } = await runCli(old.weir, "status");
   expect(stdout).toMatch(/^postgresql +ok .*^storage +ok .*^dead letters +problem +not checked.* is older/ms);
   expect(code).toBe(1);
+}, 150_000);
+
+test("on 0.6.0, a consumer loses no acknowledgement, in binary or JSON", async () => {
+  await using installation = await install("0.6.0");
+  const { databaseUrl, env, released } = installation;
+  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+  await old.weir.startWorker();
+  for (const useBinaryFormat of [true, false]) {
+    const queue = await old.pull({ lease: { seconds: 600n } });
+    const ids = ["a", "b", "c"];
+    await queue.publish(...ids);
+    const transport = createConnectTransport({
+      baseUrl: old.weir.baseUrl,
+      useBinaryFormat,
+      async fetch(url, init) {
+        (init!.headers as Headers).set("authorization", `Bearer ${await old.weir.token()}`);
+        return fetch(url, init);
+      },
+    });
+    const consumer = startConsuming(createWeirClient({ transport }), queue, () => {}, { concurrency: 1 });
+    for (const id of ids) expect((await queue.until(id, "DELIVERED")).attemptCount).toBe(1);
+    await consumer.stop();
+  }
 }, 150_000);
 
 /** Runs `weir subscriptions` against a server. `apply` writes a file with one pull subscription into `folder`. */

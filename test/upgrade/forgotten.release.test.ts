@@ -21,6 +21,8 @@ import { CURRENT, isAtLeast, VERSIONS } from "./released.ts";
 
 const REJECTION = "Stop this process, and start the current version";
 const UNSUPPORTED = VERSIONS.filter((version) => !isAtLeast(version, MINIMUM.version));
+/** The releases that do not read the minimum version, so that the database has to reject their work. */
+const UNAWARE = VERSIONS.filter((version) => !isAtLeast(version, "0.6.0"));
 const SLOW = { timeout: 60_000 };
 
 /** Waits until a worker has logged the database's rejection in a line that mentions `task`. */
@@ -32,7 +34,28 @@ function untilRejected(worker: Child, task: string): Promise<void> {
   return expect.poll(rejections, SLOW).toContainEqual(expect.stringContaining(task));
 }
 
-it.each(UNSUPPORTED)(
+it.each(UNSUPPORTED.slice(UNAWARE.length))(
+  "%s prevents the migration, and exits if it starts afterwards",
+  async (version) => {
+    await using installation = await install(version);
+    const { released, databaseUrl, env } = installation;
+    const options = { root: released.root, databaseUrl, env, workers: false };
+    const upgrade = () => migrate({ url: databaseUrl, logger: silentLogger });
+    await using old = await startDeliveryFixture(options);
+    await expect(upgrade()).rejects.toThrow(`before ${MINIMUM.version} is running: a server at `);
+
+    await old.weir.server.stop();
+    await upgrade();
+    const tooOld = `needs ${MINIMUM.version} or newer`;
+    const worker = await old.weir.startWorker();
+    await worker.exited;
+    expect(readFileSync(worker.logFile, "utf8")).toContain(tooOld);
+    await expect(startDeliveryFixture(options)).rejects.toThrow(tooOld);
+  },
+  180_000,
+);
+
+it.each(UNAWARE)(
   "%s prevents the migration, and its worker stores nothing if it starts afterwards",
   async (version) => {
     await using installation = await install(version);
@@ -69,7 +92,7 @@ it.each(UNSUPPORTED)(
 );
 
 // 0.1.0 has no subscriptions.
-it.each(UNSUPPORTED.slice(1))(
+it.each(UNAWARE.slice(1))(
   "a worker of %s sends, recovers and erases nothing, and a current one then sends its webhook",
   async (version) => {
     await using installation = await install(version);

@@ -34,10 +34,6 @@ const LARGE_DATA = "compressible ".repeat(500);
 const COMPRESSED = "select from event_log.batch where get_byte(records, 0) = 2";
 const NONE = { repeated: 0, overlaps: [] };
 const NO_OLDER = /^No older server or worker is connected\.$/;
-const ACCEPTED = /^accepted$/;
-
-/** "accepted", or the call's error. */
-const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => "accepted", String);
 
 /** The releases that may run beside this code, oldest first. */
 export const SUPPORTED: readonly Release[] = VERSIONS.filter((version) =>
@@ -59,7 +55,6 @@ async function lacksFeature(root: string): Promise<boolean> {
 }
 
 function declareTests(version: Release): void {
-  const hasRunsAndDelays = isAtLeast(version, "0.7.0");
   const stack = new AsyncDisposableStack();
   let installation: Installation;
   let receiver: Receiver;
@@ -168,17 +163,12 @@ function declareTests(version: Release): void {
     },
   );
 
-  test("the release accepts a viewer token of this version, and from 0.7.0 one without a tenant", async () => {
-    const request = { parent: "tenants/viewed", filter: "id = a" };
-    const { secret } = await current!.clients.tenants.createViewerToken(request);
-    const { search } = createClients(previous!.weir.baseUrl, secret);
-    expect((await search.searchEvents({})).events).toEqual([]);
-
-    const other = await current!.clients.tenants.createViewerToken({ types: ["order"], filter: "id = a" });
-    const searching = createClients(previous!.weir.baseUrl, other.secret).search.searchEvents({});
-    expect(await outcomeOf(searching)).toMatch(
-      isAtLeast(version, "0.7.0") ? ACCEPTED : "The token is unknown",
-    );
+  test("the release accepts this version's viewer tokens, with and without a tenant", async () => {
+    for (const request of [{ parent: "tenants/viewed" }, { types: ["order"] }]) {
+      const { secret } = await current!.clients.tenants.createViewerToken({ ...request, filter: "id = a" });
+      const { search } = createClients(previous!.weir.baseUrl, secret);
+      expect((await search.searchEvents({})).events).toEqual([]);
+    }
   });
 
   test(
@@ -200,30 +190,12 @@ function declareTests(version: Release): void {
     },
   );
 
-  test("a start time, a delay and a postponement are refused only beside a release that lacks them", async () => {
-    const { subscriptions, deliveries } = current!.clients;
-    const subscription = { destination: { case: "pull", value: {} } } as const;
-    const { name } = await current!.pull();
-    for (const call of [
-      () => subscriptions.createSubscription({ subscriptionId: "past", subscription, startTime: {} }),
-      () => current!.pull({}, { delay: { seconds: 1n } }),
-      () =>
-        subscriptions.updateSubscription({ subscription: { name: hooks[0]!.name, delay: { seconds: 1n } } }),
-      () => deliveries.releaseDeliveries({ subscription: name, dueTime: {} }),
-    ])
-      expect(await outcomeOf(call())).toMatch(
-        hasRunsAndDelays ? ACCEPTED : "while an older version of Weir is running",
-      );
-  });
-
-  test("a pull gets a run only beside a release that has them", async () => {
-    const queue = await current!.pull({}, { ordered: true });
-    await queue.publish("a", "b");
-    const pulled = await current!.clients.deliveries.pullDeliveries({
-      subscription: queue.name,
-      acceptsRuns: true,
-    });
-    expect(pulled.deliveries).toHaveLength(hasRunsAndDelays ? 2 : 1);
+  test("the release keeps `late_after` when it updates a subscription", async () => {
+    const lateAfter = { seconds: 7_200n };
+    const { name } = await current!.pull({}, { lateAfter });
+    await previous!.clients.subscriptions.updateSubscription({ subscription: { name, description: "New" } });
+    const { subscription } = await current!.clients.subscriptions.getSubscription({ name });
+    expect(subscription).toMatchObject({ description: "New", lateAfter });
   });
 
   test.each(["binary", "JSON"])(

@@ -1237,7 +1237,7 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
 
   /**
    * The client can handle runs: consecutive deliveries of one order key in one response. See PulledDelivery.continues_run. An
-   * ordered subscription hands them out if it may prefetch, and no process of Weir 0.6 is running.
+   * ordered subscription hands them out if it may prefetch.
    *
    * @generated from field: bool accepts_runs = 6;
    */
@@ -1603,8 +1603,7 @@ export type ReleaseDeliveriesRequest = Message<"weir.v1.ReleaseDeliveriesRequest
   /**
    * Postpones the deliveries until this time, at most 90 days from now, and by at least a second. Later deliveries of an ordered
    * key wait. One that would be past its maximum age by then fails as EXPIRED at once. A tenant's deliveries cannot be postponed.
-   * It fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while a process of Weir 0.6 is running. A server of that version
-   * ignores it, so set it only if the pull's response had accepts_acks.
+   * A server of Weir 0.6 ignores it, so set it only if the pull's response had accepts_acks.
    *
    * @generated from field: google.protobuf.Timestamp due_time = 3;
    */
