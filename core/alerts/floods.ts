@@ -2,9 +2,10 @@
 
 import {
   type Announcement,
-  isOpen,
+  isUnresolved,
   keyOf,
   type PublishedFinding,
+  storedState,
   type TrackedFinding,
   type Tracking,
 } from "./state.ts";
@@ -32,7 +33,7 @@ export function summarizeFloods(before: readonly TrackedFinding[], next: Trackin
   // A finding that has had an event of its own gets all later ones too, because programs pair them.
   const separate = new Set(
     before
-      .filter((each) => isOpen(each) && each.summarizedAt !== each.announcedAt)
+      .filter((each) => isUnresolved(each) && each.summarizedAt !== each.announcedAt)
       .map(({ finding }) => keyOf(finding)),
   );
   const due = new Map(next.announcements.map((each) => [keyOf(each.finding), each]));
@@ -41,16 +42,16 @@ export function summarizeFloods(before: readonly TrackedFinding[], next: Trackin
   for (const group of byCode.values()) {
     const alike = group.filter((each) => !isSummary(each));
     const changed = alike.filter(({ finding }) => due.has(keyOf(finding)) && !separate.has(keyOf(finding)));
-    const opened = changed.filter(isOpen);
+    const opened = changed.filter(isUnresolved);
     const recent = alike.filter((each) =>
-      isOpen(each) ? now - each.announcedAt < WINDOW_MS : each.isPresent,
+      isUnresolved(each) ? now - each.announcedAt < WINDOW_MS : each.isPresent,
     );
     const flood = new Set(opened.length > 1 && recent.length > MAX_SEPARATE ? opened : []);
-    for (const each of changed) if (flood.has(each) || !isOpen(each)) due.delete(keyOf(each.finding));
+    for (const each of changed) if (flood.has(each) || !isUnresolved(each)) due.delete(keyOf(each.finding));
 
     const marked = alike.map((each): TrackedFinding => {
       if (flood.has(each)) return { ...each, isInSummary: true, summarizedAt: now };
-      return each.isInSummary && !isOpen(each) ? { ...each, isInSummary: false } : each;
+      return each.isInSummary && !isUnresolved(each) ? { ...each, isInSummary: false } : each;
     });
     const members = marked.filter(({ isInSummary }) => isInSummary).map(({ finding }) => finding);
     const news = Array.from(flood, ({ finding }) => finding);
@@ -83,7 +84,9 @@ function updateSummary(
   const finding = describeFlood(members, news);
   const times = { seenAt: now, since: now, announcedAt: now };
   return {
-    tracked: [{ finding, check: SUMMARY_CHECK, seenBy: "", isPresent: true, announcements: 1, ...times }],
+    tracked: [
+      { finding, check: SUMMARY_CHECK, seenBy: "", isPresent: true, ...storedState("open", 0), ...times },
+    ],
     announcements: [{ kind: "opened", finding }],
   };
 }

@@ -17,13 +17,16 @@ export interface PublishedFinding {
  */
 export interface TrackedFinding {
   readonly finding: PublishedFinding;
+  /** The name of the status check that finds it. */
   readonly check: string;
+  /** Which server saw it last, and when. */
   readonly seenBy: string;
   readonly seenAt: number;
+  /** The check still finds it. Its {@link AlertState} follows this after a delay. */
   readonly isPresent: boolean;
   /** When `isPresent` last changed. */
   readonly since: number;
-  /** An odd number means that it is open. It grows by two each time that the finding comes and goes. */
+  /** Whether it is open, and its count of flaps. Read it with {@link stateOf} and {@link flapsOf}, and write it with {@link storedState}. */
   readonly announcements: number;
   readonly announcedAt: number;
   /** How bad it was when it was last seen, and when it was last announced. */
@@ -61,7 +64,38 @@ export function subjectOf({ code, resource }: PublishedFinding): string {
   return resource || code;
 }
 
+/**
+ * What people have been told about a finding. It passes through these in order, and is open again if it returns.
+ *
+ * - `pending`: it has not lasted long enough to be announced.
+ * - `open`: it has been announced.
+ * - `ended`: it is gone, but is not resolved until its resource has no other finding.
+ * - `resolved`: its end has been announced. It is remembered for an hour, in case it returns.
+ */
+export type AlertState = "pending" | "open" | "ended" | "resolved";
+
+/** The stored form of a state. `announcements` is twice the count of flaps, plus one while the finding is open or ended. */
+export function storedState(state: AlertState, flaps: number): { announcements: number; hasEnded: boolean } {
+  return {
+    announcements: 2 * flaps + Number(state === "open" || state === "ended"),
+    hasEnded: state === "ended",
+  };
+}
+
+/** Reads the state that {@link storedState} wrote. */
+export function stateOf({ announcements, hasEnded }: TrackedFinding): AlertState {
+  if (announcements === 0) return "pending";
+  if (announcements % 2 === 0) return "resolved";
+  return hasEnded ? "ended" : "open";
+}
+
+/** How often it has gone away or become milder. Each such flap makes the next good news about it wait longer. */
+export function flapsOf({ announcements }: TrackedFinding): number {
+  return Math.floor(announcements / 2);
+}
+
 /** Whether it has been announced, and not yet resolved. */
-export function isOpen({ announcements }: TrackedFinding): boolean {
-  return announcements % 2 === 1;
+export function isUnresolved(tracked: TrackedFinding): boolean {
+  const state = stateOf(tracked);
+  return state === "open" || state === "ended";
 }

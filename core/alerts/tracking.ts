@@ -1,11 +1,17 @@
 // Decides what to announce, so that the last message about each resource is true. Times are milliseconds since 1970.
+//
+// For example, a subscription starts to fail at 12:00, and is repaired at 12:10. Its finding is pending until 12:01, open
+// until 12:11, and then resolved. If it fails again within an hour, it must be gone for two minutes to be resolved.
 
 import { isSummary, summarizeFloods } from "./floods.ts";
 import {
   type Announcement,
-  isOpen,
+  flapsOf,
+  isUnresolved,
   keyOf,
   type PublishedFinding,
+  stateOf,
+  storedState,
   subjectOf,
   type TrackedFinding,
   type Tracking,
@@ -26,12 +32,13 @@ export interface Observation {
   readonly complete: ReadonlySet<string>;
 }
 
+/** How long bad news must last before it is announced. */
 const LASTING_MS = 60_000;
 /** A server that has not seen a finding again within this time has probably stopped. */
 const STALE_MS = 120_000;
 const HOUR_MS = 3_600_000;
-/** The count of announcements at which good news waits longest, which is 64 minutes. */
-const MAX_COUNTED = 13;
+/** The count of flaps at which good news waits longest, which is 64 minutes. */
+const MAX_FLAPS = 6;
 
 /** How the detail begins when an open finding is announced again. */
 const WORSE = "This has become worse. ";
@@ -55,7 +62,9 @@ export function track(before: readonly TrackedFinding[], observation: Observatio
     now,
   );
   return {
-    tracked: tracked.filter((each) => each.isPresent || isOpen(each) || now - each.announcedAt < HOUR_MS),
+    tracked: tracked.filter(
+      (each) => each.isPresent || isUnresolved(each) || now - each.announcedAt < HOUR_MS,
+    ),
     announcements,
   };
 }
@@ -88,7 +97,13 @@ function observe(
         since: continues ? old.since : now,
         levelSince: continues && isSameSide ? levelSince : now,
       };
-      seen.set(keyOf(finding), { announcements: 0, announcedAt: 0, ...old, ...sighting, ...times });
+      seen.set(keyOf(finding), {
+        ...storedState("pending", 0),
+        announcedAt: 0,
+        ...old,
+        ...sighting,
+        ...times,
+      });
     }
   }
   for (const key of seen.keys()) unseen.delete(key);
@@ -98,7 +113,9 @@ function observe(
     // Some findings concern only one server, such as one that cannot reach Kafka.
     if (old.isPresent)
       return old.seenBy === server || isStale(old) ? { ...old, isPresent: false, since: now } : old;
-    return isOpen(old) && now - old.since >= goodNewsDelay(old) ? { ...old, hasEnded: true } : old;
+    return isUnresolved(old) && now - old.since >= goodNewsDelay(old)
+      ? { ...old, ...storedState("ended", flapsOf(old)) }
+      : old;
   }
   return [...seen.values(), ...Array.from(unseen.values(), whenUnseen)];
 }
@@ -112,42 +129,48 @@ function decide(related: readonly TrackedFinding[], complete: ReadonlySet<string
   function announce(
     each: TrackedFinding,
     kind: Announcement["kind"],
-    count: number,
+    flaps: number,
     intro = "",
   ): TrackedFinding {
     announcements.push({ kind, finding: { ...each.finding, detail: intro + each.finding.detail } });
     const levels = { announcedLevel: each.level ?? 0, levelSince: now };
-    return { ...each, ...levels, announcements: count, announcedAt: now, hasEnded: false };
+    const state = storedState(kind === "opened" ? "open" : "resolved", flaps);
+    return { ...each, ...levels, ...state, announcedAt: now };
   }
 
+  /** Announces a finding that is present, if it is new, has returned, or has become worse or milder. */
   function announceChange(each: TrackedFinding): TrackedFinding {
-    const { announcements: count, level = 0, announcedLevel = level, levelSince = now } = each;
-    const afterCycle = Math.min(count + 2, MAX_COUNTED);
-    if (!isOpen(each)) return announce(each, "opened", count + 1);
-    if (each.hasEnded) return announce(each, "opened", afterCycle);
+    const { level = 0, announcedLevel = level, levelSince = now } = each;
+    const state = stateOf(each);
+    const flaps = flapsOf(each);
+    const oneMoreFlap = Math.min(flaps + 1, MAX_FLAPS);
+    if (state === "pending" || state === "resolved") return announce(each, "opened", flaps);
+    if (state === "ended") return announce(each, "opened", oneMoreFlap);
     if (level > announcedLevel && now - levelSince >= LASTING_MS)
-      return announce(each, "opened", count, WORSE);
+      return announce(each, "opened", flaps, WORSE);
     if (level < announcedLevel && now - levelSince >= goodNewsDelay(each))
-      return announce(each, "opened", afterCycle, STILL_OPEN);
+      return announce(each, "opened", oneMoreFlap, STILL_OPEN);
     return each;
   }
 
+  // "Resolved" reads as "all is well", so the findings of a subject are resolved together.
   const isClear = related.every(
-    (each) => !each.isPresent && (!isOpen(each) || (each.hasEnded && complete.has(each.check))),
+    (each) =>
+      !each.isPresent && (!isUnresolved(each) || (stateOf(each) === "ended" && complete.has(each.check))),
   );
   const tracked = isClear
-    ? related.map((each) => (isOpen(each) ? announce(each, "resolved", each.announcements + 1) : each))
+    ? related.map((each) => (isUnresolved(each) ? announce(each, "resolved", flapsOf(each) + 1) : each))
     : related.map((each) => (hasLasted(each) ? announceChange(each) : each));
 
   // "Disabled" must not remain the last message about a subscription that was resumed and still has failures.
   const lastAt = Math.max(...tracked.map(({ announcedAt }) => announcedAt));
-  const isOutdated = tracked.some((each) => each.announcedAt === lastAt && (each.hasEnded || !isOpen(each)));
+  const isOutdated = tracked.some((each) => each.announcedAt === lastAt && stateOf(each) !== "open");
   const restate = (each: TrackedFinding): TrackedFinding =>
-    hasLasted(each) ? announce(each, "opened", each.announcements, STILL_OPEN) : each;
+    hasLasted(each) ? announce(each, "opened", flapsOf(each), STILL_OPEN) : each;
   return { tracked: isOutdated ? tracked.map(restate) : tracked, announcements };
 }
 
-/** Doubling for each return quiets a finding that comes and goes, even if its own events cause that. */
-function goodNewsDelay({ announcements }: TrackedFinding): number {
-  return LASTING_MS * 2 ** Math.floor(Math.min(announcements, MAX_COUNTED) / 2);
+/** How long good news must last. Doubling for each flap quiets a finding that comes and goes, even if its own events cause that. */
+function goodNewsDelay(tracked: TrackedFinding): number {
+  return LASTING_MS * 2 ** Math.min(flapsOf(tracked), MAX_FLAPS);
 }
