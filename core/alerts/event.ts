@@ -18,6 +18,8 @@ export const TEST_ALERT = {
   title: "This is a test of Weir's alerts",
   detail: "No action is needed.",
   action: "trigger",
+  // The test should reach whoever a problem would.
+  alertLevel: "error",
 } as const;
 
 /** The `weir.problem.*` event for an announcement that was made at `timeMs`, in milliseconds since 1970. */
@@ -30,7 +32,11 @@ export function toProblemEvent({ id, kind, finding, isPaused }: ProblemNotice, t
   return ownEvent(
     { id, type: `weir.problem.${kind}`, subject: subjectOf(finding) },
     timeMs,
-    // A template has no conditions, so it could not turn the type into the words that PagerDuty needs.
-    { ...data, action: kind === "opened" ? "trigger" : "resolve" },
+    // A template has no conditions, so it could not turn the type and severity into the words that PagerDuty needs.
+    {
+      ...data,
+      action: kind === "opened" ? "trigger" : "resolve",
+      alertLevel: finding.severity === "FINDING_SEVERITY_WARNING" ? "warning" : "error",
+    },
   );
 }

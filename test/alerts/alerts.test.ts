@@ -70,7 +70,12 @@ test("a webhook and a chat get a test, and each event once however many servers 
     "weir.problem.opened",
     "weir.problem.resolved",
   ]);
-  expect(events[1].data).toEqual({ ...FINDING, severity: "FINDING_SEVERITY_WARNING", action: "trigger" });
+  expect(events[1].data).toEqual({
+    ...FINDING,
+    severity: "FINDING_SEVERITY_WARNING",
+    action: "trigger",
+    alertLevel: "warning",
+  });
   expect(events[2].data.action).toBe("resolve");
   expect(events[1]).not.toHaveProperty("tenant");
   expect(chat.requests.map(({ body }) => JSON.parse(String(body)).text.trim())).toEqual([
@@ -87,6 +92,8 @@ test("a webhook and a chat get a test, and each event once however many servers 
   found = [];
   await watchForAMinute();
   await expect.poll(() => String(chat.requests.at(-1)!.body)).toMatch(/resolved.*has been paused/);
+  await expect.poll(() => hook.requests.length).toBeGreaterThan(events.length);
+  expect(JSON.parse(String(hook.requests[events.length]!.body)).data.alertLevel).toBe("error");
 });
 
 test("a test that fails gives exit code 1, and says what to do", async () => {
@@ -99,8 +106,14 @@ test("a test that fails gives exit code 1, and says what to do", async () => {
 
 test("a template for alerts gets its fields from the test too", async () => {
   await using hook = await startReceiver();
-  await add(hook.url, "--id", "alerts-pager", "--template", '["${data.action}", "${data.code}"]');
-  expect(JSON.parse(String(hook.requests[0]!.body))).toEqual(["trigger", "TEST"]);
+  await add(
+    hook.url,
+    "--id",
+    "alerts-pager",
+    "--template",
+    '["${data.action}", "${data.code}", "${data.alertLevel}"]',
+  );
+  expect(JSON.parse(String(hook.requests[0]!.body))).toEqual(["trigger", "TEST", "error"]);
 });
 
 test("update gives an older subscription the settings of a new one, and keeps its URL and all others", async () => {
