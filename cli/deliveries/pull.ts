@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Option } from "commander";
 
 import { ReleaseDelivery } from "../../sdk/deliveries/errors.ts";
+import { CLI_CONSUMER } from "../../sdk/deliveries/presence.ts";
 import { type Event, weirErrorOf } from "../../sdk/index.ts";
 import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -75,7 +76,7 @@ function follow(
       if (!(await print(message))) throw new ReleaseDelivery();
     },
     // The only error is that the output has ended, which ends the command.
-    { concurrency: BATCH, signal, onError() {}, ...connectionNotices(url) },
+    { name: CLI_CONSUMER, concurrency: BATCH, signal, onError() {}, ...connectionNotices(url) },
   );
 }
 

@@ -4,10 +4,19 @@ export const CONSUMER_TIMEOUT_MS = 60_000;
 /** The most consumers of one subscription that are listed by name. */
 export const MAX_CONSUMERS = 100;
 
+/**
+ * The request header with an id that a consumer chooses at each start. It is not a field of the requests, because Weir 0.7
+ * would reject that in JSON.
+ */
+export const INSTANCE_HEADER = "weir-consumer-instance";
+
+/** The name of `weir deliveries pull --follow`. A person usually runs it, so a short run does not replace a vanished consumer. */
+export const CLI_CONSUMER = "weir deliveries pull";
+
 /** What {@link isConsumerText} requires, to follow "must be". */
 export const CONSUMER_TEXT_RULE = "at most 100 characters, without control characters";
 
-/** Whether a text can be a consumer's name, or that of its client library. */
+/** Whether a text can be a consumer's name, its instance's id, or the name of its client library. */
 export function isConsumerText(text: string): boolean {
   return /^[^\p{Cc}\p{Cf}\p{Cs}]{0,100}$/u.test(text);
 }

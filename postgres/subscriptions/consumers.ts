@@ -1,4 +1,4 @@
-import { CONSUMER_TIMEOUT_MS, MAX_CONSUMERS } from "#core/subscriptions/consumer.ts";
+import { CLI_CONSUMER, CONSUMER_TIMEOUT_MS, MAX_CONSUMERS } from "#core/subscriptions/consumer.ts";
 
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
@@ -7,6 +7,9 @@ import { IS } from "../schema/delivery-states.ts";
 
 // The programs that pull a subscription. A consumer is live until it says that it stops, or goes silent. A silent one that has a
 // name has vanished, and is remembered until another takes its place.
+//
+// Each instance of a consumer has its own row, whose `name` is the consumer's name, a tab and the instance's id. The id has no
+// column, because Weir 0.7 needs the primary key as it is. Clients that send no id share the row of their name.
 
 /** A consumer that has called Weir within the last minute, and has not stopped. */
 export interface LiveConsumer {
@@ -21,27 +24,52 @@ export interface LiveConsumer {
 export interface ConsumerActivity extends Pick<LiveConsumer, "name" | "client"> {
   /** The subscription's key. */
   readonly subscription: number;
+  /** Tells apart the consumers that share a name. It is empty if the client sends none, or has no name. */
+  readonly instance: string;
   readonly lastSeenAt: number;
   readonly stoppedAt: number | undefined;
 }
 
+/** Identifies a consumer within its subscription. */
+export function storedName({ name, instance }: Pick<ConsumerActivity, "name" | "instance">): string {
+  return instance === "" ? name : `${name}\t${instance}`;
+}
+
 const TIMEOUT = `interval '${CONSUMER_TIMEOUT_MS} ms'`;
-const IS_SILENT = `consumer.last_seen_at < now() - ${TIMEOUT}`;
-/** A pull that a consumer cancelled in order to stop can reach Weir just after the stop. It must not look like a restart. */
-const HAS_STOPPED = "(consumer.stopped_at > consumer.last_seen_at - interval '1 s') is true";
+/** A pull that a consumer cancelled in order to stop can reach Weir this long after the stop. It must not look like a restart. */
+const STOP_MARGIN = "interval '1 s'";
+/** A client that calls in this many different minutes, while a consumer is missing, is taken to be a program and not a person. */
+const MINUTES_TO_REPLACE = 10;
+
+const nameOf = (row: string): string => `split_part(${row}.name, '\t', 1)`;
+const hasInstance = (row: string): string => `(${row}.name <> ${nameOf(row)})`;
+const isSilent = (row: string): string => `${row}.last_seen_at < now() - ${TIMEOUT}`;
+/** An instance never restarts, so its stop is final. */
+const hasStopped = (row: string): string => `(${row}.stopped_at is not null
+  and (${hasInstance(row)} or ${row}.stopped_at > ${row}.last_seen_at - ${STOP_MARGIN}))`;
+const hasVanishedConsumer = (row: string): string =>
+  `exists (select from delivery.consumer as lost where lost.subscription = ${row}.subscription and lost.has_vanished)`;
+
+const IS_SILENT = isSilent("consumer");
+const HAS_STOPPED = hasStopped("consumer");
+const IS_STEADY = `(not ${IS_SILENT} and consumer.last_seen_at >= consumer.first_seen_at + ${TIMEOUT})`;
 const CONSUMERS = "delivery.consumer where consumer.subscription = subscription.key";
 
-/** SQL: the {@link LiveConsumer}s of the row `subscription`, as JSON. */
+/** SQL: the {@link LiveConsumer}s of the row `subscription`, as JSON. Each name appears once. */
 export const LIVE_CONSUMERS: string = `(
   select coalesce(json_agg(live), '[]') from (
-    select name, client, ${microsSql("last_seen_at")}::text as "lastSeenAt"
-    from ${CONSUMERS} and not ${IS_SILENT} and not ${HAS_STOPPED} order by name limit ${MAX_CONSUMERS}) as live)`;
+    select distinct on (1) ${nameOf("consumer")} as name, client, ${microsSql("last_seen_at")}::text as "lastSeenAt"
+    from ${CONSUMERS} and not ${IS_SILENT} and not ${HAS_STOPPED} order by 1, last_seen_at desc limit ${MAX_CONSUMERS}) as live)`;
 
-/** SQL: a consumer of the row `subscription` has vanished, and all others have stopped or vanished too. */
-export const HAS_LOST_CONSUMERS: string = `(select bool_and(has_vanished) from ${CONSUMERS} and not ${HAS_STOPPED}) is true`;
+/**
+ * SQL: a consumer of the row `subscription` has vanished, and all others have stopped or vanished too. A pull without a name
+ * may be manual, so such clients count only once they have kept calling for a minute.
+ */
+export const HAS_LOST_CONSUMERS: string = `(
+  select bool_and(has_vanished) from ${CONSUMERS} and not ${HAS_STOPPED} and (name <> '' or ${IS_STEADY})) is true`;
 
 /** SQL: a consumer of the row `subscription` has neither stopped nor vanished. */
-export const HAS_CONSUMER: string = `exists (select from ${CONSUMERS} and not has_vanished and not ${HAS_STOPPED})`;
+export const HAS_CONSUMER: string = `(exists (select from ${CONSUMERS} and not ${HAS_STOPPED}) and not ${HAS_LOST_CONSUMERS})`;
 
 /** SQL: when a vanished consumer of the row `subscription` was last seen. */
 export const VANISHED_AT: string = `(select max(last_seen_at) from ${CONSUMERS} and has_vanished)`;
@@ -58,6 +86,7 @@ export const HAS_LIVE_LEASE: string = `(select max(due_at) from ${LIVE_LEASES}) 
 export const MAY_BE_HANDLING: string = `(select min(leased_at) < ${VANISHED_AT} + ${TIMEOUT} from ${LIVE_LEASES}) is true`;
 
 // Several servers save the same consumer, in any order, so the later time wins. The sorting prevents deadlocks between them.
+// After a silence, a client without a name may be a different one, so it counts as new.
 const SAVE = `
 insert into delivery.consumer as stored (subscription, name, client, first_seen_at, last_seen_at, stopped_at)
 select subscription, name, client, seen_at, seen_at, now() - stopped_ms_ago * interval '1 ms'
@@ -65,6 +94,10 @@ from unnest($1::int4[], $2::text[], $3::text[], $4::float8[], $5::float8[]) as n
   lateral (select now() - seen_ms_ago * interval '1 ms' as seen_at) as seen
 order by subscription, name
 on conflict (subscription, name) do update set client = excluded.client, has_vanished = false,
+  first_seen_at = case when stored.name = '' and excluded.last_seen_at > stored.last_seen_at + ${TIMEOUT}
+    then excluded.first_seen_at else stored.first_seen_at end,
+  substitute_minutes = case when ${hasVanishedConsumer("stored")}
+    then stored.substitute_minutes + (date_trunc('minute', excluded.last_seen_at) > stored.last_seen_at)::int else 0 end,
   last_seen_at = greatest(stored.last_seen_at, excluded.last_seen_at), stopped_at = greatest(stored.stopped_at, excluded.stopped_at)`;
 
 /** Records calls of consumers. Each consumer may appear once. */
@@ -74,7 +107,7 @@ export async function saveConsumers(db: Database, activity: readonly ConsumerAct
     const now = performance.now();
     const values = [
       activity.map(({ subscription }) => subscription),
-      activity.map(({ name }) => name),
+      activity.map(storedName),
       activity.map(({ client }) => client),
       activity.map(({ lastSeenAt }) => now - lastSeenAt),
       activity.map(({ stoppedAt }) => (stoppedAt === undefined ? null : now - stoppedAt)),
@@ -83,16 +116,36 @@ export async function saveConsumers(db: Database, activity: readonly ConsumerAct
   });
 }
 
-// Another consumer has started since, or has carried on for a minute. If a new version crashes during a deployment, and the old one
-// stops ten seconds later, that is no replacement.
+// The next conditions compare a silent `consumer` with an `other` of its subscription.
+
+const HAS_SAME_NAME = `${nameOf("other")} = ${nameOf("consumer")}`;
+const MAY_BE_MANUAL = `${nameOf("other")} in ('', '${CLI_CONSUMER}') and not ${HAS_SAME_NAME}`;
+
+/** If a new version crashes during a deployment, and the old one stops ten seconds later, that is no replacement. */
+const HAS_CARRIED_ON = `other.last_seen_at > greatest(consumer.last_seen_at, other.first_seen_at) + ${TIMEOUT}`;
+
+const HAS_LEFT_WORK = `(
+  select min(due_at) < other.first_seen_at from delivery.delivery where delivery.subscription = other.subscription) is true`;
+
+/** The next run of a short job has taken all that was due, unlike a look at a few events. Or it has vanished in its turn. */
+const WAS_NEXT_RUN = `other.first_seen_at > consumer.last_seen_at
+  and case when ${hasStopped("other")} then not ${HAS_LEFT_WORK} else ${isSilent("other")} end`;
+
+/** A server of Weir 0.7 ignores instances. So during an upgrade one consumer can have two rows, and only one gets its stop. */
+const HAS_ITS_STOP = `${HAS_SAME_NAME} and ${hasInstance("other")} <> ${hasInstance("consumer")}
+  and other.stopped_at > consumer.last_seen_at - ${STOP_MARGIN}`;
+
 const IS_REPLACED = `exists (
-  select from delivery.consumer as other where other.subscription = consumer.subscription
-    and (other.first_seen_at > consumer.last_seen_at or other.last_seen_at > consumer.last_seen_at + ${TIMEOUT}))`;
+  select from delivery.consumer as other where other.subscription = consumer.subscription and case
+    when ${MAY_BE_MANUAL} then other.substitute_minutes >= ${MINUTES_TO_REPLACE} and other.last_seen_at > consumer.last_seen_at
+    else ${HAS_CARRIED_ON} or ${WAS_NEXT_RUN} or ${HAS_ITS_STOP} end)`;
 
 const IS_DELETED =
   "not exists (select from delivery.subscription where key = consumer.subscription and deleted_at is null)";
-const IS_OBSOLETE = `(name = '' or ${HAS_STOPPED} or ${IS_REPLACED} or ${IS_DELETED})`;
-const TO_EXPIRE = `delivery.consumer where ${IS_SILENT} and (not has_vanished or ${IS_OBSOLETE})`;
+// Clients without a name never vanish. Their row stays while a consumer is missing, so that the runs of a periodic job add up.
+const IS_OBSOLETE = `(${IS_DELETED}
+  or case when name = '' then not ${hasVanishedConsumer("consumer")} else ${HAS_STOPPED} or ${IS_REPLACED} end)`;
+const TO_EXPIRE = `delivery.consumer where ${IS_SILENT} and (name <> '' and not has_vanished or ${IS_OBSOLETE})`;
 
 const EXPIRE = `
 with silent as materialized (

@@ -18,7 +18,7 @@ export type { ConsumedDelivery, ConsumeHandler };
 
 /** Options of `consume`. */
 export interface ConsumeOptions {
-  /** What Weir lists this consumer as. Consumers with the same name count as one. Default: the host and process id. */
+  /** What Weir lists this consumer as. Consumers with the same name are listed once. Default: the host and process id. */
   readonly name?: string | undefined;
   /**
    * How many handlers run at once. Default 10. Setting it turns prefetching off: the consumer then has at most this many

@@ -1,6 +1,9 @@
+import { INSTANCE_HEADER } from "../../core/subscriptions/consumer.ts";
 import { pause } from "../timers.ts";
 import { VERSION } from "../version.ts";
 import { type LeaseOptions } from "./leases.ts";
+
+export { CLI_CONSUMER } from "../../core/subscriptions/consumer.ts";
 
 /** Weir lists a consumer for a minute after each call. */
 const HEARTBEAT_MS = 15_000;
@@ -16,6 +19,8 @@ export interface Identity {
 /** Tells Weir what a consumer's pulls cannot: that it is too busy to pull, or that it stops. Neither method rejects. */
 export interface Presence {
   readonly identity: Identity;
+  /** The request headers that tell this consumer from others with its name. */
+  readonly headers: Readonly<Record<string, string>>;
   /** Sends heartbeats until `signal` aborts, except while `isWaiting`, since a wait is a sign of life itself. */
   keepAlive(isWaiting: () => boolean, signal: AbortSignal): Promise<void>;
   reportStop(): Promise<void>;
@@ -26,10 +31,14 @@ export function createPresence(
   name: string = defaultName(),
 ): Presence {
   const identity = { consumer: name, client: `@weir/sdk ${VERSION}` };
+  const headers = { [INSTANCE_HEADER]: crypto.getRandomValues(new Uint32Array(2)).join("-") };
 
   async function report(stopped: boolean): Promise<void> {
     try {
-      await service.reportConsumer({ subscription, ...identity, stopped }, { timeoutMs: REPORT_TIMEOUT_MS });
+      await service.reportConsumer(
+        { subscription, ...identity, stopped },
+        { headers, timeoutMs: REPORT_TIMEOUT_MS },
+      );
     } catch {
       // Errors are ignored. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
     }
@@ -37,6 +46,7 @@ export function createPresence(
 
   return {
     identity,
+    headers,
     async keepAlive(isWaiting, signal) {
       for (;;) {
         await pause(HEARTBEAT_MS, signal);

@@ -67,7 +67,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
     const response = await service.pullDeliveries(
       { ...request, ...(sendsName && presence.identity) },
-      { signal, timeoutMs: TIMEOUT_MS },
+      { signal, headers: presence.headers, timeoutMs: TIMEOUT_MS },
     );
     const count = response.deliveries.length;
     isCurrentServer = sendsName = response.acceptsAcks;

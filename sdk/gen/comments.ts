@@ -842,7 +842,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.PullDeliveriesRequest.accepts_runs": "The client can handle runs: consecutive deliveries of one order key in one response. See PulledDelivery.continues_run. An\nordered subscription hands them out if it may prefetch.",
   "weir.v1.PullDeliveriesRequest.max_run_length": "The most deliveries in one run. Default: as many as fit into the response.",
   "weir.v1.PullDeliveriesRequest.wait_only": "Lease nothing, and respond with more_due as soon as a delivery is due. A client can cancel such a call at any time.\nCancelling any other pull can leave deliveries leased to nobody, which delays them and costs each an attempt.",
-  "weir.v1.PullDeliveriesRequest.consumer": "This consumer's name in SubscriptionHealth.consumers: at most 100 characters, without control characters. A consumer with a\nname must pull or call ReportConsumer every 30 seconds, and report when it stops. Otherwise Weir takes it to have crashed.",
+  "weir.v1.PullDeliveriesRequest.consumer": "This consumer's name in SubscriptionHealth.consumers: at most 100 characters, without control characters. A consumer with a\nname must pull or call ReportConsumer every 30 seconds, and report when it stops. Otherwise Weir takes it to have crashed.\nIf several share a name, each should send the header Weir-Consumer-Instance in both calls, with a new random id at each start.",
   "weir.v1.PullDeliveriesRequest.client": "The consumer's library and its version, with the same limits.",
   "weir.v1.PullDeliveriesResponse": "The response of PullDeliveries.",
   "weir.v1.PullDeliveriesResponse.deliveries": "The leased deliveries. Empty if none became due in time.",

@@ -21,7 +21,7 @@ function start() {
     }
   }
   const note = (name: string, isStopping = false, key = 1) =>
-    tracker.note(key, { name, client: "" }, isStopping);
+    tracker.note(key, { name, instance: "", client: "" }, isStopping);
   return { store, run, note, lastSaved: () => store.save.mock.lastCall![0] };
 }
 

@@ -1,8 +1,8 @@
 import { CONSUMER_TIMEOUT_MS, MAX_CONSUMERS } from "#core/subscriptions/consumer.ts";
-import { type ConsumerActivity } from "#postgres/subscriptions/consumers.ts";
+import { type ConsumerActivity, storedName } from "#postgres/subscriptions/consumers.ts";
 
-/** How a pull client introduces itself. Both texts may be empty. */
-export type Consumer = Pick<ConsumerActivity, "name" | "client">;
+/** How a pull client introduces itself. Each text may be empty. */
+export type Consumer = Pick<ConsumerActivity, "name" | "instance" | "client">;
 
 /** The functions of postgres/subscriptions/consumers.ts. */
 export interface ConsumerStore {
@@ -26,6 +26,7 @@ interface Entry {
   saved?: ConsumerActivity;
 }
 
+const UNNAMED: Consumer = { name: "", instance: "", client: "" };
 const INTERVAL_MS = 10_000;
 /** If no step succeeds for this long, PostgreSQL or this process was stalled. */
 const STALL_MS = 10_000;
@@ -40,14 +41,14 @@ export function createConsumerTracker(store: ConsumerStore): ConsumerTracker {
   function note(subscription: number, consumer: Consumer, isStopping = false): void {
     const entries = bySubscription.get(subscription) ?? new Map<string, Entry>();
     bySubscription.set(subscription, entries);
-    const { name, client } =
-      entries.has(consumer.name) || entries.size < MAX_CONSUMERS ? consumer : { name: "", client: "" };
+    const caller = entries.has(storedName(consumer)) || entries.size < MAX_CONSUMERS ? consumer : UNNAMED;
+    const name = storedName(caller);
     // The entry without a name stands for any number of clients.
     if (name === "" && isStopping) return;
     const entry = entries.get(name);
     const lastSeenAt = performance.now();
     const stoppedAt = isStopping ? lastSeenAt : entry?.latest.stoppedAt;
-    const latest = { subscription, name, client, lastSeenAt, stoppedAt };
+    const latest = { subscription, ...caller, lastSeenAt, stoppedAt };
     if (entry === undefined) entries.set(name, { latest });
     else entry.latest = latest;
     isUrgent ||= entry === undefined || (stoppedAt ?? -Infinity) > lastSeenAt - CONSUMER_TIMEOUT_MS;

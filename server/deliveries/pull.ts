@@ -1,5 +1,5 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { CONSUMER_TEXT_RULE, isConsumerText } from "#core/subscriptions/consumer.ts";
+import { CONSUMER_TEXT_RULE, INSTANCE_HEADER, isConsumerText } from "#core/subscriptions/consumer.ts";
 import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
 import { MAX_DELAY_MS } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -71,7 +71,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
       const { acknowledged, leased, leaseMs, mayPrefetch, nextDueMs } = await puller.pull(
         ref,
         context,
-        readPull(request),
+        readPull(request, context),
       );
       const showsTraces = ownerOf(ref.id) === undefined;
       return {
@@ -133,7 +133,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
     async reportConsumer(request, context) {
       const ref = allowedRef(request.subscription, context);
       const violations = createViolationCollector();
-      const consumer = readConsumer(request, violations);
+      const consumer = readConsumer(request, context, violations);
       await puller.report(ref, context, valueOf(violations.result(() => consumer)), request.stopped);
       return {};
     },
@@ -149,7 +149,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
   };
 }
 
-function readPull(request: PullDeliveriesRequest): PullRequest {
+function readPull(request: PullDeliveriesRequest, context: HandlerContext): PullRequest {
   const { maxCount, prefetchCount, acceptsRuns, maxRunLength, waitOnly } = request;
   const violations = createViolationCollector();
   if (maxCount < 0)
@@ -167,18 +167,20 @@ function readPull(request: PullDeliveriesRequest): PullRequest {
         prefetchCount: Math.min(prefetchCount, MAX_COUNT - count),
         maxRunLength: acceptsRuns ? maxRunLength || MAX_COUNT : 1,
       };
-  const consumer = readConsumer(request, violations);
+  const consumer = readConsumer(request, context, violations);
   return valueOf(violations.result(() => ({ demand, acks, waitMs, consumer })));
 }
 
 function readConsumer(
   request: Pick<PullDeliveriesRequest, "consumer" | "client">,
+  context: HandlerContext,
   violations: ViolationCollector,
 ): Consumer {
-  for (const field of ["consumer", "client"] as const)
-    if (!isConsumerText(request[field]))
-      violations.add(field, "INVALID_REQUEST", `Must be ${CONSUMER_TEXT_RULE}.`);
-  return { name: request.consumer, client: request.client };
+  const { consumer, client } = request;
+  const instance = context.requestHeader.get(INSTANCE_HEADER) ?? "";
+  for (const [field, text] of Object.entries({ consumer, client, [INSTANCE_HEADER]: instance }))
+    if (!isConsumerText(text)) violations.add(field, "INVALID_REQUEST", `Must be ${CONSUMER_TEXT_RULE}.`);
+  return { name: consumer, instance: consumer === "" ? "" : instance, client };
 }
 
 /** Returns milliseconds since 1970. */

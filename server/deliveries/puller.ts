@@ -163,6 +163,11 @@ export function createPuller({
     let waiter: ReturnType<PullWaiters["join"]>;
     const first = await withQueue(ref, context, (queue) => {
       consumers.note(queue.key, consumer);
+      // A consumer that is killed during a wait was alive until then, so one that started meanwhile is not its successor.
+      // Without an instance, a wait that breaks off after a stop would look like a restart.
+      resources.defer(() => {
+        if (context.signal.aborted && consumer.instance !== "") consumers.note(queue.key, consumer);
+      });
       if (waitMs > 0) waiter = resources.use(waiters.join(queue.key, demand.isWaitOnly === true));
       return pullOnce(queue, context, demand, acks);
     });

@@ -38,18 +38,27 @@ function countCalls(method: string): () => number {
   return () => spy.mock.calls.filter(([url]) => typeof url === "string" && url.endsWith(`/${method}`)).length;
 }
 
-test("is listed by name until it stops", async () => {
+test("is listed by name until the last with that name stops, and is last seen when its wait breaks off", async () => {
   const subscription = await fixture.pull();
   const listed = async () =>
     (await fixture.clients.subscriptions.getSubscription({ name: subscription.name })).subscription!.health!
       .consumers;
-  const consumers = [{ name: "0-billing" }, {}].map((options) =>
+  const names = async () => new Set((await listed()).map(({ name }) => name));
+  const request = { subscription: subscription.name, consumer: "mailer", wait: millis(30_000) };
+  const headers = { "Weir-Consumer-Instance": "killed" };
+  const kill = new AbortController();
+  void weir.deliveries.pullDeliveries(request, { headers, signal: kill.signal }).catch(() => {});
+  await expect.poll(names).toEqual(new Set(["mailer"]));
+  const onlyWaiting = await listed();
+  const consumers = [{ name: "mailer" }, { name: "0-billing" }, {}].map((options) =>
     startConsuming(weir, subscription, () => {}, options),
   );
-  const expected = ["0-billing", `${hostname()}:${process.pid}`];
-  await expect.poll(async () => new Set((await listed()).map(({ name }) => name))).toEqual(new Set(expected));
-  await Promise.all(consumers.map((each) => each.stop()));
-  await expect.poll(listed).toEqual([]);
+  await expect.poll(names).toEqual(new Set(["mailer", "0-billing", `${hostname()}:${process.pid}`]));
+  for (const consumer of consumers) await consumer.stop();
+  await expect.poll(listed).toEqual(onlyWaiting);
+  kill.abort();
+  await expect.poll(listed, { timeout: 20_000 }).not.toEqual(onlyWaiting);
+  expect(await names()).toEqual(new Set(["mailer"]));
   const misnamed = { subscription: subscription.name, consumer: "a\nb" };
   await expect(weir.deliveries.pullDeliveries(misnamed)).rejects.toThrow("without control characters");
   await expect(weir.consume("a", () => {}, { name: "a".repeat(101) })).rejects.toThrow("at most 100");

@@ -203,6 +203,7 @@ export const pullConsumers = schema.table(
     lastSeenAt: timestampMicros("last_seen_at").notNull(),
     stoppedAt: timestampMicros("stopped_at"),
     hasVanished: boolean("has_vanished").notNull().default(false),
+    substituteMinutes: integer("substitute_minutes").notNull().default(0),
   },
   (table) => [primaryKey({ columns: [table.subscription, table.name] })],
 );

@@ -110,6 +110,9 @@ def test_gives_its_name_while_busy_and_says_when_it_stops(
     assert pull.client.startswith("weir-sdk (Python) 0.")
     reports = map(pb.ReportConsumerRequest.from_binary, proxy.requests["ReportConsumer"])
     assert {(each.consumer, each.stopped) for each in reports} == {("billing", False), ("billing", True)}
+    bodies = proxy.requests["PullDeliveries"] + proxy.requests["ReportConsumer"]
+    [instance] = {proxy.headers[body]["weir-consumer-instance"] for body in bodies}
+    assert instance
 
 
 @pytest.mark.release

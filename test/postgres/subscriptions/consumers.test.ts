@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 
+import { CLI_CONSUMER } from "#core/subscriptions/consumer.ts";
 import { expireConsumers, hasSilentConsumers, saveConsumers } from "#postgres/subscriptions/consumers.ts";
 import { getSubscription } from "#postgres/subscriptions/read.ts";
 import { deleteSubscription, pauseSubscription, resumeSubscription } from "#postgres/subscriptions/store.ts";
@@ -23,10 +24,12 @@ async function start(options?: QueueOptions) {
       const { findings } = await checkSubscriptions(suite.db, new AbortController().signal);
       return findings.filter(({ resource }) => resource.endsWith(queue.topic));
     },
-    call(name: string, secondsAgo: number, stop?: "stop") {
+    /** The caller "a#1" is instance 1 of the consumer "a". */
+    call(caller: string, secondsAgo: number, stop?: "stop") {
+      const [name = "", instance = ""] = caller.split("#");
       const lastSeenAt = performance.now() - secondsAgo * 1_000;
       return saveConsumers(suite.db, [
-        { subscription: queue.key, name, client: "", lastSeenAt, stoppedAt: stop && lastSeenAt },
+        { subscription: queue.key, name, instance, client: "", lastSeenAt, stoppedAt: stop && lastSeenAt },
       ]);
     },
     handleOne: async () => queue.end(await queue.pull({ count: 1 }), "SUCCEEDED"),
@@ -45,11 +48,22 @@ describe("consumers", () => {
     ["its cancelled wait arrives after its stop", [["a", 70, "stop"], ["a", 69.9]], "HEALTHY", []],
     ["it stopped, restarted and vanished", [["a", 90, "stop"], ["a", 70]], "NO_CONSUMER", []],
     ["one of two vanished", [["b", 99], ["a", 61], ["b", 20]], "HEALTHY", ["b"]],
-    ["a client without a name is live", [["", 99], ["a", 61], ["", 20]], "HEALTHY", [""]],
+    ["a client without a name is live", [["", 99], ["a", 61], ["", 60], ["", 20]], "HEALTHY", [""]],
     ["a client without a name went silent", [["", 61]], "HEALTHY", []],
     ["a job crashed, and its next run finished", [["a", 99], ["b", 90], ["b", 80, "stop"]], "HEALTHY", []],
     ["one vanished, and the other stopped much later", [["b", 300], ["a", 200], ["b", 70, "stop"]], "HEALTHY", []],
     ["a new version crashed before the old one stopped", [["old", 300], ["new", 65], ["old", 55, "stop"]], "NO_CONSUMER", []],
+    ["it vanished, and someone pulled by hand", [["a", 200], ["", 5]], "NO_CONSUMER", [""]],
+    ["it vanished, and someone pulled by hand now and then", [["a", 400], ["", 300], ["", 200], ["", 30], ["", 5]], "NO_CONSUMER", [""]],
+    ["it vanished, and someone followed with the CLI", [["a", 400], [`${CLI_CONSUMER}#1`, 200], [`${CLI_CONSUMER}#1`, 5, "stop"]], "NO_CONSUMER", []],
+    ["two share a name", [["a#1", 9], ["a#2", 5]], "HEALTHY", ["a"]],
+    ["one of two with a name stopped", [["a#1", 9], ["a#2", 5, "stop"]], "HEALTHY", ["a"]],
+    ["one of two with a name vanished, and the other stopped", [["a#2", 99], ["a#1", 70], ["a#2", 65, "stop"]], "NO_CONSUMER", []],
+    ["it crashed, and restarted under its name", [["a#1", 70], ["a#2", 1]], "HEALTHY", ["a"]],
+    ["it crashed, restarted under its name and stopped", [["a#1", 70], ["a#2", 65], ["a#2", 50, "stop"]], "HEALTHY", []],
+    ["an instance's wait broke off long after its stop", [["a#1", 90, "stop"], ["a#1", 70]], "HEALTHY", []],
+    ["a server that ignores instances got its stop", [["a", 99], ["a#1", 70], ["a", 65, "stop"]], "HEALTHY", []],
+    ["a server that ignores instances missed its stop", [["a#1", 99], ["a", 70], ["a#1", 65, "stop"]], "HEALTHY", []],
   ])("%s", async (_, calls, condition, names) => {
     const queue = await start();
     await queue.store({ a: 0 });
@@ -85,12 +99,50 @@ describe("consumers", () => {
     await queue.store({ a: 0, b: 0 });
     await queue.call("a", 120);
     await expireConsumers(suite.db);
+    await queue.call("", 0);
     const leases = await queue.pull({ count });
     expect(await queue.condition()).toBe("NO_CONSUMER");
     await queue.end(leases, "SUCCEEDED");
     await expireConsumers(suite.db);
     await queue.store({ c: 0 });
     expect(await queue.condition()).toBe("NO_CONSUMER");
+  });
+
+  test("a brief consumer that leaves deliveries behind does not replace one that vanished", async () => {
+    const queue = await start();
+    await queue.store({ a: 0, b: 0 });
+    await queue.call("a", 120);
+    await queue.call("script", 0);
+    await queue.handleOne();
+    await expireConsumers(suite.db);
+    await queue.call("script", 0, "stop");
+    await expireConsumers(suite.db);
+    expect(await queue.condition()).toBe("NO_CONSUMER");
+  });
+
+  test.each([
+    ["many manual pulls in a short time do not replace", 1, "NO_CONSUMER"],
+    ["an hourly job without a name replaces", 3_600, "HEALTHY"],
+  ])("%s one that vanished", async (_, periodSeconds, condition) => {
+    const queue = await start();
+    await queue.store({ a: 0 });
+    await queue.call("a", 86_400);
+    await expireConsumers(suite.db);
+    for (let periodsAgo = 11; periodsAgo > 0; periodsAgo--) {
+      await queue.call("", periodsAgo * periodSeconds);
+      await expireConsumers(suite.db);
+    }
+    expect(await queue.condition()).toBe(condition);
+  });
+
+  test("of one that keeps crashing, only the last instance is remembered", async () => {
+    const queue = await start();
+    for (const instance of [1, 2, 3]) await queue.call(`a#${instance}`, 100 - instance);
+    await expireConsumers(suite.db);
+    const { rows } = await run(
+      `select has_vanished from delivery.consumer where subscription = ${queue.key}`,
+    );
+    expect(rows).toEqual([{ has_vanished: true }]);
   });
 
   test("a live one is blamed only for a delivery's second expired lease, since the first may be Weir's fault", async () => {

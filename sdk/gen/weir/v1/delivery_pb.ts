@@ -1261,6 +1261,7 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
   /**
    * This consumer's name in SubscriptionHealth.consumers: at most 100 characters, without control characters. A consumer with a
    * name must pull or call ReportConsumer every 30 seconds, and report when it stops. Otherwise Weir takes it to have crashed.
+   * If several share a name, each should send the header Weir-Consumer-Instance in both calls, with a new random id at each start.
    *
    * @generated from field: string consumer = 9;
    */

@@ -95,7 +95,7 @@ class Consumer:
         self.presence = Presence(calls, self.name)
         self.leases = Leases(calls, self.watch, self.is_async, self.notify_loss)
         self.results = Results(calls, self.leases, self.free_slot, self.notify)
-        self.puller = Puller(calls, self.leases, self.results, self.receive)
+        self.puller = Puller(calls, self.presence.headers, self.leases, self.results, self.receive)
         # The user's code runs outside the task group, which would wait for it.
         self.handler_tasks: set[asyncio.Task[None]] = set()
         self.error_tasks: set[asyncio.Task[None]] = set()

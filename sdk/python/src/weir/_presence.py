@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import secrets
 import socket
 from collections.abc import Callable
 from contextlib import suppress
@@ -24,6 +25,8 @@ class Presence:
         if not (isinstance(name, str) and name.isprintable() and len(name) <= MAX_NAME_LENGTH):
             raise ValueError(f"name must be a string of at most {MAX_NAME_LENGTH} printable characters.")
         self.calls, self.name, self.client = calls, name, "weir-sdk (Python)"
+        # This tells the consumer from others with its name.
+        self.headers = {"weir-consumer-instance": secrets.token_hex(8)}
         # A frozen application can lack the metadata.
         with suppress(metadata.PackageNotFoundError):
             self.client += f" {metadata.version('weir-sdk')}"
@@ -41,4 +44,4 @@ class Presence:
         )
         # Errors are ignored. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
         with suppress(WeirError), decoded_errors():
-            await self.calls.service.report_consumer(request, timeout_ms=REPORT_TIMEOUT_MS)
+            await self.calls.service.report_consumer(request, headers=self.headers, timeout_ms=REPORT_TIMEOUT_MS)

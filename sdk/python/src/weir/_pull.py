@@ -28,8 +28,15 @@ LAST_PULL = 10
 
 
 class Puller:
-    def __init__(self, calls: Calls, leases: Leases, results: Results, on_end: Callable[[list[Lease]], None]) -> None:
-        self.calls, self.leases, self.results, self.on_end = calls, leases, results, on_end
+    def __init__(
+        self,
+        calls: Calls,
+        headers: dict[str, str],
+        leases: Leases,
+        results: Results,
+        on_end: Callable[[list[Lease]], None],
+    ) -> None:
+        self.calls, self.headers, self.leases, self.results, self.on_end = calls, headers, leases, results, on_end
         self.call: asyncio.Task[None] | None = None
         # What the last response said. Only a server that accepts acknowledgements knows `wait_only` and runs.
         self.accepts_acks, self.may_prefetch, self.is_more_due = False, False, True
@@ -63,7 +70,9 @@ class Puller:
         blocked, leased, expired = self.leases.watch.blocked(), [], None
         try:
             with decoded_errors():
-                response = await self.calls.service.pull_deliveries(request, timeout_ms=TIMEOUT * 1000)
+                response = await self.calls.service.pull_deliveries(
+                    request, headers=self.headers, timeout_ms=TIMEOUT * 1000
+                )
         except WeirError as error:
             now = time.monotonic()
             # Weir's own errors have a reason, so a proxy may have cut this call off. If it did so after 10 s, the
