@@ -15,7 +15,7 @@ const MAX_SEPARATE = 10;
 const WINDOW_MS = 300_000;
 /** More would not fit into a chat message. */
 const MAX_NAMED = 10;
-/** No check has this name, so Weir 0.6 leaves a summary alone. */
+/** Marks a summary. No check has this name. */
 const SUMMARY_CHECK = "summary";
 
 /** Whether it stands for a flood of other findings. */

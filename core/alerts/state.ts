@@ -13,7 +13,7 @@ export interface PublishedFinding {
 
 /**
  * A finding that is waiting to be announced, is open, or was resolved within the last hour. It is stored as JSON.
- * Weir 0.6 shares it during an upgrade. That release keeps the optional fields, but neither sets nor updates them.
+ * The previous release shares it during an upgrade, so the fields must keep their names and meanings.
  */
 export interface TrackedFinding {
   readonly finding: PublishedFinding;
@@ -38,11 +38,11 @@ export interface TrackedFinding {
   readonly hasEnded?: boolean;
   /** The summary of its code stays open until this finding is resolved. */
   readonly isInSummary?: boolean;
-  /** Equals `announcedAt` while only summaries have announced it. Unlike a flag, that ends if Weir 0.6 announces it. */
+  /** Equals `announcedAt` while only summaries have announced it. */
   readonly summarizedAt?: number;
 }
 
-/** A `weir.problem.*` event to publish. A change is "opened" again, because Weir 0.6 words any other kind as resolved. */
+/** A `weir.problem.*` event to publish. A finding that changes is "opened" again. */
 export interface Announcement {
   readonly kind: "opened" | "resolved";
   readonly finding: PublishedFinding;
