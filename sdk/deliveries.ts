@@ -1,6 +1,7 @@
 import { type Client, createClient } from "@connectrpc/connect";
 import { consume, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
 import { withSchemas } from "./deliveries/handler.ts";
+import { withoutTracing } from "./deliveries/tracing.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
@@ -73,13 +74,12 @@ export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions)
   const { schemas } = options;
   checkSchemas(schemas);
   const transport = createTransport(options);
-  const deliveries = createClient(DeliveryService, transport);
   return {
     subscriptions: createClient(SubscriptionService, transport),
-    deliveries,
+    deliveries: createClient(DeliveryService, transport),
     consume: (name, handler, consumeOptions) =>
       consume(
-        deliveries,
+        createClient(DeliveryService, withoutTracing(transport)),
         name,
         withSchemas(handler, schemas),
         consumeOptions,

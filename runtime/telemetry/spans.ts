@@ -112,7 +112,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   rpc: {
     kind: "SERVER",
     name: "the method",
-    help: "One RPC call. It is a child of the request's traceparent, or starts a trace if there is none. Health and reflection calls have no span.",
+    help: "One RPC call. It is a child of the request's traceparent, or starts a trace if there is none. A consumer's calls, which are those with the scope deliveries.pull, never start a trace. Health and reflection calls have no span.",
     attributes: {
       "rpc.system.name": "connectrpc, or grpc for gRPC and gRPC-Web.",
       "rpc.method": "The full name, such as weir.v1.IngestService/CreateEvent.",

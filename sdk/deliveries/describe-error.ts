@@ -45,8 +45,8 @@ function describeOne(error: unknown): string {
   return typeof code === "string" && !text.includes(code) ? `${text} (${code})` : text;
 }
 
-/** Under Jest, the errors of Node.js itself are not instances of the global Error. */
-function isDescriptive(value: unknown): value is Error | string {
+/** Whether a value is an error or a string. Under Jest, the errors of Node.js itself are not instances of the global Error. */
+export function isDescriptive(value: unknown): value is Error | string {
   return (
     typeof value === "string" ||
     value instanceof Error ||

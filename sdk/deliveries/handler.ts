@@ -1,10 +1,11 @@
-import { type Context, context, createTraceState, trace } from "@opentelemetry/api";
+import { context } from "@opentelemetry/api";
 import { type PlainEvent, toPlainEvent, typeUrlOf } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
 import { parseData, requireFit } from "../schemas/data.ts";
 import type { EventSchemas } from "../schemas/schema.ts";
+import { traceAttempt } from "./tracing.ts";
 
 /** The delivery that a handler is working on. */
 export interface ConsumedDelivery {
@@ -40,7 +41,10 @@ export function withSchemas<Data>(
 
 /** The application's code for one delivery, bound to the event's trace context. */
 export interface HandlerCall {
+  /** Runs the handler in the attempt's span. */
   run(): Promise<unknown>;
+  /** Ends the attempt's span with an error and reports it, for a handler that is abandoned or cannot begin. */
+  giveUp(error: Error): void;
   /** Passes an error to `onError`. It never throws. */
   report(error: unknown): void;
 }
@@ -53,29 +57,34 @@ export function bindHandler<Data>(
   const outer = context.active();
   return (pulled, signal) => {
     const delivery = { name: pulled.name, attempt: pulled.attempt, message: pulled.event!, signal };
-    const inTrace = async (work: () => unknown): Promise<unknown> =>
-      await context.with(withTrace(outer, pulled), work);
-    return {
-      run: () => inTrace(() => handler(toPlainEvent(delivery.message), delivery)),
-      report(error) {
-        inTrace(() => onError(error, delivery)).catch((thrown: unknown) =>
+    const attempt = traceAttempt(outer, pulled);
+    function report(error: unknown): void {
+      attempt
+        .within(async () => await onError(error, delivery))
+        .catch((thrown: unknown) =>
           logError(new AggregateError([error, thrown], "The handler failed, and so did onError."), delivery),
         );
+    }
+    return {
+      async run() {
+        attempt.start();
+        try {
+          // The inner await is for a lazy result, such as a query builder, which only runs when it is awaited.
+          await attempt.within(async () => await handler(toPlainEvent(delivery.message), delivery));
+        } catch (error) {
+          attempt.end({ error });
+          throw error;
+        }
+        attempt.end();
       },
+      giveUp(error) {
+        attempt.start();
+        attempt.end({ error });
+        report(error);
+      },
+      report,
     };
   };
-}
-
-function withTrace(outer: Context, { traceParent, traceState }: PulledDelivery): Context {
-  const [, traceId, spanId, flags] = traceParent.split("-");
-  if (flags === undefined) return outer;
-  return trace.setSpanContext(outer, {
-    traceId: traceId!,
-    spanId: spanId!,
-    traceFlags: Number.parseInt(flags, 16),
-    isRemote: true,
-    ...(traceState !== "" && { traceState: createTraceState(traceState) }),
-  });
 }
 
 function logError(error: unknown, { name, attempt }: ConsumedDelivery): void {

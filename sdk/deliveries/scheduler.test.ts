@@ -40,6 +40,7 @@ function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0) {
         };
         const call = {
           run: name === "fails" ? () => Promise.reject(new Error(name)) : take("run", handlerMs),
+          giveUp: note("report"),
           report: note("report"),
         };
         return {

@@ -117,7 +117,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       } else if (abandoned.has(task.name)) {
         const error = new Error("The handler of an earlier attempt is still running.");
         void settle(task, task.lease.fail(error));
-        task.call.report(error);
+        task.call.giveUp(error);
       } else if (freeSlots() <= 0 || catchUpUntil !== undefined) break;
       else if (!running.has(task.name) && (!task.isIsolated || isAlone || waitedMs >= 0)) {
         void run(task);
@@ -162,7 +162,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       abandoned.add(name);
       active.delete(task);
       lease.abandon(reason);
-      call.report(reason);
+      call.giveUp(reason);
       advance();
     }
     waiting.delete(task);

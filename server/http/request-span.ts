@@ -80,7 +80,8 @@ export function startHttpSpan(tracer: Tracer, path: string, request: ServerReque
   );
 }
 
-function parentOf({ headers }: ServerRequest): TraceContext {
+/** The trace context in a request's headers. A malformed one counts as none. */
+export function parentOf({ headers }: ServerRequest): TraceContext {
   return traceContextOf((name) => {
     const value = headers[name];
     return typeof value === "string" ? value : undefined;

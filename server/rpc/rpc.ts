@@ -18,7 +18,7 @@ import { type ErrorMapper } from "./error-mapper.ts";
 import { JSON_OPTIONS } from "./errors.ts";
 import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { checkQuery } from "./message-limits.ts";
-import { startRpcSpan } from "../http/request-span.ts";
+import { parentOf, startRpcSpan } from "../http/request-span.ts";
 import { type Admit } from "../tenants/limiter.ts";
 import { hasTenantToken } from "../tenants/tokens.ts";
 import { workKey } from "../tenants/work.ts";
@@ -43,7 +43,7 @@ export interface RpcOptions {
   readonly tenantsOnly?: boolean;
   readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
-  /** Creates a span for every call of a method that needs a token. */
+  /** Creates the spans of calls. */
   readonly tracer?: Tracer | undefined;
   /** The services whose unary methods use the fast path. All other methods go through connect-node. */
   readonly fastPaths?: readonly FastPath[];
@@ -206,11 +206,11 @@ export function createRpc(options: RpcOptions): Rpc {
       const handler = handlers.get((request.url ?? "").split("?", 1)[0] ?? "");
       if (handler === undefined) return false;
       const { method } = handler;
-      const span =
-        options.tracer === undefined || access.get(method) === "open"
-          ? undefined
-          : startRpcSpan(options.tracer, methodName(method), request);
       const needed = access.get(method);
+      const span =
+        options.tracer !== undefined && isTraced(needed, request)
+          ? startRpcSpan(options.tracer, methodName(method), request)
+          : undefined;
       const fastMethod = fastMethods.get(method);
       if (fastMethod !== undefined && needed !== undefined && needed !== "open" && canUseFastPath(request)) {
         void serveFastPath(unaryOptions, fastMethod, needed, span, request, response);
@@ -251,4 +251,9 @@ function observeServices(
       return this;
     },
   };
+}
+
+/** A consumer calls all the time, even when it has no work, so its calls continue a trace but never start one. */
+function isTraced(needed: Access | undefined, request: ServerRequest): boolean {
+  return needed === "deliveries.pull" ? parentOf(request).traceParent !== undefined : needed !== "open";
 }

@@ -16,7 +16,7 @@ from ._handler import AsyncDelivery
 from ._new_event import NewEvent
 from ._publish import Publication
 from ._publish_queue import PublishQueue
-from .gen.weir.v1.delivery_connect import DeliveryServiceClient
+from ._tracing import UntracedDeliveryClient
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_connect import IngestServiceClient
 from .gen.weir.v1.search_connect import SearchServiceClient
@@ -95,7 +95,7 @@ class AsyncClient(BaseClient):
         Cancelling it is like setting `stop`: the running handlers finish, and their results are reported. Cancelling
         it again cancels them, as `stop_timeout` does, and Weir hands their deliveries out again when the leases end.
         """
-        service = self.service(DeliveryServiceClient)
+        service = self.service(UntracedDeliveryClient)
         consumer = Consumer(
             service,
             subscription,

@@ -17,7 +17,7 @@ from ._event import Event, to_event
 from ._handler import Delivery
 from ._new_event import NewEvent
 from ._publish import Publication
-from .gen.weir.v1.delivery_connect import DeliveryServiceClient
+from ._tracing import UntracedDeliveryClient
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_connect import IngestServiceClientSync
 from .gen.weir.v1.search_connect import SearchServiceClientSync
@@ -118,7 +118,7 @@ class Client(BaseClient):
         returns or raises once the running handlers have finished and their results are reported, or abandons them
         after `stop_timeout` seconds. An abandoned handler does not keep Python from exiting.
         """
-        service = self.service(DeliveryServiceClient)
+        service = self.service(UntracedDeliveryClient)
         consumer = Consumer(
             service,
             subscription,

@@ -9,13 +9,10 @@ import logging
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
-
-from opentelemetry import context
-from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from ._errors import WeirError, is_retryable
 from ._event import Event, to_event
@@ -25,6 +22,7 @@ from ._leases import Calls, Lease, Leases
 from ._presence import Presence
 from ._pull import Puller
 from ._results import ACK, MAX_BATCH, RELEASE, Results, result_of
+from ._tracing import ProcessSpans, within
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
 
@@ -88,7 +86,7 @@ class Consumer:
             raise ValueError(f"stop_timeout must be 0 or more seconds, not {self.stop_timeout}.")
         if "/" not in self.subscription:
             self.subscription = f"subscriptions/{self.subscription}"
-        self.caller_context = context.get_current()
+        self.spans = ProcessSpans()
         self.threads, self.tasks, self.changed = DaemonThreads(), asyncio.TaskGroup(), asyncio.Event()
         self.watch, self.seen_blocked, self.catch_up_until = EventLoopWatch(), 0.0, 0.0
         calls = Calls(self.service, self.subscription, self.tasks, self.should_retry, self.should_stop)
@@ -256,6 +254,8 @@ class Consumer:
         elif earlier in self.abandoned:
             error = TimeoutError("The handler of an earlier attempt is still running.")
             self.results.add(lease, result_of(error))
+            self.spans.start(lease)
+            self.spans.end(lease, error)
             self.notify(error, lease)
         elif earlier or not self.has_room() or (now < due and self.has_work(self.max_lease)):
             return False
@@ -282,18 +282,23 @@ class Consumer:
     def abandon(self, lease: Lease, limit: str) -> None:
         self.abandoned.add(lease)
         lease.lose()
-        self.notify(TimeoutError(f"The handler did not finish within {limit}, and is abandoned."), lease)
+        error = TimeoutError(f"The handler did not finish within {limit}, and is abandoned.")
+        self.spans.end(lease, error)
+        self.notify(error, lease)
 
     async def handle(self, lease: Lease) -> None:
         result = ACK
         try:
-            with self.trace_of(lease):
+            self.spans.start(lease)
+            with within(self.spans.context_of(lease)):
                 returned = await self.call(self.handler, to_event(lease.pulled.event), lease.delivery)
             if inspect.isawaitable(returned) or inspect.isgenerator(returned) or inspect.isasyncgen(returned):
                 unfinished = TypeError("The handler returned a coroutine or generator, so its work was not done.")
                 self.fail(unfinished)
                 raise unfinished
+            self.spans.end(lease)
         except BaseException as error:
+            self.spans.end(lease, error)
             # A handler also raises CancelledError if something that it awaits is cancelled, which is only a failure.
             is_cancelled = isinstance(error, asyncio.CancelledError)
             if self.is_closed or (is_cancelled and (task := asyncio.current_task()) and task.cancelling()):
@@ -319,7 +324,7 @@ class Consumer:
 
     def notify(self, error: BaseException, lease: Lease) -> None:
         if not self.start_on_error(error, lease):
-            with self.trace_of(lease):
+            with within(self.spans.context_of(lease)):
                 log.error("The handler failed on %s", lease.pulled.name, exc_info=error)
 
     def notify_loss(self, lease: Lease, message: str) -> None:
@@ -342,7 +347,7 @@ class Consumer:
 
         if self.on_error is None or len(self.error_tasks) >= self.slots + MAX_ERROR_CALLS:
             return False
-        with self.trace_of(lease):
+        with within(self.spans.context_of(lease)):
             start(call(self.on_error), self.error_tasks)
         return True
 
@@ -357,15 +362,6 @@ class Consumer:
             raise
         returned = await running
         return await returned if self.is_async and inspect.isawaitable(returned) else returned
-
-    @contextmanager
-    def trace_of(self, lease: Lease) -> Iterator[None]:
-        headers = {"traceparent": lease.pulled.trace_parent, "tracestate": lease.pulled.trace_state}
-        token = context.attach(TraceContextTextMapPropagator().extract(headers, self.caller_context))
-        try:
-            yield
-        finally:
-            context.detach(token)
 
 
 def start(coroutine: Coroutine[None, None, None], unfinished: set[asyncio.Task[None]]) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from opentelemetry import trace
 from protobuf.wkt import Duration
 
 from ._errors import WeirError, backoff, decoded_errors
@@ -62,6 +63,7 @@ class Lease:
     """The one before it in its run, which must succeed before it begins."""
     began: float | None = None
     has_succeeded: bool = False
+    span: trace.Span = trace.INVALID_SPAN
 
     def run_time(self) -> float:
         """The seconds since its handler began."""
