@@ -20,6 +20,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   serve: () => import("./pipeline/serve.ts"),
   single: () => import("./pipeline/single.ts"),
   small: () => import("./pipeline/small.ts"),
+  status: () => import("./deliveries/status.ts"),
   store: () => import("./pipeline/store.ts"),
   tail: () => import("./tail/run.ts"),
   tenants: () => import("./deliveries/tenants.ts"),

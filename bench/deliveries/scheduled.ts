@@ -11,7 +11,7 @@ import { checkSubscriptions } from "../../server/status/subscriptions.ts";
 import { install } from "../support/installation.ts";
 import { positive } from "../support/options.ts";
 import { describeSpread } from "../support/report.ts";
-import { alternate, printRatio } from "../support/rounds.ts";
+import { alternate, printRatio, timed } from "../support/rounds.ts";
 import { spreadOf } from "../support/statistics.ts";
 import { currentVersion } from "../support/versions.ts";
 import { EVENT_HASH, openBulkDatabase, storeEvents } from "./platform.ts";
@@ -149,11 +149,4 @@ async function start(stack: AsyncDisposableStack, receiver: Receiver, rounds: nu
   };
   const fail = () => db.pool.query("update delivery.queue set failing_since = now()");
   return { timings, fill, fail, status, metrics, get: () => subscriptions.getSubscription({ name: PULL }) };
-}
-
-/** The milliseconds that so many calls take, one after another. */
-async function timed(calls: number, call: () => Promise<unknown>): Promise<number> {
-  const startedAt = performance.now();
-  for (let made = 0; made < calls; made++) await call();
-  return performance.now() - startedAt;
 }

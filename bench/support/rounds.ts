@@ -61,3 +61,10 @@ export function printRatio({ what, unit, target, ours, theirs, whose }: Compared
 export function describeRates(rates: readonly number[], unit: string): string {
   return `${describeSpread(spreadOf(rates))} ${unit}/s`;
 }
+
+/** The milliseconds that so many calls take, one after another. */
+export async function timed(calls: number, call: () => Promise<unknown>): Promise<number> {
+  const startedAt = performance.now();
+  for (let made = 0; made < calls; made++) await call();
+  return performance.now() - startedAt;
+}
