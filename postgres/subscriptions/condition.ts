@@ -107,8 +107,10 @@ export function conditionOf(
 const MAY_HAVE_KNOWN_REASON = `${LAST_ATTEMPT_AT} >= ${LATE_CUTOFF}
   or subscription.ordered and failure_summary.subscription is not null`;
 
-const NEEDS_ATTENTION_FOR_LATENESS = `case when subscription.tenant is null or ${MAY_HAVE_KNOWN_REASON} then (
-  select code <> 'LATE' or code = 'LATE' and subscription.tenant is null from (select ${LATE_CODE} as code offset 0) as judged) end`;
+const IGNORED_CODE = "case when subscription.tenant is not null then 'LATE' end";
+
+const NEEDS_ATTENTION_FOR_LATENESS = `case when subscription.tenant is null or ${MAY_HAVE_KNOWN_REASON}
+  then nullif(${LATE_CODE}, ${IGNORED_CODE}) is not null end`;
 
 /** SQL: the condition is a problem or a warning. For a tenant's subscription, LATE does not count. */
 export function needsAttention(among: SQL, restriction: Restriction): SQL {

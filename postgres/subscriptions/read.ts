@@ -77,6 +77,8 @@ export const MAX_COUNTED_DELIVERIES = 1_000_000;
 const MAX_COUNTED_FOR_TENANT = 100_000;
 /** A lower limit for Weir's status, because that is polled. */
 const MAX_COUNTED_FOR_STATUS = 50_000;
+/** Counting a late delivery reads its row, which costs about as much as this many index entries. */
+const LATE_COUNT_COST = 50;
 
 const OPERATOR: Restriction = { tenant: undefined };
 const ITS_QUEUE = eq(queues.id, subscriptions.key);
@@ -274,6 +276,7 @@ async function selectViews(
 ): Promise<readonly SubscriptionView[]> {
   if (size === 0) return [];
   const countLimit = Math.floor(maxCounted / size);
+  const lateLimit = Math.max(100, Math.floor(countLimit / LATE_COUNT_COST));
   const countIn = (states: SQL) => sql<number>`(select count(*)::int4 from (
     select from delivery.delivery where subscription = ${subscriptions.key} and ${states} limit ${countLimit}) as counted)`;
   const rows = await ormRead(db, signal)
@@ -296,7 +299,7 @@ async function selectViews(
     .from(subscriptions)
     .innerJoin(queues, ITS_QUEUE)
     .leftJoin(failureSummaries, ITS_FAILURES)
-    .crossJoinLateral(asLateness(selectLateness(countLimit)))
+    .crossJoinLateral(asLateness(selectLateness(lateLimit)))
     .where(selection)
     .orderBy(subscriptions.id);
   return rows.map(({ unfinished, ...row }) => ({ ...row, ...unfinished, countLimit }));

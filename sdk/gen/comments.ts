@@ -1521,7 +1521,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.SubscriptionHealth.consumers": "The consumers of a pull subscription that have called Weir within the last minute and have not stopped, by name. At most 100.",
   "weir.v1.SubscriptionHealth.blocking_delivery": "The name of a delivery that is being retried, if a later one with its order key is late because it waits for it.",
   "weir.v1.SubscriptionHealth.late": "The number of deliveries in the backlog that are still unfinished after late_after. It leaves out the backlog of a pause,\ncatch-up or recovery that is being worked off, and is 0 unless the subscription is active.",
-  "weir.v1.SubscriptionHealth.late_capped": "Counting stopped at a limit: more deliveries may be late. The limit is about 10,000, or that of backlog if that is lower.",
+  "weir.v1.SubscriptionHealth.late_capped": "Counting stopped at a limit: more deliveries may be late. The limit is about 10,000, and lower in a list or for a tenant token.",
   "weir.v1.LiveConsumer": "A program that pulls a subscription.",
   "weir.v1.LiveConsumer.name": "The `consumer` of its pulls. One entry with an empty name stands for all clients that send none.",
   "weir.v1.LiveConsumer.client": "Its library and that library's version, such as \"@weir/sdk 0.7.0\".",

@@ -812,7 +812,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   late: bigint;
 
   /**
-   * Counting stopped at a limit: more deliveries may be late. The limit is about 10,000, or that of backlog if that is lower.
+   * Counting stopped at a limit: more deliveries may be late. The limit is about 10,000, and lower in a list or for a tenant token.
    *
    * @generated from field: bool late_capped = 21;
    */
