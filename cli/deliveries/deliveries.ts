@@ -6,7 +6,6 @@ import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
-import { describeWait } from "../subscriptions/format.ts";
 import { defineCancel } from "./cancel.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
@@ -71,10 +70,9 @@ export function define(command: WeirCommand): void {
     handle(
       add(name, description).argument("<delivery>", "its name (subscriptions/{id}/deliveries/{id})"),
       scopes,
-      async ({ client, options, print }, deliveryName: string) => {
+      async ({ client, print }, deliveryName: string) => {
         const { delivery } = await client.deliveries[method]({ name: deliveryName });
         await print([delivery!], describeDelivery(delivery!));
-        if (name === "retry" && !options.json) await reportWait(client, delivery!.name);
       },
     );
   }
@@ -106,13 +104,6 @@ export function define(command: WeirCommand): void {
       if (recovery!.mode === RecoveryMode.CANCEL) process.stderr.write(`${STOPPING_SENDS}\n`);
     },
   );
-}
-
-async function reportWait(client: Context["client"], deliveryName: string): Promise<void> {
-  const name = deliveryName.slice(0, deliveryName.lastIndexOf("/deliveries/"));
-  // The retry has succeeded, even if this lookup fails.
-  const response = await client.subscriptions.getSubscription({ name }).catch(() => undefined);
-  if (response !== undefined) process.stderr.write(describeWait(response.subscription!));
 }
 
 async function list({ client, options, print }: Context<ListOptions>, subscription = "-"): Promise<void> {

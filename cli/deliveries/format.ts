@@ -10,6 +10,7 @@ import {
 import { formatDuration } from "../command/duration.ts";
 import { formatCount } from "../output/progress.ts";
 import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
+import { adviceOn } from "./advice.ts";
 
 /** Formats deliveries as a table whose names can be pasted into other commands. */
 export function describeDeliveries(deliveries: readonly Delivery[]): string {
@@ -30,7 +31,7 @@ export function describeDeliveries(deliveries: readonly Delivery[]): string {
   );
 }
 
-/** Formats a delivery with its attempts. */
+/** Formats a delivery with its attempts, and advice unless it was received. */
 export function describeDelivery(delivery: Delivery): string {
   const summary = fields([
     ["Delivery", delivery.name],
@@ -44,7 +45,8 @@ export function describeDelivery(delivery: Delivery): string {
       : [delivery.leased ? "Leased until" : "Next attempt", time(delivery.nextAttemptTime)],
     ["Finished", time(delivery.endTime)],
   ]);
-  return `${summary}\n${describeAttempts(delivery.attempts)}`;
+  const advice = adviceOn(delivery).join("\n");
+  return `${summary}\n${advice && `${advice}\n\n`}${describeAttempts(delivery.attempts)}`;
 }
 
 /** Formats attempts as a table. */

@@ -9,6 +9,7 @@ import {
 import { type ChainDelivery, deliveriesIn, hasLinks, stopsOf } from "../../sdk/journey/chain.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { jsonLine } from "../command/json.ts";
+import { adviceOn } from "../deliveries/advice.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { deliveryAsJson, unsuccessfulAsJson } from "./deliveries.ts";
 import { type Found, timeOf } from "./explain.ts";
@@ -40,7 +41,7 @@ export async function fetchChain(
 export function describeChain(chain: GetEventChainResponse): string {
   const stops = stopsOf(chain).flatMap((stop) => [
     coloured(stop),
-    ...(stop.canRetry ? [`  To retry it, run: weir deliveries retry ${withoutControls(stop.name)}`] : []),
+    ...(stop.delivery ? adviceOn(stop.delivery) : []).map((line) => `  ${line}`),
   ]);
   const notes = chain.notes.map((note) => withoutControls(note));
   return [["Chain:", ...drawTree(chain.events)], notes, stops]

@@ -1,6 +1,5 @@
 import { styleText } from "node:util";
 
-import { WHY_EXPIRED } from "../../sdk/deliveries/backlog.ts";
 import {
   type Attempt,
   AttemptOutcome,
@@ -9,6 +8,7 @@ import {
   DeliveryState,
 } from "../../sdk/index.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
+import { adviceOn } from "../deliveries/advice.ts";
 import { withoutControls } from "../output/control-characters.ts";
 
 const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red">>> = {
@@ -18,17 +18,14 @@ const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red"
   [DeliveryState.FAILED]: "red",
 };
 
-/** Describes a delivery in one line, followed by an indented line for each attempt, and by why it expired if it did. */
+/** Describes a delivery in one line, followed by an indented line for each attempt, and by advice unless it was received. */
 export function describeDelivery(delivery: Delivery): string {
-  const { name, failureReason, nextAttemptTime, scheduleTime, leased, attempts } = delivery;
+  const { name, nextAttemptTime, scheduleTime, leased, attempts } = delivery;
   const next = scheduleTime
     ? `, scheduled for ${formatTime(scheduleTime)}`
     : nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
   const summary = `${withoutControls(name)}: ${describeState(delivery)}${next ?? ""}`;
-  const advice =
-    failureReason === "EXPIRED"
-      ? [`${WHY_EXPIRED} To send it anyway, run: weir deliveries retry ${withoutControls(name)}`]
-      : [];
+  const advice = adviceOn(delivery).map((line) => `  ${line}`);
   return [summary, ...attempts.map(attemptLine), ...advice].join("\n");
 }
 
@@ -40,7 +37,7 @@ export function describeState({ state, failureReason }: Pick<Delivery, "state" |
 
 /** A delivery for JSON output, with names for enums and RFC 3339 times. */
 export function deliveryAsJson(delivery: Delivery): object {
-  const { name, failureReason, attemptCount, leased, webhookId } = delivery;
+  const { name, failureReason, attemptCount, leased, webhookId, waitingFor } = delivery;
   return {
     name,
     state: nameIn(DeliveryState, delivery.state),
@@ -51,6 +48,7 @@ export function deliveryAsJson(delivery: Delivery): object {
     endTime: formatTime(delivery.endTime),
     leased,
     webhookId,
+    ...(waitingFor !== "" && { waitingFor }),
     attempts: delivery.attempts.map((attempt) => ({
       time: formatTime(attempt.time),
       durationMs: durationMs(attempt),

@@ -1,19 +1,9 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
-import { CircuitState, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { SubscriptionState } from "../../sdk/deliveries.ts";
 import { SubscriptionSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
-import { describeSubscription, describeSubscriptions, describeWait } from "./format.ts";
-
-const waitOf = (health: object): string =>
-  describeWait({ state: SubscriptionState.ACTIVE, destination: {}, health } as Subscription);
-
-test("a delivery waits while the circuit is open or the endpoint has asked Weir to wait", () => {
-  const holdTime = { seconds: 60n, nanos: 0 };
-  expect(waitOf({ circuit: CircuitState.OPEN, holdTime })).toMatch(/circuit is open.* 1970-01-01T00:01:00Z/);
-  expect(waitOf({ circuit: CircuitState.CLOSED, holdTime })).toContain("Retry-After");
-  expect(waitOf({ circuit: CircuitState.CLOSED })).toBe("");
-});
+import { describeSubscription, describeSubscriptions } from "./format.ts";
 
 test("late deliveries are shown beside the backlog, but only if there are any", () => {
   const withLate = (late: bigint, lateCapped = false) =>

@@ -115,18 +115,6 @@ export function describeUnsentFailures(subscription: Subscription): string {
   return `Resuming does not send failed deliveries, of which it has ${failedOf(subscription)}. To send them, run: weir deliveries recover ${name} --failed-since ${time(createTime)}\n`;
 }
 
-/** Why the subscription's deliveries are not being sent, as a sentence about one of them, or "" if they are. */
-export function describeWait(subscription: Subscription): string {
-  const { name, state, health } = subscription;
-  const waits = "The delivery waits, because";
-  if (state !== SubscriptionState.ACTIVE)
-    return `${waits} its subscription is ${nameOf(SubscriptionState, state)}. To send it, run: weir subscriptions resume ${name}\n`;
-  if (missingCredentialsOf(subscription)) return describeMissingCredentials(subscription);
-  const until = health?.holdTime === undefined ? "" : ` Nothing is sent before ${time(health.holdTime)}.`;
-  if (health?.circuit === CircuitState.OPEN) return `${waits} its subscription's circuit is open.${until}\n`;
-  return until === "" ? "" : `${waits} the endpoint sent Retry-After or is throttling.${until}\n`;
-}
-
 /**
  * Says that the backlog stays after a change of the filter, and how to cancel what no longer matches. Returns "" if it all surely does.
  *

@@ -1,4 +1,7 @@
-// Says why deliveries wait. The server sends these sentences, so that the CLI and the console show the same.
+import { formatChildName } from "../subscriptions/name.ts";
+import { type DeliveryState, type FailureReason } from "./delivery.ts";
+
+// Says why a delivery waits, and what a retry would do. The server sends these sentences, so that the CLI and the console agree.
 
 const OBSTACLES = {
   RESTORE_HOLD: "Weir is on hold after a restore, so nothing is sent until the hold is released.",
@@ -19,4 +22,105 @@ export type Obstacle = keyof typeof OBSTACLES;
 /** Describes an obstacle and what ends it. Returns "" if there is none. */
 export function describeObstacle(obstacle: Obstacle | null): string {
   return obstacle === null ? "" : OBSTACLES[obstacle];
+}
+
+/** Why a finished delivery cannot be sent again. */
+export const CANNOT_RETRY = {
+  SUBSCRIPTION_DELETED: "The subscription was deleted, so it cannot get the event.",
+  EVENT_ERASED: "The event was erased, so it cannot be sent again.",
+  EVENT_REMOVED: "The event is no longer stored, so it cannot be sent again.",
+  TYPE_NOT_PUBLIC: "The event's type is not public, so a tenant cannot get it. Make it public first.",
+} as const;
+
+/** What decides a delivery's next step, apart from its own row. */
+export interface Circumstances {
+  /** When these were read, by PostgreSQL's clock, in microseconds since 1970. */
+  readonly readAt: bigint;
+  readonly obstacle: Obstacle | null;
+  /** The id of the first unfinished delivery with the same order key, if that is an earlier one. */
+  readonly blockedBy: bigint | null;
+  /** It is a tenant's delivery, and its event's type is no longer public. */
+  readonly isPrivate: boolean;
+  readonly isSubscriptionDeleted: boolean;
+}
+
+/** A delivery in its circumstances. Times are in microseconds since 1970. */
+export interface DeliverySituation extends Circumstances {
+  readonly subscriptionId: string;
+  readonly isPull: boolean;
+  readonly state: DeliveryState;
+  readonly failureReason: FailureReason | null;
+  readonly isErased: boolean;
+  /** Set if its event was looked up and not found. */
+  readonly isEventMissing?: boolean;
+  readonly orderKey: bigint | null;
+  readonly notBefore: bigint | null;
+  readonly dueAt: bigint | null;
+  readonly leasedAt: bigint | null;
+  readonly finishedAt: bigint | null;
+}
+
+/** Gives every reason why a delivery is unfinished. Returns "" if it has finished. */
+export function describeWait(delivery: DeliverySituation): string {
+  const { subscriptionId, blockedBy, obstacle, dueAt, leasedAt, finishedAt, isPull } = delivery;
+  if (finishedAt !== null) return "";
+  if (leasedAt !== null) return "A consumer has pulled it, and has not acknowledged it yet.";
+  const blocker =
+    blockedBy === null ? "another delivery" : formatChildName("deliveries", subscriptionId, blockedBy);
+  const reasons = join(
+    isScheduled(delivery) && "It waits for its scheduled time.",
+    awaitsRetry(delivery) && "An attempt failed, and it waits for the next.",
+    (blockedBy !== null || dueAt === null) &&
+      `It waits for ${blocker}, which has the same key and must finish first.`,
+    describeObstacle(obstacle),
+  );
+  if (reasons !== "") return reasons;
+  return isPull
+    ? "It is due, and waits for a consumer to pull it."
+    : "It is due, and is being sent or waits for its turn.";
+}
+
+/** Says whether a retry would achieve anything, and what. For a finished delivery that cannot be sent again, it says why. */
+export function adviseRetry(delivery: DeliverySituation): { canRetry: boolean; retryEffect: string } {
+  const refusal = refusalOf(delivery);
+  if (refusal !== undefined) return { canRetry: false, retryEffect: CANNOT_RETRY[refusal] };
+  const retryEffect = effectOf(delivery);
+  return { canRetry: retryEffect !== "", retryEffect };
+}
+
+/** Whether a delivery's own delay or postponement has yet to end. A cancellation does not end it. */
+export function isScheduled({ notBefore, readAt }: DeliverySituation): boolean {
+  return notBefore !== null && notBefore > readAt;
+}
+
+function awaitsRetry(delivery: DeliverySituation): boolean {
+  const { state, dueAt, leasedAt, readAt } = delivery;
+  return (
+    state === "RETRYING" && leasedAt === null && dueAt !== null && dueAt > readAt && !isScheduled(delivery)
+  );
+}
+
+function refusalOf(delivery: DeliverySituation): keyof typeof CANNOT_RETRY | undefined {
+  if (delivery.isSubscriptionDeleted) return "SUBSCRIPTION_DELETED";
+  if (delivery.isErased || delivery.failureReason === "EVENT_ERASED") return "EVENT_ERASED";
+  if (delivery.isEventMissing || delivery.failureReason === "EVENT_REMOVED") return "EVENT_REMOVED";
+  return delivery.isPrivate ? "TYPE_NOT_PUBLIC" : undefined;
+}
+
+function effectOf(delivery: DeliverySituation): string {
+  const { notBefore, finishedAt, orderKey, obstacle } = delivery;
+  const early =
+    isScheduled(delivery) &&
+    `A retry makes it due now, ahead of its scheduled time, ${new Date(Number(notBefore! / 1_000n)).toISOString()}.`;
+  if (finishedAt === null)
+    return join(early, awaitsRetry(delivery) && "A retry makes the next attempt due now.");
+  return join(
+    early || "A retry queues it again, with a new set of attempts.",
+    orderKey !== null && "It then arrives after any later event of its key that is queued or was sent.",
+    describeObstacle(obstacle),
+  );
+}
+
+function join(...sentences: readonly (string | false)[]): string {
+  return sentences.filter(Boolean).join(" ");
 }

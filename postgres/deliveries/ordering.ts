@@ -21,6 +21,12 @@ export const IS_BLOCKED = `(delivery.order_key is not null and (
     select subscription, order_key from delivery.delivery
     where subscription = any((select $1::int4[])::int4[]) and ${IS.leased} and order_key is not null)))`;
 
+/** SQL: the id of the first unfinished delivery of the same order key, if the row `delivery` waits behind it. Otherwise null. */
+export const FIRST_AHEAD = `case when delivery.order_key is not null and delivery.finished_at is null then (
+  select nullif(other.id, delivery.id) from delivery.delivery as other
+  where other.subscription = delivery.subscription and other.order_key = delivery.order_key and other.finished_at is null
+  order by other.position limit 1) end`;
+
 const PARK = CHANGE.park(`array(
   select id from unnest($1::int4[], $2::timestamptz[], $3::int8[]) as start (key, time, place), lateral (
     select id, subscription, position, order_key from delivery.delivery

@@ -1,5 +1,6 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type Circumstances, type Obstacle } from "#core/deliveries/wait.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 
@@ -14,6 +15,7 @@ import {
   allowedBy,
   type ChildRef,
   EVERY_TENANT,
+  IS_PRIVATE,
   isIn,
   isParentOf,
   type Restriction,
@@ -22,16 +24,19 @@ import {
 } from "../subscriptions/restriction.ts";
 import { eventHash } from "../schema/keys.ts";
 import { SCHEDULED_UNTIL } from "../subscriptions/backlog.ts";
+import { OBSTACLE } from "../subscriptions/obstacle.ts";
 import { MAX_ATTEMPTS_KEPT } from "./attempt-history.ts";
+import { FIRST_AHEAD } from "./ordering.ts";
 
 /** A delivery, with what is shown of its subscription. */
-export type DeliveryView = typeof deliveries.$inferSelect & {
-  readonly subscriptionId: string;
-  readonly subscriptionUid: string;
-  readonly isPull: boolean;
-  /** Null unless it is scheduled. */
-  readonly scheduledUntil: bigint | null;
-};
+export type DeliveryView = typeof deliveries.$inferSelect &
+  Circumstances & {
+    readonly subscriptionId: string;
+    readonly subscriptionUid: string;
+    readonly isPull: boolean;
+    /** Null unless it is scheduled. */
+    readonly scheduledUntil: bigint | null;
+  };
 
 /** Which deliveries to list. */
 export interface DeliveryQuery extends SubscriptionSet {
@@ -221,6 +226,13 @@ export const VIEW_FIELDS = {
     subscriptionUid: subscriptions.uid,
     isPull: sql<boolean>`${subscriptions.destination} ->> 'kind' = 'pull'`,
   },
+  circumstances: {
+    readAt: sql`statement_timestamp()`.mapWith(deliveries.createdAt),
+    obstacle: sql<Obstacle | null>`${sql.raw(OBSTACLE)}`,
+    blockedBy: sql.raw(FIRST_AHEAD).mapWith(deliveries.id),
+    isPrivate: sql<boolean>`${sql.raw(IS_PRIVATE)}`,
+    isSubscriptionDeleted: sql<boolean>`${subscriptions.deletedAt} is not null`,
+  },
   scheduledUntil: sql.raw(SCHEDULED_UNTIL).mapWith(deliveries.notBefore),
   deletedAt: subscriptions.deletedAt,
 };
@@ -228,12 +240,13 @@ export const VIEW_FIELDS = {
 interface ViewRow extends Pick<DeliveryView, "scheduledUntil"> {
   readonly delivery: typeof deliveries.$inferSelect;
   readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull">;
+  readonly circumstances: Circumstances;
   readonly deletedAt: bigint | null;
 }
 
 /** Workers cancel a deleted subscription's deliveries in batches. Until then they are shown as they will be. */
-export function toView({ delivery, names, scheduledUntil, deletedAt }: ViewRow): DeliveryView {
-  const view = { ...delivery, ...names, scheduledUntil };
+export function toView({ delivery, names, circumstances, scheduledUntil, deletedAt }: ViewRow): DeliveryView {
+  const view = { ...delivery, ...names, ...circumstances, scheduledUntil };
   if (deletedAt === null || delivery.finishedAt !== null) return view;
   return {
     ...view,

@@ -19,10 +19,6 @@ export interface RecoveryPlan {
   readonly truncated: boolean;
 }
 
-/** What the failure reason EXPIRED means. */
-export const WHY_EXPIRED =
-  "Its next attempt would have come later than its subscription's maximum age allows, or than Weir keeps any delivery waiting.";
-
 /** What to tell a user who has changed a filter, followed by {@link cancelUnmatchedCommand}. */
 export const BACKLOG_STAYS =
   "The backlog stays, because a filter applies only to new events. If the new filter excludes some waiting or scheduled deliveries and you want to cancel those, run:";

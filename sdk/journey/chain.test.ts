@@ -13,7 +13,7 @@ test("a scheduled delivery says when it is due, and is no stop, even after a fai
   };
   const chain = create(GetEventChainResponseSchema, { events: [{ deliveries: [delivery] }] });
   expect(deliveriesIn(chain.events[0]!)).toMatchObject([
-    { text: "to mail: scheduled for 1970-01-01T00:01:00.000Z", canRetry: false },
+    { text: "to mail: scheduled for 1970-01-01T00:01:00.000Z", progress: "scheduled" },
   ]);
   expect(stopsOf(chain)).toEqual([]);
 });

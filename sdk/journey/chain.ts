@@ -1,6 +1,6 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 
-import { type Attempt, DeliveryState } from "../gen/weir/v1/delivery_pb.ts";
+import { type Attempt, type Delivery, DeliveryState } from "../gen/weir/v1/delivery_pb.ts";
 import { type ChainEvent, type GetEventChainResponse } from "../gen/weir/v1/search_pb.ts";
 
 // How the CLI and the console describe a chain.
@@ -12,8 +12,8 @@ export interface ChainDelivery {
   /** Such as "to mail: failed, SMTP 550". It can have any character that a receiver sent. */
   readonly text: string;
   readonly progress: "done" | "scheduled" | "waiting" | "stopped";
-  /** Whether RetryDelivery would move the chain on. */
-  readonly canRetry: boolean;
+  /** Absent if retention has removed it. */
+  readonly delivery?: Delivery;
 }
 
 const STATES: Partial<Record<DeliveryState, readonly [string, ChainDelivery["progress"]]>> = {
@@ -33,17 +33,16 @@ export function hasLinks({ events, notes, truncated }: GetEventChainResponse): b
 /** Describes the deliveries of an event, including those that retention has removed. */
 export function deliveriesIn({ deliveries, unsuccessfulDeliveries }: ChainEvent): ChainDelivery[] {
   return [
-    ...unsuccessfulDeliveries.map((each) =>
-      describe(each.subscription, each.state, each.failureReason, false),
-    ),
-    ...deliveries.map(({ name, state, failureReason, attempts, scheduleTime }): ChainDelivery => {
+    ...unsuccessfulDeliveries.map((each) => describe(each.subscription, each.state, each.failureReason)),
+    ...deliveries.map((delivery): ChainDelivery => {
+      const { name, state, failureReason, attempts, scheduleTime } = delivery;
       if (scheduleTime) {
         const text = `to ${receiverOf(name)}: scheduled for ${timestampDate(scheduleTime).toISOString()}`;
-        return { name, text, progress: "scheduled", canRetry: false };
+        return { name, text, progress: "scheduled", delivery };
       }
       const why =
         state === DeliveryState.CANCELLED ? failureReason : errorOf(attempts.at(-1)) || failureReason;
-      return describe(name, state, why, failureReason !== "SUBSCRIPTION_DELETED");
+      return { ...describe(name, state, why), delivery };
     }),
   ];
 }
@@ -62,11 +61,11 @@ export function stopsOf({ events }: GetEventChainResponse): ChainDelivery[] {
   return [...list("stopped", "Stopped at"), ...list("waiting", "Waiting at")];
 }
 
-function describe(name: string, state: DeliveryState, why: string, exists: boolean): ChainDelivery {
+function describe(name: string, state: DeliveryState, why: string): ChainDelivery {
   const [word, progress] = STATES[state] ?? ["unknown", "waiting"];
   const hasFailed = progress === "stopped" || state === DeliveryState.RETRYING;
   const text = `to ${receiverOf(name)}: ${word}${hasFailed && why !== "" ? `, ${why}` : ""}`;
-  return { name, text, progress, canRetry: hasFailed && exists };
+  return { name, text, progress };
 }
 
 function receiverOf(name: string): string {

@@ -2,6 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
 
 import { type Attempt, withoutReceiverText } from "#core/deliveries/delivery.ts";
+import { adviseRetry, type DeliverySituation, describeWait, isScheduled } from "#core/deliveries/wait.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
 import { webhookId } from "#destinations/webhook-id.ts";
@@ -29,7 +30,7 @@ export function visibleTo<T extends Pick<Attempt, "error">>(
 
 /** @param attempts oldest first. */
 export function toDeliveryMessage(
-  delivery: DeliveryView,
+  delivery: DeliveryView & DeliverySituation,
   attempts: readonly Attempt[],
   eventType = "",
 ): Delivery {
@@ -51,6 +52,10 @@ export function toDeliveryMessage(
     endTime: fromOptionalMicros(delivery.finishedAt),
     webhookId: webhookId(delivery.subscriptionUid, source, eventId, occurredAt),
     leased: delivery.leasedAt !== null,
+    waitingFor: describeWait(delivery),
+    ...adviseRetry(delivery),
+    ...(delivery.failureReason === "CANCELLED" &&
+      isScheduled(delivery) && { cancelledScheduleTime: fromOptionalMicros(delivery.notBefore) }),
   });
 }
 

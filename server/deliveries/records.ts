@@ -1,5 +1,5 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { describeObstacle } from "#core/deliveries/wait.ts";
+import { CANNOT_RETRY, describeObstacle } from "#core/deliveries/wait.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -73,10 +73,11 @@ export function createRecordMethods(
     const kept = await fetchKeptEvents(database.pool, expired, { withPayloads: false });
     return views.map((view, index) => {
       const own = attempts.get(view.id) ?? [];
+      const type = types[index] ?? kept[expired.indexOf(view)]?.event.type;
       return toDeliveryMessage(
-        view,
+        { ...view, isEventMissing: type === undefined },
         own.map((each) => visibleTo(context, each, view.isPull)),
-        types[index] ?? kept[expired.indexOf(view)]?.event.type,
+        type,
       );
     });
   }
@@ -174,10 +175,7 @@ export function createRecordMethods(
 }
 
 async function retry(locked: LockedQueue, { id, isErased }: DeliveryView): Promise<void> {
-  if (isErased) throw failedPrecondition("EVENT_ERASED", "The event was erased, so it cannot be sent again.");
+  if (isErased) throw failedPrecondition("EVENT_ERASED", CANNOT_RETRY.EVENT_ERASED);
   if (await retryDelivery(locked, id)) return;
-  throw failedPrecondition(
-    "TYPE_NOT_PUBLIC",
-    "The event's type is not public, so a tenant cannot get it. Make it public first.",
-  );
+  throw failedPrecondition("TYPE_NOT_PUBLIC", CANNOT_RETRY.TYPE_NOT_PUBLIC);
 }

@@ -207,7 +207,7 @@ describe("weir deliveries", () => {
     await subscription.publish("a");
     const { name } = await subscription.until("a", "FAILED");
     await weir(`subscriptions pause ${subscription.name}`);
-    expect((await weir(`deliveries retry ${name}`)).stderr).toContain("because its subscription is paused");
+    expect((await weir(`deliveries retry ${name}`)).stdout).toContain("The subscription is paused");
     await weir(`subscriptions delete ${subscription.name} --yes`);
   });
 

@@ -333,10 +333,33 @@ it("leads from an order's id to the retry of its failed mail with one search and
   const chain = page.getByRole("region", { name: "Chain" });
   await expectText(chain, `Stopped at invoice.created, to mail: failed, ${error}`);
   await expectText(chain.locator("li li li"), "invoice.booked");
+  await expectText(chain, "A retry queues it again");
   await expectText(chain, "Unattached");
   await review(page, "event-chain");
   await button(chain, "Retry now").click();
   await expectText(chain, "Waiting at invoice.created");
   await clients.deliveries.ackDeliveries({ subscription, ackIds: await pull() });
   await expectText(chain, "to mail: delivered");
+});
+
+it("says what a delivery waits for, and makes a subscription's retries due with one button", async () => {
+  const subscription = "subscriptions/ledger";
+  await clients.subscriptions.createSubscription({
+    subscriptionId: "ledger",
+    subscription: { filter: 'source = "/ledger"', ordered: true, destination: { case: "pull", value: {} } },
+  });
+  await store(
+    suite.weir,
+    ["1", "2"].map((id) => ({ id, source: "/ledger", type: "entry.booked", subject: "key" })),
+  );
+  const pull = async () => (await clients.deliveries.pullDeliveries({ subscription })).deliveries;
+  const { name, ackId } = (await pull())[0]!;
+  await clients.deliveries.nackDeliveries({ subscription, ackIds: [ackId], delay: { seconds: 3_600n } });
+
+  const page = await suite.open(`subscriptions?name=${subscription}`);
+  await button(page, "Retry now").click();
+  await expectText(page, "Waiting retries made due: 1.");
+  expect(await pull()).toMatchObject([{ name }]);
+  await rows(page, "Deliveries").filter({ hasText: "Pending" }).getByRole("link").click();
+  await expectText(page, `It waits for ${name},`);
 });

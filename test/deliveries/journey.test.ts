@@ -297,6 +297,7 @@ order.placed events/%2Forders:1 (this event)
 └─ order.shipped events/%2Fdepot:4
 
 Stopped at invoice.created, to ${receiver}: failed, SMTP 550\ufffd[2J
+  A retry queues it again, with a new set of attempts.
   To retry it, run: weir deliveries retry ${failed.name}
 `);
 

@@ -58,7 +58,9 @@ test("a paused webhook's delivery expires, the journey says why, and a retry sen
   await subscriptions.pauseSubscription({ name: hook.name });
   await hook.publish("a");
   const expired = await hook.until("a", "FAILED");
-  expect(describeDelivery(expired)).toMatch(new RegExp(`maximum age.*weir deliveries retry ${expired.name}`));
+  expect(describeDelivery(expired)).toMatch(
+    new RegExp(`maximum age.*weir deliveries retry ${expired.name}`, "s"),
+  );
   expect((await runCli(fixture.weir, "status")).stdout).toMatch(
     new RegExp(`^${hook.name} +note .*: paused, recent failures.* Backlog: 0, failed: 1\\.`, "m"),
   );

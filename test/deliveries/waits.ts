@@ -1,5 +1,7 @@
 import { describe, expect, it } from "vitest";
 
+import { describeChain } from "../../cli/journey/chain.ts";
+import { describeJourney } from "../../cli/journey/format.ts";
 import { runWithEnv } from "../cli/command.ts";
 import { type DeliveryFixture, millis, type TestSubscription } from "./fixture.ts";
 import { startReceiver } from "./receiver.ts";
@@ -27,6 +29,80 @@ export function describeWaits(fixture: () => DeliveryFixture): void {
     });
     return { subscription, ackIds: deliveries.map(({ ackId }) => ackId) };
   }
+
+  /** Checks that `deliveries get` and `where` give this reason and the same commands, and returns the commands. */
+  async function adviceFor(queue: TestSubscription, eventId: string, reason: string): Promise<string[]> {
+    const { search } = fixture().clients;
+    const { name, event, scheduleTime } = await queue.delivery(eventId);
+    const texts = [
+      await weir(`deliveries get ${name}`),
+      describeJourney(await search.getEventJourney({ name: event })),
+      // A chain has not stopped at a scheduled delivery.
+      ...(scheduleTime ? [] : [describeChain(await search.getEventChain({ name: event }))]),
+    ];
+    const commands = commandsIn(texts[0]!);
+    for (const text of texts) {
+      expect(text).toContain(reason);
+      expect(commandsIn(text)).toEqual(commands);
+    }
+    return commands;
+  }
+
+  describe("the advice on a delivery", () => {
+    it("says what it waits for, and offers a retry only where that helps", async () => {
+      const { deliveries } = fixture().clients;
+      const queue = await fixture().pull({}, { ordered: true, ...RETRY_TOMORROW });
+      await queue.publish({ id: "1", subject: "key" }, { id: "2", subject: "key" });
+      const behind = `waits for ${(await queue.delivery("1")).name},`;
+      expect(await adviceFor(queue, "1", "waits for a consumer")).toEqual([]);
+      expect(await adviceFor(queue, "2", behind)).toEqual([]);
+      expect(await weir(`where ${queue.source} 2 --json`)).toContain(behind);
+
+      await deliveries.nackDeliveries(await lease(queue));
+      const [retry] = await adviceFor(queue, "1", "An attempt failed");
+      await weir(retry!);
+      const leased = await lease(queue);
+      expect(await adviceFor(queue, "1", "A consumer has pulled it")).toEqual([]);
+
+      await deliveries.releaseDeliveries({ ...leased, dueTime: millis(Date.now() + DAY_MS) });
+      expect(await adviceFor(queue, "1", "ahead of its scheduled time")).toEqual([retry]);
+      await weir(`subscriptions pause ${queue.name}`);
+      for (const reason of [behind, "is paused"]) expect(await adviceFor(queue, "2", reason)).toEqual([]);
+    });
+
+    it("brings back one cancelled reminder for its time, and says that a retry is early", async () => {
+      const queue = await fixture().pull({}, { delay: millis(DAY_MS) });
+      await queue.publish("1", "2", "3");
+      const { scheduleTime } = await queue.delivery("2");
+      for (const { name } of await queue.deliveries())
+        await fixture().clients.deliveries.cancelDelivery({ name });
+      const [undo] = await adviceFor(queue, "2", "ahead of its scheduled time");
+      expect(await weir(undo!)).toMatch(/^To retry +1$/m);
+      await weir(`${undo} --yes`);
+      expect(await queue.until("2", "PENDING")).toMatchObject({ scheduleTime });
+    });
+
+    it(
+      "offers no retry after an erasure, or once the subscription is deleted",
+      { tags: "slow" },
+      async () => {
+        const { deliveries, erasures } = fixture().clients;
+        const queue = await fixture().pull();
+        await queue.publish("failed", "cancelled", "kept");
+        await deliveries.cancelDelivery({ name: (await queue.delivery("cancelled")).name });
+        await deliveries.rejectDeliveries(await lease(queue));
+        await erasures.startErasure({ filter: `source = "${queue.source}" id != "kept"`, dryRun: false });
+        for (const id of ["failed", "cancelled"])
+          await expect.poll(() => adviceFor(queue, id, "was erased"), { timeout: 20_000 }).toEqual([]);
+
+        const { name } = await queue.delivery("kept");
+        await weir(`subscriptions delete ${queue.name} --yes`);
+        const text = await weir(`deliveries get ${name}`);
+        expect(text).toContain("subscription was deleted");
+        expect(commandsIn(text)).toEqual([]);
+      },
+    );
+  });
 
   describe("retry-now", () => {
     it("is what recover advises, and hands a waiting pull the retries but no postponed delivery", async () => {

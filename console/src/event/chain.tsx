@@ -1,14 +1,14 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
-import { Check, Clock, RotateCcw, X } from "lucide-react";
+import { Check, Clock, X } from "lucide-react";
 import { Link } from "wouter";
 
+import { notesOn } from "#sdk/deliveries/notes.ts";
 import { type ChainEvent, SearchService } from "#sdk/index.ts";
 import { deliveriesIn, hasLinks, stopsOf } from "#sdk/journey/chain.ts";
-import { ActionButton } from "../admin/action-button.tsx";
-import { api } from "../admin/clients.ts";
 import { eventHref, timeOf } from "../events/rows.ts";
 import { href } from "../lib/url-state.ts";
+import { RetryButton } from "../subscriptions/retry-button.tsx";
 import { Badge, Notice } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
@@ -37,25 +37,14 @@ export function Chain(request: { readonly name: string; readonly time: Timestamp
         <div className="stack chain">
           {stopsOf(chain)
             .slice(0, MAX_STOPS)
-            .map(({ name, text, progress, canRetry }, index) => (
+            .map(({ name, text, progress, delivery }, index) => (
               <Notice
                 key={`${name} ${index}`}
                 tone={LOOKS[progress].tone}
-                action={
-                  canRetry && (
-                    <ActionButton
-                      size="small"
-                      icon={RotateCcw}
-                      scope="subscriptions.write"
-                      run={() => api.deliveries.retryDelivery({ name })}
-                      done="The delivery is queued."
-                    >
-                      Retry now
-                    </ActionButton>
-                  )
-                }
+                action={delivery && <RetryButton delivery={delivery} size="small" />}
               >
-                {text}
+                <div>{text}</div>
+                {delivery && <div>{notesOn(delivery).join(" ")}</div>}
               </Notice>
             ))}
           <Trees events={chain.events} />

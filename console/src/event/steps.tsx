@@ -4,9 +4,9 @@ import { Ban, Check, Clock, Copy, Eraser, type LucideIcon, RotateCw, Split, X } 
 import { type ReactNode } from "react";
 import { Link } from "wouter";
 
-import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Station_Recorded } from "#gen/weir/v1/search_pb.ts";
-import { WHY_EXPIRED } from "#sdk/deliveries/backlog.ts";
+import { type NotedDelivery, notesOn } from "#sdk/deliveries/notes.ts";
 import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
 import { EventLink } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
@@ -177,15 +177,8 @@ const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "ico
 ]);
 
 /** Describes a delivery to a receiver. */
-export function deliveryStep(
-  {
-    state,
-    failureReason,
-    nextAttemptTime,
-    scheduleTime,
-  }: Pick<Delivery, "state" | "failureReason" | "nextAttemptTime" | "scheduleTime">,
-  receiver: ReactNode,
-): Step {
+export function deliveryStep(delivery: NotedDelivery, receiver: ReactNode): Step {
+  const { state, failureReason, nextAttemptTime, scheduleTime, leased } = delivery;
   const [verb, look] = scheduleTime
     ? ["Scheduled for", WAITING]
     : (DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING]);
@@ -201,10 +194,9 @@ export function deliveryStep(
   ) : (
     nextAttemptTime && (
       <>
-        Next attempt: <Time value={nextAttemptTime} relative />
+        {leased ? "Lease ends" : "Next attempt"}: <Time value={nextAttemptTime} relative />
       </>
     )
   );
-  const why = failureReason === "EXPIRED" && WHY_EXPIRED;
-  return { ...look, title, notes: [failureReason, why, next] };
+  return { ...look, title, notes: [failureReason, next, ...notesOn(delivery)] };
 }

@@ -133,7 +133,7 @@ export function lastResultOf({ lastAttempt }: Delivery): string {
 }
 
 function Detail({
-  delivery: { failureReason, nextAttemptTime, scheduleTime, endTime, leased },
+  delivery: { failureReason, nextAttemptTime, scheduleTime, endTime, leased, waitingFor },
 }: {
   readonly delivery: Delivery;
 }) {
@@ -146,7 +146,7 @@ function Detail({
     );
   const lead = leased ? "Lease ends" : "Due";
   return (
-    <span className="muted">
+    <span className="muted" title={waitingFor}>
       {endTime ? "Finished" : nextAttemptTime ? lead : "Waiting for an earlier delivery"}{" "}
       {(endTime ?? nextAttemptTime) && <Time value={endTime ?? nextAttemptTime} relative />}
     </span>

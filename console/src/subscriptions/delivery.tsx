@@ -5,6 +5,7 @@ import { Ban, RotateCcw } from "lucide-react";
 import { useState } from "react";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { isReceived, notesOn } from "#sdk/deliveries/notes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api, LIVE } from "../admin/clients.ts";
 import { DetailPage, useHrefWith } from "../admin/navigation.tsx";
@@ -12,12 +13,14 @@ import { EventLink, EventName, humanize, idOf, labelOf } from "../admin/values.t
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
+import { Notice } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { toast } from "../ui/toast.tsx";
 import { AttemptList } from "./attempt.tsx";
 import { DeliveryBadge } from "./deliveries.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
+import { RetryButton } from "./retry-button.tsx";
 
 const WRITE = "subscriptions.write";
 
@@ -26,6 +29,7 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
   const query = useQuery(DeliveryService.method.getDelivery, { name }, LIVE);
   const subscription = subscriptionOf(name);
   const current = query.data?.delivery;
+  const notes = current && notesOn(current).join(" ");
   return (
     <DetailPage
       title={`Delivery ${idOf(name)}`}
@@ -33,6 +37,7 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
       status={current && <DeliveryBadge delivery={current} />}
       actions={current && <Actions delivery={current} />}
     >
+      {notes && <Notice tone="neutral">{notes}</Notice>}
       <div className="admin-split">
         <Panel title="Attempts" description="Newest first" query={query}>
           {({ delivery }) => <AttemptList attempts={delivery?.attempts ?? []} />}
@@ -72,11 +77,9 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
   );
 }
 
-function Actions({ delivery: { name, state, scheduleTime } }: { readonly delivery: Delivery }) {
+function Actions({ delivery }: { readonly delivery: Delivery }) {
+  const { name, state, canRetry, retryEffect } = delivery;
   const [isResending, setResending] = useState(false);
-  const retry = () => api.deliveries.retryDelivery({ name });
-  // The receiver already has this event, or a later one that replaced it.
-  const isReceived = state === DeliveryState.DELIVERED || state === DeliveryState.COALESCED;
   return (
     <>
       {(state === DeliveryState.PENDING || state === DeliveryState.RETRYING) && (
@@ -90,22 +93,17 @@ function Actions({ delivery: { name, state, scheduleTime } }: { readonly deliver
           Cancel delivery
         </ActionButton>
       )}
-      {isReceived && (
-        <Button icon={RotateCcw} scope={WRITE} onClick={() => setResending(true)}>
+      {isReceived(delivery) && (
+        <Button
+          icon={RotateCcw}
+          scope={WRITE}
+          disabledReason={canRetry ? undefined : retryEffect}
+          onClick={() => setResending(true)}
+        >
           Send again…
         </Button>
       )}
-      {!isReceived && (state !== DeliveryState.PENDING || scheduleTime) && (
-        <ActionButton
-          variant="primary"
-          icon={RotateCcw}
-          scope={WRITE}
-          run={retry}
-          done="The delivery is queued."
-        >
-          {scheduleTime ? "Send now" : "Retry now"}
-        </ActionButton>
-      )}
+      {!isReceived(delivery) && <RetryButton delivery={delivery} variant="primary" />}
       {isResending && (
         <ConfirmDialog
           title="Send this event again"
@@ -113,15 +111,15 @@ function Actions({ delivery: { name, state, scheduleTime } }: { readonly deliver
           plan={() => api.deliveries.getDelivery({ name })}
           phrase="send"
           action="Send again"
-          run={() => retry().then(() => toast("The delivery is queued."))}
+          run={() => api.deliveries.retryDelivery({ name }).then(() => toast("The delivery is queued."))}
           onClose={() => setResending(false)}
         >
-          {({ delivery }) =>
-            delivery && (
+          {({ delivery: latest }) =>
+            latest && (
               <Details
                 items={[
-                  ["Event", <EventName name={delivery.event} />],
-                  [labelOf(DeliveryState, delivery.state), <Time value={delivery.endTime} />],
+                  ["Event", <EventName name={latest.event} />],
+                  [labelOf(DeliveryState, latest.state), <Time value={latest.endTime} />],
                 ]}
               />
             )

@@ -106,8 +106,8 @@ function Request({ delivery, endpoint }: { readonly delivery: Delivery; readonly
   );
 }
 
-function RetryButton({ delivery: { name, state } }: { readonly delivery: Delivery }) {
-  if (state === DeliveryState.PENDING) return null;
+function RetryButton({ delivery: { name, state, canRetry } }: { readonly delivery: Delivery }) {
+  if (!canRetry || state === DeliveryState.PENDING) return null;
   const isDelivered = state === DeliveryState.DELIVERED;
   return (
     <ActionButton

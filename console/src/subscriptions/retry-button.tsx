@@ -1,0 +1,29 @@
+import { RotateCcw } from "lucide-react";
+import { type ComponentProps } from "react";
+
+import { type Delivery } from "#gen/weir/v1/delivery_pb.ts";
+import { notesOn } from "#sdk/deliveries/notes.ts";
+import { ActionButton } from "../admin/action-button.tsx";
+import { api } from "../admin/clients.ts";
+
+interface RetryButtonProps extends Pick<ComponentProps<typeof ActionButton>, "size" | "variant"> {
+  readonly delivery: Delivery;
+}
+
+/** Retries a delivery. It is absent if that would achieve nothing, and asks before it sends a cancelled delivery early. */
+export function RetryButton({ delivery, ...look }: RetryButtonProps) {
+  const { name, canRetry, scheduleTime, cancelledScheduleTime } = delivery;
+  if (!canRetry) return null;
+  return (
+    <ActionButton
+      {...look}
+      icon={RotateCcw}
+      scope="subscriptions.write"
+      warning={cancelledScheduleTime && notesOn(delivery).join(" ")}
+      run={() => api.deliveries.retryDelivery({ name })}
+      done="The delivery is queued."
+    >
+      {(scheduleTime ?? cancelledScheduleTime) ? "Send now" : "Retry now"}
+    </ActionButton>
+  );
+}
