@@ -333,6 +333,22 @@ tests:
               summary: "A delivery has waited 7h 0m 0s."
               runbook_url: docs/operating/runbook.md#a-subscription-is-failing
 
+  - name: a late subscription has one alert, however many servers report it
+    interval: 1m
+    input_series:
+      - { series: 'weir_subscription_late{subscription="orders",instance="a"}', values: "0x9 7x10" }
+      - { series: 'weir_subscription_late{subscription="orders",instance="b"}', values: "0x9 7x10" }
+      - { series: 'weir_subscription_late{subscription="mailer",instance="a"}', values: "0x20" }
+    alert_rule_test:
+      - { alertname: WeirSubscriptionLate, eval_time: 9m, exp_alerts: [] }
+      - alertname: WeirSubscriptionLate
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: warning, subscription: orders }
+            exp_annotations:
+              summary: "Late deliveries of the subscription orders: 7."
+              runbook_url: docs/operating/runbook.md#deliveries-are-late
+
   - name: each kind of misconfigured worker has its own alert
     interval: 1m
     input_series:

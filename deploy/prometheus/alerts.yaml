@@ -218,6 +218,14 @@ groups:
           summary: "Deliveries that failed in the last 24 hours and were not retried: {{ $value }}."
           runbook_url: docs/operating/runbook.md#a-subscription-is-failing
 
+      - alert: WeirSubscriptionLate
+        expr: max by (subscription) (weir_subscription_late) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Late deliveries of the subscription {{ $labels.subscription }}: {{ $value }}."
+          runbook_url: docs/operating/runbook.md#deliveries-are-late
+
       - alert: WeirDeliveriesDelayed
         expr: max(weir_deliveries_oldest_age{state="active"}) > 6 * 3600
         for: 15m

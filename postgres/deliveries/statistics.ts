@@ -1,10 +1,12 @@
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
+import { SUBSCRIPTION_GAUGE_LIMITS } from "#runtime/telemetry/instruments/deliveries.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { BACKLOG_SINCE, selectBacklog } from "../subscriptions/backlog.ts";
 import { RECENT_FAILURES_SINCE } from "../subscriptions/condition.ts";
+import { countLate } from "../subscriptions/lateness.ts";
 import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
 import { WORKERS } from "./workers.ts";
 
@@ -22,17 +24,30 @@ export interface StateStatistics {
   readonly failed: number;
 }
 
+/** The figures of one of the operator's subscriptions. Counts stop at {@link SUBSCRIPTION_GAUGE_LIMITS}. */
+export interface SubscriptionStatistics {
+  readonly id: string;
+  readonly backlog: number;
+  /** The age of the oldest delivery in the backlog; 0 if there is none. */
+  readonly oldestSeconds: number;
+  /** 0 unless the subscription is active. */
+  readonly late: number;
+}
+
 // Each subquery is a lookup by index, so that no table is read through, however many subscriptions tenants have.
-const STATISTICS = `
-with own as materialized (
+const OWN_SUBSCRIPTIONS = `
+own as materialized (
   select key, state, ordered,
     (select true from delivery.delivery where subscription = key and due_at is not null limit 1) as is_busy,
     (select circuit ->> 'state' <> 'CLOSED' from delivery.queue where subscription = key) as is_open,
     (select true from delivery.failure_summary where subscription = key) as has_failed
   from delivery.subscription where tenant is null and deleted_at is null
-), busy as (
-  select key, state, ordered from own where is_busy
-), totals as (
+), busy as materialized (
+  select key, state, ordered, date_part('epoch', now() - ${BACKLOG_SINCE}) as oldest_seconds from own as subscription where is_busy
+)`;
+
+const BY_STATE = `
+with totals as (
   select state, count(*) as subscriptions, count(*) filter (where is_open) as open_circuits from own group by state
 )
 select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coalesce(open_circuits, 0)::int4 as "openCircuits", (
@@ -41,8 +56,7 @@ select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coale
       where subscription.state = wanted limit ${MAX_COUNTED_DELIVERIES}
     ) as counted
   ) as backlog, (
-    select greatest(0, date_part('epoch', now() - min(${BACKLOG_SINCE})))
-    from busy as subscription where subscription.state = wanted
+    select greatest(0, max(oldest_seconds)) from busy where state = wanted
   ) as "oldestSeconds", (
     select count(*)::int4 from (
       select from own, lateral (
@@ -54,8 +68,22 @@ select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coale
   ) as failed
 from unnest(array['ACTIVE', 'PAUSED', 'DISABLED']) as wanted left join totals on totals.state = wanted`;
 
+// Only the chosen subscriptions are counted. The backlog of a paused one grows old, and must not displace that of an active one.
+const BY_SUBSCRIPTION = `
+select subscription.id, greatest(0, oldest_seconds) as "oldestSeconds",
+  (select count(*) from (${selectBacklog(SUBSCRIPTION_GAUGE_LIMITS.backlog)}) as backlog where is_busy) as backlog,
+  ${countLate(SUBSCRIPTION_GAUGE_LIMITS.late)} as late
+from (
+  select key, is_busy, oldest_seconds from own left join busy using (key)
+  order by oldest_seconds is null, own.state <> 'ACTIVE', oldest_seconds desc, key limit ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions}
+) as chosen,
+  lateral (select * from delivery.subscription where key = chosen.key offset 0) as subscription,
+  lateral (select * from delivery.queue where queue.subscription = chosen.key offset 0) as queue`;
+
 const OVERVIEW = `
-select (select json_agg(state_row) from (${STATISTICS}) as state_row) as states,
+with ${OWN_SUBSCRIPTIONS}
+select (select json_agg(state_row) from (${BY_STATE}) as state_row) as states,
+  (select coalesce(json_agg(subscription_row), '[]') from (${BY_SUBSCRIPTION}) as subscription_row) as subscriptions,
   (select coalesce(json_agg(worker_row), '[]') from (${WORKERS}) as worker_row) as workers,
   (select max(tenant) is not null from delivery.subscription where deleted_at is null) as "hasTenants"`;
 
@@ -63,6 +91,8 @@ select (select json_agg(state_row) from (${STATISTICS}) as state_row) as states,
 export interface DeliveryOverview {
   /** One for each subscription state. */
   readonly states: readonly StateStatistics[];
+  /** The operator's subscriptions. If there are too many, those with a backlog come first: active ones, then by its age. */
+  readonly subscriptions: readonly SubscriptionStatistics[];
   /** The live workers that have the deliver role. */
   readonly workers: readonly DeliveryWorker[];
   /** Whether any tenant has a subscription. */

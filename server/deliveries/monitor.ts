@@ -1,7 +1,7 @@
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { probeWrites } from "#postgres/db/probe.ts";
-import { readOverview, type StateStatistics } from "#postgres/deliveries/statistics.ts";
+import { type DeliveryOverview, readOverview } from "#postgres/deliveries/statistics.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type ServerContext } from "../context.ts";
@@ -21,7 +21,8 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   let workers: readonly DeliveryWorker[] | undefined;
   let hasTenants = false;
   let isWorkerMissing = false;
-  let states: readonly StateStatistics[] = [];
+  let states: DeliveryOverview["states"] = [];
+  let subscriptions: DeliveryOverview["subscriptions"] = [];
 
   for (const [gauge, field] of [
     ["weir.subscriptions", "subscriptions"],
@@ -32,6 +33,14 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   ] as const)
     resources.use(
       telemetry.observe(gauge, () => states.map((row) => [{ state: STATE_LABELS[row.state] }, row[field]])),
+    );
+  for (const [gauge, field] of [
+    ["weir.subscription.backlog", "backlog"],
+    ["weir.subscription.late", "late"],
+    ["weir.subscription.oldest_age_seconds", "oldestSeconds"],
+  ] as const)
+    resources.use(
+      telemetry.observe(gauge, () => subscriptions.map((row) => [{ subscription: row.id }, row[field]])),
     );
   resources.use(
     telemetry.observe("weir.deliveries.workers", () => (workers === undefined ? [] : [[{}, workers.length]])),
@@ -54,15 +63,16 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
 
   async function refresh(signal: AbortSignal): Promise<void> {
     try {
-      ({ workers, states, hasTenants } = await readOverview(database, signal));
+      const overview = await readOverview(database, signal);
+      ({ workers, states, subscriptions, hasTenants } = overview);
       isWorkerMissing =
-        lacksWorker({ workers, states, hasTenants }) &&
+        lacksWorker(overview) &&
         // If PostgreSQL refuses writes, running workers cannot announce themselves, and only seem to be missing.
         (await probeWrites(context.adminDatabase)) === undefined;
     } catch (error) {
       if (workers !== undefined && !signal.aborted)
         log.warn("Failed to read the delivery statistics", { error });
-      [workers, states, isWorkerMissing] = [undefined, [], false];
+      [workers, states, subscriptions, isWorkerMissing] = [undefined, [], [], false];
     }
   }
 
@@ -82,6 +92,6 @@ export async function checkDeliverRole(database: Database, signal: AbortSignal):
   return [{ code: "DELIVER_ROLE_MISSING", severity: "problem", resource: "", part: "server", title, detail }];
 }
 
-function lacksWorker({ workers, states, hasTenants }: Awaited<ReturnType<typeof readOverview>>): boolean {
+function lacksWorker({ workers, states, hasTenants }: DeliveryOverview): boolean {
   return workers.length === 0 && (hasTenants || states.some(({ subscriptions }) => subscriptions > 0));
 }

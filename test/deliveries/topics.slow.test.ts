@@ -64,6 +64,23 @@ it("reports subscriptions that no worker serves, and stays ready", async () => {
   expect(Number(/weir_deliveries_oldest_age\w*\{state="active"\} (\S+)/.exec(page)![1])).toBeGreaterThan(0);
   expect(await notes()).toEqual([expect.stringContaining("no worker has the deliver role")]);
   expect((await get("/readyz")).status).toBe(200);
+
+  const gaugesOf = async ({ name }: { name: string }) => {
+    const series = new RegExp(
+      `^weir_subscription_(\\w+)\\{subscription="${name.split("/")[1]}"\\} (.+)$`,
+      "gm",
+    );
+    return Array.from((await metrics()).matchAll(series), ([, gauge, value]) => `${gauge} ${value}`);
+  };
+  expect(await gaugesOf(active)).toEqual([
+    "backlog 2",
+    "late 0",
+    expect.stringMatching(/^oldest_age_seconds .*[1-9]/),
+  ]);
+  expect(await gaugesOf(paused)).toEqual(["backlog 0", "late 0", "oldest_age_seconds 0"]);
+  await fixture.clients.subscriptions.deleteSubscription({ name: paused.name });
+  await expect.poll(() => gaugesOf(paused), SLOWLY).toEqual([]);
+  expect(await gaugesOf(active)).toHaveLength(3);
 });
 
 it("delivers without Kafka, and publishes the changes in order once it is back", async () => {

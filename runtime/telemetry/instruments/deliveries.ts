@@ -8,6 +8,15 @@ interface BySubscriptionState {
 
 const BY_SUBSCRIPTION_STATE = { state: ["active", "paused", "disabled"] } as const;
 
+interface BySubscription {
+  readonly subscription: string;
+}
+
+const BY_SUBSCRIPTION = { subscription: "the id of one of the operator's subscriptions" } as const;
+
+/** How many subscriptions have gauges of their own, and where the counts of each stop. */
+export const SUBSCRIPTION_GAUGE_LIMITS = { subscriptions: 200, backlog: 10_000, late: 1_000 } as const;
+
 export interface DeliveryCounters {
   "weir.deliveries.finished": { readonly state: Exclude<DeliveryState, "PENDING" | "RETRYING"> };
   "weir.deliveries.notices.dropped": { readonly kind: "changes" | "event" };
@@ -26,6 +35,9 @@ export interface DeliveryGauges {
   "weir.deliveries.workers": Unlabelled;
   "weir.tenants.subscribed": Unlabelled;
   "weir.deliveries.misconfigured_workers": { readonly cause: "secret_keys" | "clock" };
+  "weir.subscription.backlog": BySubscription;
+  "weir.subscription.late": BySubscription;
+  "weir.subscription.oldest_age_seconds": BySubscription;
   "weir.webhook.slots": { readonly lane: "fast" | "slow" };
 }
 
@@ -54,7 +66,7 @@ export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buc
 export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.subscriptions": {
     unit: "{subscription}",
-    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next seven, so aggregate them with max.",
+    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next ten, so aggregate them with max.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.subscriptions.open_circuits": {
@@ -91,6 +103,21 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
     unit: "{worker}",
     help: "Live workers with the deliver role that are misconfigured. secret_keys: WEIR_SECRET_KEYS lacks a key that a webhook needs; clock: the clock is over 30 s from PostgreSQL's.",
     labels: { cause: ["secret_keys", "clock"] },
+  },
+  "weir.subscription.backlog": {
+    unit: "{delivery}",
+    help: `A subscription's pending and retrying deliveries that are not scheduled. Counting stops at ${SUBSCRIPTION_GAUGE_LIMITS.backlog}. At most ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions} subscriptions have this gauge and the next two. Those with a backlog come first: active ones before others, and then the oldest backlog.`,
+    labels: BY_SUBSCRIPTION,
+  },
+  "weir.subscription.late": {
+    unit: "{delivery}",
+    help: `A subscription's deliveries that are still unfinished after its late_after; 0 unless it is active. Counting stops at ${SUBSCRIPTION_GAUGE_LIMITS.late}.`,
+    labels: BY_SUBSCRIPTION,
+  },
+  "weir.subscription.oldest_age_seconds": {
+    unit: "s",
+    help: "How long a subscription's oldest delivery has been in the backlog; 0 if there is none.",
+    labels: BY_SUBSCRIPTION,
   },
   "weir.webhook.slots": {
     unit: "{request}",

@@ -48,8 +48,10 @@ async function setUp(ordered: boolean) {
         id: queue.topic,
         restriction: { tenant: undefined },
       }))!;
-      const total = (await readOverview(db, signal)).states.find(({ state }) => state === "ACTIVE")!;
+      const { states, subscriptions } = await readOverview(db, signal);
+      const total = states.find(({ state }) => state === "ACTIVE")!;
       expect(total.backlog).toBe(backlog);
+      expect(subscriptions).toMatchObject([{ backlog, oldestSeconds: total.oldestSeconds }]);
       return {
         condition,
         backlog,
