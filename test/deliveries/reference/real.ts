@@ -53,6 +53,8 @@ from delivery.delivery where subscription = $1`;
 
 /** A subscription in PostgreSQL, on which Weir's code runs only when it is called. */
 export interface RealSubscription extends AsyncDisposable {
+  readonly id: string;
+  readonly key: number;
   readonly receiver: Receiver;
   /** By event id. */
   statuses(): Promise<ReadonlyMap<string, Status>>;
@@ -159,6 +161,8 @@ export async function createRealSubscription(
   let job = BigInt(created.catchUp?.recovery ?? 0);
 
   return {
+    id: topic,
+    key,
     receiver,
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
     wait: (hours) => clock.advance(hours * HOUR),

@@ -10,7 +10,7 @@ import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { type EventSource, readDue } from "#postgres/deliveries/due.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { claimQueues, reloadQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
-import { fail, postpone, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
+import { extend, fail, postpone, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
 import { acknowledge, pull } from "#postgres/deliveries/pull/pull.ts";
 import { type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
@@ -39,6 +39,7 @@ export interface Receiver {
   end(id: string, outcome: Outcome): Promise<void>;
   /** Gives back the pull lease of this event. */
   release?(id: string): Promise<unknown>;
+  extend?(id: string, leaseMs: number): Promise<unknown>;
   postpone?(id: string, time: number): Promise<unknown>;
   /** Records what has ended without an attempt. */
   flush?(): Promise<void>;
@@ -71,6 +72,8 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
       }
       assert.fail("The pull does not end.");
     },
+    extend: (id, leaseMs) =>
+      withPullQueue(db, queue, [], (locked) => extend(locked, [leases.get(id)!], leaseMs)),
     postpone: (id, time) =>
       withPullQueue(db, queue, [], (locked) => postpone(locked, store, [leases.get(id)!], time)),
     release: (id) => withPullQueue(db, queue, [], (locked) => release(locked, [leases.get(id)!])),
