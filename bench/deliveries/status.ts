@@ -50,6 +50,7 @@ export async function run(args: readonly string[]): Promise<void> {
     setUp: string,
     check: keyof typeof current,
     calls: number,
+    atMost = 1.1,
   ): Promise<void> {
     await db.pool.query(setUp);
     await db.pool.query("vacuum analyze");
@@ -61,7 +62,7 @@ export async function run(args: readonly string[]): Promise<void> {
       ours: timeOf(current),
       theirs: timeOf(released),
     });
-    printRatio({ what, unit: "ms", target: { atMost: 1.1 }, whose: `at ${values.against}`, ...results });
+    printRatio({ what, unit: "ms", target: { atMost }, whose: `at ${values.against}`, ...results });
   }
 
   await compare("10 idle subscriptions", subscribe("'service-' || n", 10), "checkSubscriptions", 10);
@@ -71,7 +72,8 @@ export async function run(args: readonly string[]): Promise<void> {
     "checkSubscriptions",
     10,
   );
-  await compare("100,000 late deliveries", queue(100_000, "queued"), "checkSubscriptions", 2);
+  // Weir 0.7 does not count late deliveries.
+  await compare("100,000 late deliveries", queue(100_000, "queued"), "checkSubscriptions", 2, 2);
   await compare(
     "100,000 tenants, a tenth of them active",
     subscribe("'tenant-' || n || '/hook'", 100_000),

@@ -41,6 +41,9 @@ const HAS_NO_CONSUMER = `${IS_PULL} and ${HAS_LOST_CONSUMERS}
 const IS_NOT_PULLED = `${IS_PULL} and greatest(subscription.updated_at, ${LAST_ATTEMPT_AT}) < ${LATE_CUTOFF}
   and ${isUnattendedSince(LATE_CUTOFF)}`;
 
+/** A long `late_after` must not delay the news of a complete outage. */
+const STILL_SUCCEEDS = `queue.last_success_at > greatest(${LATE_CUTOFF}, now() - interval '15 min')`;
+
 const IS_THROTTLED = "(queue.circuit ->> 'holdUntil')::float8 > date_part('epoch', now()) * 1000";
 
 // An outage of Weir ends the lease of a long handler too. So a live consumer is not blamed for an expired lease until the retry
@@ -83,7 +86,7 @@ export function conditionOf(
   const isUnsignable =
     restriction.tenant === undefined ? sql`subscription.key in (${unsignableAmong(among)})` : sql`false`;
   // While successes and failures alternate, a late subscription keeps one condition, whichever of them came last.
-  const isLateButWorking = sql`(${lateCode} is not null and queue.last_success_at > now() - interval '1 min') is true`;
+  const isLateButWorking = sql`(${lateCode} is not null and ${sql.raw(STILL_SUCCEEDS)}) is true`;
   return sql`case
     when subscription.state = 'DISABLED' then 'DISABLED'
     when subscription.state = 'PAUSED' then case when ${hasRecentFailures} then 'PAUSED_WITH_FAILURES' else 'PAUSED' end

@@ -2,7 +2,6 @@ import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
 
 import { IS } from "../schema/delivery-states.ts";
 import { FIRST_OF_KEY, ITS_DELIVERIES, startedBy } from "./backlog.ts";
-import { AWAITED_RECOVERY } from "./cancellations.ts";
 
 // Decides which deliveries are late. A delivery is late if it is still unfinished `late_after` after its clock started,
 // whatever the reason. The one exception is a backlog that somebody built up on purpose, while it is being worked off.
@@ -44,13 +43,6 @@ const HISTORY = `
     select *, greatest(started_at, updated_at, ended_at) as active_until from delivery.recovery
     where recovery.subscription = subscription.key order by id desc limit ${MAX_RECOVERIES}) as recovery`;
 
-// The events that came after a restart have to wait for its backlog. They get until `late_after` after its newest delivery.
-const IS_CLEARING_RESTART = `(
-  select finished_at >= ${LATE_CUTOFF} and greatest(queued_at, not_before) <= restarted_at
-  from ${ITS_DELIVERIES} and state = 'DELIVERED' and created_at <= restarted_at order by created_at desc, id desc limit 1)`;
-
-const IS_DELIVERING = `queue.last_success_at >= ${LATE_CUTOFF} and ${AWAITED_RECOVERY} is null`;
-
 /** SQL, beside {@link WITH_LATE_DELIVERIES}: some deliveries that may be late were not examined. */
 export const HAS_UNEXAMINED: string = `(select count(*) = ${MAX_OLDEST} from oldest)`;
 
@@ -87,8 +79,25 @@ const HANGS = `first.leased_at < ${LATE_CUTOFF}`;
 const STILL_FAILS = `first.state = 'RETRYING' and (first.leased_at is null and first.due_at > restarted_at
   or (select max(time) from delivery.attempt where attempt.delivery = first.id) > restarted_at)`;
 
+const newestDelivered = (createdBy: string, limit: number): string => `(
+  select * from ${ITS_DELIVERIES} and state = 'DELIVERED' and created_at <= ${createdBy}
+  order by created_at desc, id desc limit ${limit}) as delivered`;
+
+// No index finds the deliveries that finished recently, so the progress of a backlog is told from two signs. Either something
+// has succeeded, and the queue has not reached newer events yet. Or the deliveries just before the oldest one have succeeded, as
+// when one busy key takes longer than the others.
+const QUEUE_REACHED = `(select greatest(created_at, not_before) from ${newestDelivered("now()", 1)})`;
+const IS_OVERTAKEN = `(${QUEUE_REACHED} > greatest(restarted_at, delivery.queued_at)) is true`;
+const OLDEST_ARE_MOVING = `exists (
+  select from ${newestDelivered("(select created_at from oldest limit 1)", MAX_PER_STATE)} where finished_at >= ${LATE_CUTOFF})`;
+const MAKES_PROGRESS = `queue.last_success_at >= ${LATE_CUTOFF} and (not ${IS_OVERTAKEN} or ${OLDEST_ARE_MOVING})`;
+
+// The events that came after a restart have to wait for its backlog. They get until `late_after` after its newest delivery.
+const IS_CLEARING_RESTART = `(
+  select finished_at >= ${LATE_CUTOFF} and greatest(queued_at, not_before) <= restarted_at from ${newestDelivered("restarted_at", 1)})`;
+
 const WAS_BUILT_UP = `(${READY_AT} <= restarted_at or delivery.queued_at <@ recovery_periods)`;
-const IS_EXCUSED = `(${WAS_BUILT_UP} and is_delivering or is_clearing_restart) and (${HANGS} or ${STILL_FAILS}) is not true`;
+const IS_EXCUSED = `(${WAS_BUILT_UP} and ${MAKES_PROGRESS} or ${IS_CLEARING_RESTART}) and (${HANGS} or ${STILL_FAILS}) is not true`;
 
 const PLACE = `case
   when delivery.leased_at is not null then 'withConsumer'
@@ -102,8 +111,7 @@ const PLACE = `case
  */
 export const WITH_LATE_DELIVERIES: string = `
 with history as materialized (
-  select *, ${IS_DELIVERING} as is_delivering, ${IS_CLEARING_RESTART} as is_clearing_restart
-  from (${HISTORY}) as times where restarted_at < ${LATE_CUTOFF}
+  select * from (${HISTORY}) as times where restarted_at < ${LATE_CUTOFF}
 ), oldest as materialized (
   select ${COLUMNS} from ${startedBy(LATE_CUTOFF, MAX_OLDEST)}
 ), late as materialized (
