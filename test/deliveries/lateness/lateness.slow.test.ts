@@ -106,6 +106,7 @@ describe("Weir agrees with the ledger about late deliveries", () => {
     ["one of a pause's backlog fails", {}, [publish(0, "fails"), THREE, ...PAUSE, work(1), ...SLOW_PROGRESS], 1],
     ["one of a pause's backlog hangs while new events succeed", {}, [publish(0, "hangs"), ...PAUSE, work(), THREE, ...SLOW_PROGRESS, work()], 1],
     ["it hangs again after a restart of the consumer", {}, [publish(0, "hangs"), ...PAUSE, work(), wait(8), { do: "stop", process: 0 }, THREE, work(), wait(8)], 1],
+    ["one key of a pause's backlog takes longer than newer events", { ordered: true }, [THREE, THREE, publish(1, "succeeds"), ...PAUSE, work(2), publish(1, "succeeds"), wait(8), work(2), ...SLOW_PROGRESS], 0],
     ["a recovery makes progress", {}, [publish(0, "rejects", "rejects"), work(), wait(40), { do: "fix" }, { do: "recover" }, ...SLOW_PROGRESS], 0],
     ["a key goes on after a postponement", { ordered: true }, [publish(0, "postpones once", "succeeds"), work(), wait(20), work(1)], 0],
   ])("when %s", async (_, settings, history, late) => {
