@@ -22,6 +22,7 @@ import {
   attempts,
   deliveries,
   deliveryWorkers,
+  purged,
   queues,
   removals,
   subscriptions,
@@ -219,6 +220,7 @@ async function removeSubscription({ tx, subscription: { key } }: LockedQueue): P
     values: [key],
   });
   if (rowCount === BATCH) return BATCH;
+  await orm(tx).delete(purged).where(eq(purged.subscription, key));
   await orm(tx).delete(queues).where(eq(queues.id, key));
   await orm(tx).delete(subscriptions).where(eq(subscriptions.key, key));
   return 1;

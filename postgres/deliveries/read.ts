@@ -9,7 +9,7 @@ import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { readVisibility } from "../event-types/public-types.ts";
-import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import { attempts, deliveries, purged, subscriptions } from "../schema/tables/deliveries.ts";
 import { keptEvents } from "../schema/tables/retention.ts";
 import {
   allowedBy,
@@ -136,6 +136,19 @@ export async function listDeliveries(
       ? sql`${inEachState(DELIVERY_STATES)} order by newest.created_at desc, newest.id desc limit ${limit}`
       : sql`${inEachState(["FAILED", "RETRYING", "CANCELLED", "DELIVERED", "COALESCED", "PENDING"])} limit 1`;
   return selectViews(db, sql`${deliveries.id} = any(array(${ids}))`, limit, signal);
+}
+
+/**
+ * Returns the creation time from which all of a subscription's deliveries are still kept, or 0 if none was removed. Call it
+ * after listing them, so that a removal in between is seen.
+ */
+export async function readKeptSince(
+  db: Database,
+  subscription: number,
+  signal: AbortSignal,
+): Promise<bigint> {
+  const [row] = await ormRead(db, signal).select().from(purged).where(eq(purged.subscription, subscription));
+  return row === undefined ? 0n : row.newestCreatedAt + 1n;
 }
 
 /** Returns one delivery, even if its subscription was deleted. */

@@ -739,6 +739,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.ListDeliveriesResponse": "The response of ListDeliveries.",
   "weir.v1.ListDeliveriesResponse.deliveries": "The deliveries, newest first.",
   "weir.v1.ListDeliveriesResponse.next_page_token": "Empty on the last page.",
+  "weir.v1.ListDeliveriesResponse.kept_since": "Retention has removed none of the deliveries that were created at or after this time. It is the start of 1970 if none was\never removed. Set only on the last page, if the request names one subscription and has since. Weir 0.7 and earlier never set it.",
   "weir.v1.GetDeliveryRequest": "The request of GetDelivery.",
   "weir.v1.GetDeliveryRequest.name": "\"subscriptions/{id}/deliveries/{id}\".",
   "weir.v1.GetDeliveryResponse": "The response of GetDelivery.",

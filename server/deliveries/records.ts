@@ -12,7 +12,13 @@ import {
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { findObstacle } from "#postgres/subscriptions/obstacle.ts";
 import { type LockedQueue, retryAllNow, withQueue } from "#postgres/subscriptions/queue.ts";
-import { type DeliveryView, getDelivery, listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
+import {
+  type DeliveryView,
+  getDelivery,
+  listDeliveries,
+  readAttempts,
+  readKeptSince,
+} from "#postgres/deliveries/read.ts";
 import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
@@ -21,6 +27,7 @@ import { fetchKeptEvents } from "#postgres/retention/kept-events.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { fromMicros } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { failedPrecondition, found, subscriptionNotFound } from "../subscriptions/errors.ts";
 import { readChildName, readSubscriptionName } from "../subscriptions/names.ts";
@@ -122,9 +129,11 @@ export function createRecordMethods(
         });
         const page = rows.slice(0, size);
         const deliveries = await describe(page, context, { limit: 1, signal });
+        const endsPeriod = rows.length <= size && subscription !== undefined && query.since !== undefined;
         return {
           deliveries: deliveries.map((delivery) => ({ ...delivery, attempts: [] })),
           nextPageToken: rows.length > size ? tokenAfter(page.at(-1)!) : "",
+          ...(endsPeriod && { keptSince: fromMicros(await readKeptSince(database, subscription, signal)) }),
         };
       });
     },

@@ -126,6 +126,12 @@ export const unsuccessful = schema.table(
   (table) => [primaryKey({ columns: [table.occurredAt, table.eventHash, table.subscription] })],
 );
 
+/** When the newest of a subscription's removed deliveries was created. A trigger writes it. */
+export const purged = schema.table("purged", {
+  subscription: integer().primaryKey(),
+  newestCreatedAt: timestampMicros("newest_created_at").notNull(),
+});
+
 export const attempts = schema.table(
   "attempt",
   {
