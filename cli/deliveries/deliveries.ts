@@ -19,6 +19,7 @@ import {
   subscriptionName,
   WRITE_SCOPE,
 } from "./subcommand.ts";
+import { defineVerify } from "./verify/verify.ts";
 
 interface ListOptions {
   readonly limit: number;
@@ -79,6 +80,7 @@ export function define(command: WeirCommand): void {
   defineCancel(command);
   defineRecover(command);
   definePull(command);
+  defineVerify(command);
   handle(
     addTenantOption(
       add("recoveries", "List recoveries and cancellations with their progress, newest first"),

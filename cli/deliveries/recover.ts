@@ -71,14 +71,12 @@ export function defineRecover(group: WeirCommand): void {
   handle(command, EXPOSE_SCOPES, recover);
 }
 
-/** The option --filter. It rejects an empty filter, with which an unset shell variable would select everything. */
-export function filterOption(description: string): Option {
-  return new Option("--filter <filter>", `${description} (see docs/reference/filter.md)`).argParser(
-    (text) => {
-      if (text.trim() === "") throw new InvalidArgumentError("The filter is empty.");
-      return text;
-    },
-  );
+/** An option that takes a filter. It rejects an empty filter, with which an unset shell variable would select everything. */
+export function filterOption(description: string, flag = "--filter"): Option {
+  return new Option(`${flag} <filter>`, `${description} (see docs/reference/filter.md)`).argParser((text) => {
+    if (text.trim() === "") throw new InvalidArgumentError("The filter is empty.");
+    return text;
+  });
 }
 
 /** Says that an upgrade is needed if the server lacks the method of a call. */

@@ -264,6 +264,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "select weir.mark_handled", prints: /^ t$/m },
     { has: "delete from", prints: /DELETE 1/ },
   ],
+  "docs/guides/verifying.md": [{ runBy: "test/cli/verify.slow.test.ts" }],
   "docs/guides/watching-tables.md": [
     { has: "weir.watch_table", before: ORDERS_TABLE, prints: /watch_table/ },
     { has: "weir.extensions", after: stored("type = com.acme.order.created"), prints: /"actor":"user-7"/ },

@@ -1,0 +1,56 @@
+import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
+
+import { RelayState } from "../../../sdk/admin.ts";
+import { mayMatchType } from "../../../sdk/event-types/may-match.ts";
+import { type Event, type WeirClient } from "../../../sdk/index.ts";
+
+// The reasons why a search may not find an effect although the handler has produced it.
+
+/** Storing counts as behind from this age on, because an outbox that has just caught up puts old events into the log. */
+const STORING_BEHIND_MS = 10_000;
+
+/**
+ * Says where an event that was produced between two times could be waiting instead of being stored. Call it before searching.
+ * It looks in the order in which events travel, so that one that moves on meanwhile is seen in the next place.
+ */
+export async function findUnstored(
+  client: WeirClient,
+  since: string,
+  untilMs: number,
+): Promise<string | undefined> {
+  const admin = await client.admin();
+  const { outboxes } = await admin.outboxes.listOutboxes({});
+  for (const { name, relayState, poisoned, oldestPendingTime } of outboxes) {
+    if (relayState === RelayState.UNAVAILABLE) return `Its effect may be in ${name}, which is unavailable.`;
+    if (poisoned > 0n) return `Its effect may be a poisoned entry of ${name}.`;
+    if (oldestPendingTime !== undefined && timestampMs(oldestPendingTime) <= untilMs)
+      return `Its effect may be in ${name}, which is behind.`;
+  }
+  const limitMs = Math.min(STORING_BEHIND_MS, Date.now() - untilMs);
+  for (const { lag, oldestAge } of (await admin.consumers.listConsumers({})).consumers) {
+    if (lag !== 0n && (oldestAge === undefined || durationMs(oldestAge) >= limitMs))
+      return "Its effect may be in the event log, because storing is behind.";
+  }
+  const query = { filter: `time >= "${since}"`, unresolved: true, pageSize: 1 };
+  const { deadLetters } = await admin.deadLetters.listDeadLetters(query);
+  return deadLetters.length > 0 ? "Its effect may be an unresolved dead letter." : undefined;
+}
+
+/** Names an erased event that may have been an expected effect. An erasure removes the link to the cause. */
+export async function findErased(
+  client: WeirClient,
+  since: string,
+  expect: string,
+): Promise<string | undefined> {
+  // No filter selects erased events, but few others lack all of these attributes.
+  const filter = `receive_time >= "${since}" -subject:* -datacontenttype:* -ext.causationid:*`;
+  for await (const event of client.events({ filter, pageSize: 500 })) {
+    if (mayHaveMatched(event, expect)) return `Its effect may be ${event.name}, which was erased.`;
+  }
+  return undefined;
+}
+
+/** Whether an event was erased, and may have matched a filter before that. */
+export function mayHaveMatched({ eraseTime, cloudEvent }: Event, filter: string): boolean {
+  return eraseTime !== undefined && mayMatchType(filter, cloudEvent!.type, [cloudEvent!.source]);
+}
