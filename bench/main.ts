@@ -24,6 +24,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   store: () => import("./pipeline/store.ts"),
   tail: () => import("./tail/run.ts"),
   tenants: () => import("./deliveries/tenants.ts"),
+  verify: () => import("./deliveries/verify.ts"),
   wal: () => import("./pipeline/wal.ts"),
   week: () => import("./search/week.ts"),
 };
