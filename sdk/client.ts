@@ -19,7 +19,7 @@ import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
-import { checkSchemas, type SchemaOptions } from "./schemas/schema.ts";
+import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 import type { TailOptions } from "./tail/follow.ts";
 import type { WeirTenantClient } from "./tenants.ts";
 import { isWorkerd, isWorkerdGlobalScope } from "./workerd.ts";
@@ -150,17 +150,16 @@ export function createWeirClient<Events = unknown>(
 /** Without `Events`, `type` and `data` are not checked. */
 export function createWeirClient(options: ClientOptions): WeirClient;
 export function createWeirClient(options: ClientOptions & SchemaOptions): WeirClient {
-  const { schemas } = options;
-  checkSchemas(schemas);
+  checkSchemaOptions(options);
   const transport = createTransport(options);
   const ingest = createClient(IngestService, transport);
   const search = createClient(SearchService, transport);
-  const publisher = (publisherOptions?: PublisherOptions, checkedSchemas?: typeof schemas): Publisher => {
+  const publisher = (publisherOptions?: PublisherOptions, schemaOptions?: SchemaOptions): Publisher => {
     if (isWorkerdGlobalScope())
       throw new TypeError(
         "Requests cannot share a publisher on workerd. Publish, or create the publisher, in the handler.",
       );
-    return createPublisher(ingest, publisherOptions, typeof options.token === "function", checkedSchemas);
+    return createPublisher(ingest, publisherOptions, typeof options.token === "function", schemaOptions);
   };
   const delivery = loadOnce(async () =>
     (await import("./deliveries.ts")).createWeirDeliveryClient<unknown>(options),
@@ -188,24 +187,24 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
     ingest,
     search,
     events,
-    publisher: (publisherOptions) => publisher(publisherOptions, schemas),
+    publisher: (publisherOptions) => publisher(publisherOptions, options),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS });
       // Only calls from one run of synchronous code are sure to belong to one request.
       if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));
-      return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event, schemas), publishOptions));
+      return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event, options), publishOptions));
     },
     async get(name, callOptions = {}) {
       if (typeof name !== "string") throw new TypeError("name must be a string");
       checkKeys(callOptions, CALL_KEYS);
-      return toParsedEvent((await search.getEvent({ name }, callOptions)).event!, schemas);
+      return toParsedEvent((await search.getEvent({ name }, callOptions)).event!, options);
     },
     async *list(query = {}, callOptions = {}) {
       checkKeys(query, LIST_KEYS);
       checkKeys(callOptions, CALL_KEYS);
       for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
-        yield toParsedEvent(event, query.withData ? schemas : undefined);
+        yield toParsedEvent(event, query.withData ? options : undefined);
     },
     tail: (tailOptions = {}) =>
       lazyTail(

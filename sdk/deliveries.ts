@@ -5,7 +5,7 @@ import { withoutTracing } from "./deliveries/tracing.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
-import { checkSchemas, type SchemaOptions } from "./schemas/schema.ts";
+import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 
 export { DeliveryService, SubscriptionService };
 export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
@@ -71,8 +71,7 @@ export function createWeirDeliveryClient<Events = unknown>(
 /** Without `Events`, `type` and `data` are not checked. */
 export function createWeirDeliveryClient(options: ClientOptions): WeirDeliveryClient;
 export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions): WeirDeliveryClient {
-  const { schemas } = options;
-  checkSchemas(schemas);
+  checkSchemaOptions(options);
   const transport = createTransport(options);
   return {
     subscriptions: createClient(SubscriptionService, transport),
@@ -81,7 +80,7 @@ export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions)
       consume(
         createClient(DeliveryService, withoutTracing(transport)),
         name,
-        withSchemas(handler, schemas),
+        withSchemas(handler, options),
         consumeOptions,
         typeof options.token === "function",
       ),

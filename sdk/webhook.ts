@@ -1,7 +1,7 @@
 import { checkKeys } from "./check-keys.ts";
 import type { PlainEvent } from "./cloudevents/plain-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
-import { checkSchemas, type SchemaOptions } from "./schemas/schema.ts";
+import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "./schemas/schema.ts";
 import { readEvent, readTemplateOutput } from "./webhook/content.ts";
 import { type IncomingWebhook, readBody, readHeaders } from "./webhook/request.ts";
 import { checkSignature, importKey, readSigned } from "./webhook/signature.ts";
@@ -69,13 +69,13 @@ export async function verifyWebhook(
   options: (VerifyOptions | VerifyTemplateOptions) & SchemaOptions,
 ): Promise<WebhookEvent | TemplateWebhook> {
   if (typeof options !== "object") throw new TypeError("Pass the secret as an option: { secret }.");
-  checkKeys(options, ["secret", "format", "toleranceMs", "maxBodyBytes", "schemas"]);
+  checkKeys(options, ["secret", "format", "toleranceMs", "maxBodyBytes", ...SCHEMA_KEYS]);
   const { secret, format = "structured", toleranceMs = 300_000, maxBodyBytes = 32 * 1024 * 1024 } = options;
   if (!FORMATS.includes(format)) throw new TypeError(`format must be one of ${FORMATS.join(", ")}.`);
   if (!(toleranceMs > 0 && maxBodyBytes > 0))
     throw new TypeError("toleranceMs and maxBodyBytes must be positive numbers.");
   const { schemas } = options;
-  checkSchemas(schemas);
+  checkSchemaOptions(options);
   if (schemas !== undefined && (format === "template" || format === "thin"))
     throw new TypeError(`Leave out schemas, because the format "${format}" does not carry the event's data.`);
   const keys = await Promise.all([secret].flat().map(importKey));
@@ -90,5 +90,5 @@ export async function verifyWebhook(
   if (schemas === undefined) return event;
   // Loaded here, so that a receiver without schemas loads no other package.
   const { parseData, requireFit } = await import("./schemas/data.ts");
-  return requireFit(parseData(event, schemas));
+  return requireFit(parseData(event, options));
 }

@@ -8,7 +8,7 @@ import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { encodeData } from "../schemas/data.ts";
 import { lossOf, stringifyData, warnOfLosses } from "../schemas/json.ts";
-import { checkSchemas, type SchemaOptions } from "../schemas/schema.ts";
+import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 import { type ReceivedEvent, withCause } from "./received-event.ts";
 import type { TypedEvent } from "./typed-event.ts";
 
@@ -97,10 +97,9 @@ export function cloudEvent<Events>(
 export function cloudEvent(init: CloudEventInit): CloudEvent;
 export function cloudEvent(init: CloudEventInit, options?: SchemaOptions): CloudEvent {
   // `inits.map(cloudEvent)` passes an index.
-  if (typeof options === "object") checkKeys(options, ["schemas"]);
-  const schemas = options?.schemas;
-  checkSchemas(schemas);
-  const { data, datacontenttype } = encodePayload(encodeData(init, schemas));
+  if (typeof options === "object") checkKeys(options, SCHEMA_KEYS);
+  checkSchemaOptions(options ?? {});
+  const { data, datacontenttype } = encodePayload(encodeData(init, options));
   const attributes: [name: string, value: { attr: Attribute }][] = [
     ["time", { attr: timeAttribute(init.time) }],
   ];

@@ -5,7 +5,7 @@ import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event, type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { encodeData, parseData } from "../schemas/data.ts";
-import type { EventSchemas } from "../schemas/schema.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf, type ExtensionValue } from "./cloud-event.ts";
 import { type PlainPayload, textPayload } from "./plain-payload.ts";
 
@@ -69,7 +69,7 @@ const KEYS = [
 ];
 
 /** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
-export function fromNewEvent(event: NewEvent, schemas?: EventSchemas): CloudEvent {
+export function fromNewEvent(event: NewEvent, options?: SchemaOptions): CloudEvent {
   checkKeys(event, KEYS);
   const { id = randomUuid(), time = new Date(), data } = event;
   for (const [name, value] of Object.entries({ id, source: event.source, type: event.type })) {
@@ -83,7 +83,7 @@ export function fromNewEvent(event: NewEvent, schemas?: EventSchemas): CloudEven
     ),
   );
   return cloudEvent(
-    encodeData({ ...event, id, time, extensions, data: data as CloudEventInit["data"] }, schemas),
+    encodeData({ ...event, id, time, extensions, data: data as CloudEventInit["data"] }, options),
   );
 }
 
@@ -117,17 +117,17 @@ export function toPlainEvent<Data = unknown>(event: Event): PlainEvent<Data> {
 }
 
 /** Like `toPlainEvent`, with the data parsed by its type's schema, or with `dataError` if it does not fit. */
-export function toParsedEvent<Data>(event: Event, schemas: EventSchemas | undefined): PlainEvent<Data> {
-  return parseData(toPlainEvent<Data>(event), schemas, typeUrlOf(event.cloudEvent!));
+export function toParsedEvent<Data>(event: Event, options: SchemaOptions | undefined): PlainEvent<Data> {
+  return parseData(toPlainEvent<Data>(event), options, typeUrlOf(event.cloudEvent!));
 }
 
 /** The `dataError` that a reader would get for an event that is yet to be sent. */
-export function dataErrorOf(event: CloudEvent, schemas: EventSchemas | undefined): string | undefined {
-  if (schemas?.[event.type] === undefined) return undefined;
+export function dataErrorOf(event: CloudEvent, options: SchemaOptions | undefined): string | undefined {
+  if (options?.schemas?.[event.type] === undefined) return undefined;
   const datacontenttype = attributeOf(event, "datacontenttype");
   const text = event.data.case === "binaryData" ? decodeUtf8(event.data.value) : undefined;
   const payload = text === undefined ? payloadOf(event) : textPayload(text, datacontenttype);
-  return parseData({ type: event.type, datacontenttype, ...payload }, schemas, typeUrlOf(event)).dataError;
+  return parseData({ type: event.type, datacontenttype, ...payload }, options, typeUrlOf(event)).dataError;
 }
 
 /** The type of the message in an event's `proto_data`, if it has one. */

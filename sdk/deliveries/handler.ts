@@ -4,7 +4,7 @@ import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
 import { parseData, requireFit } from "../schemas/data.ts";
-import type { EventSchemas } from "../schemas/schema.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
 import { traceAttempt } from "./tracing.ts";
 
 /** The delivery that a handler is working on. */
@@ -31,12 +31,12 @@ export type ConsumeHandler<Data = unknown, Events = unknown> = (
 /** Gives a handler parsed data. An event that does not fit its schema fails the attempt, without reaching the handler. */
 export function withSchemas<Data>(
   handler: ConsumeHandler<Data>,
-  schemas: EventSchemas | undefined,
+  options: SchemaOptions,
 ): ConsumeHandler<Data> {
   // Wrapping anything but a function would hide it from the checks of `consume`.
-  if (schemas === undefined || typeof handler !== "function") return handler;
+  if (options.schemas === undefined || typeof handler !== "function") return handler;
   return (event, delivery) =>
-    handler(requireFit(parseData(event, schemas, typeUrlOf(delivery.message.cloudEvent!))), delivery);
+    handler(requireFit(parseData(event, options, typeUrlOf(delivery.message.cloudEvent!))), delivery);
 }
 
 /** The application's code for one delivery, bound to the event's trace context. */

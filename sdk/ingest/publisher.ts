@@ -4,7 +4,7 @@ import { type Client } from "@connectrpc/connect";
 import { createAbortListeners } from "./abort-listeners.ts";
 import { attributeOf, isWellFormed } from "../cloudevents/cloud-event.ts";
 import { dataErrorOf } from "../cloudevents/plain-event.ts";
-import type { EventSchemas } from "../schemas/schema.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { BatchCreateEventsRequestSchema, type IngestService } from "../gen/weir/v1/ingest_pb.ts";
@@ -77,13 +77,13 @@ export interface Publisher extends AsyncDisposable {
 
 /**
  * Creates a publisher. The client's transport must use binary protobuf. `hasFreshTokens` means that each call gets a
- * new token. An event that does not fit `schemas` is refused. Throws a RangeError for an invalid limit.
+ * new token. An event that does not fit its schema is refused. Throws a RangeError for an invalid limit.
  */
 export function createPublisher(
   ingest: Client<typeof IngestService>,
   options: PublisherOptions = {},
   hasFreshTokens = false,
-  schemas?: EventSchemas,
+  schemaOptions?: SchemaOptions,
 ): Publisher {
   const { batchEvents = 256, batchBytes = 1_000_000, lingerMs = 5, timeoutMs = 120_000 } = options;
   const { bufferEvents = 10_000, bufferBytes = 2 ** 25, onFull = "wait", onRefused, signal: stop } = options;
@@ -159,7 +159,7 @@ export function createPublisher(
   return {
     publish(event, { signal } = {}) {
       const receipt = new Promise<Receipt>((resolve, reject) => {
-        const encoded = encode(event, schemas);
+        const encoded = encode(event, schemaOptions);
         if (encoded instanceof PublishError) {
           reject(encoded);
           report(encoded);
@@ -206,13 +206,13 @@ export function createPublisher(
 
 function encode(
   event: CloudEvent,
-  schemas: EventSchemas | undefined,
+  schemaOptions: SchemaOptions | undefined,
 ): Pick<Entry, "key" | "request" | "bytes"> | PublishError {
   try {
     if (event.attributes === undefined) throw new TypeError("a publisher takes the result of cloudEvent()");
     if (!isWellFormed(event))
       throw new TypeError("it contains a lone surrogate, which is not valid in UTF-8");
-    const dataError = dataErrorOf(event, schemas);
+    const dataError = dataErrorOf(event, schemaOptions);
     if (dataError !== undefined)
       return new PublishError(event, { reason: "SCHEMA_MISMATCH", outcome: "refused", text: dataError });
     const request = toBinary(

@@ -24,7 +24,7 @@ import { CreateEventResponseSchema } from "../gen/weir/v1/ingest_pb.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { checkWellFormed } from "../rpc/transport.ts";
 import { parseData } from "../schemas/data.ts";
-import { checkSchemas, type EventSchemas, type SchemaOptions } from "../schemas/schema.ts";
+import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 import { plainEventOf } from "../webhook/content.ts";
 import { PublishError } from "./publish-error.ts";
 import type { Publisher, PublisherOptions } from "./publisher.ts";
@@ -58,9 +58,8 @@ export function createTestClient<Events = unknown>(
 /** Without `Events`, `type` and `data` are not checked. */
 export function createTestClient(options?: TestClientOptions): TestClient;
 export function createTestClient(options: TestClientOptions & SchemaOptions = {}): TestClient {
-  checkKeys(options, ["limits", "schemas"]);
-  const { schemas } = options;
-  checkSchemas(schemas);
+  checkKeys(options, ["limits", ...SCHEMA_KEYS]);
+  checkSchemaOptions(options);
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   checkKeys(limits, Object.keys(DEFAULT_LIMITS));
   const published: PlainEvent[] = [];
@@ -72,7 +71,7 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     const [violation, ...further] = checkDecoded(decoded, now, limits);
     if (violation !== undefined || !decoded.ok) throw rejection([violation!, ...further]);
     const event = { ...plainEventOf(decoded.value), receiveTime: new Date(now).toISOString() };
-    published.push(parseData(event, schemas, typeUrlOf(message)));
+    published.push(parseData(event, options, typeUrlOf(message)));
     return create(ReceiptSchema, {
       name: event.name,
       partitionKey: partitionKey(decoded.value),
@@ -86,11 +85,11 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
   return {
     ...client,
     published,
-    publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions, schemas),
+    publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions, options),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
       return toPlainReceipt(
-        await createImmediatePublisher(accept).publish(fromNewEvent(event, schemas), publishOptions),
+        await createImmediatePublisher(accept).publish(fromNewEvent(event, options), publishOptions),
       );
     },
     ingest: {
@@ -107,7 +106,7 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
 function createImmediatePublisher(
   accept: (event: CloudEvent) => Receipt,
   { onRefused, signal: stop }: PublisherOptions = {},
-  schemas?: EventSchemas,
+  schemaOptions?: SchemaOptions,
 ): Publisher {
   let isClosed = false;
   const close = async (): Promise<void> => void (isClosed = true);
@@ -117,7 +116,7 @@ function createImmediatePublisher(
       throw new PublishError(event, { reason: "CANCELLED", outcome, text: "the signal was already aborted" });
     if (isClosed)
       throw new PublishError(event, { reason: "CLOSED", outcome, text: "the publisher is closed" });
-    const dataError = dataErrorOf(event, schemas);
+    const dataError = dataErrorOf(event, schemaOptions);
     if (dataError !== undefined)
       throw new PublishError(event, { reason: "SCHEMA_MISMATCH", outcome, text: dataError });
     try {

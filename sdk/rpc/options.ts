@@ -1,4 +1,5 @@
 import type { Transport } from "@connectrpc/connect";
+import { SCHEMA_KEYS } from "../schemas/schema.ts";
 
 /** Options shared by all Weir clients. */
 export interface WeirClientOptions {
@@ -27,7 +28,7 @@ export type ClientOptions =
   | WeirClientOptions
   | (Partial<WeirClientOptions> & { readonly transport: Transport });
 
-const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport", "schemas"];
+const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport", ...SCHEMA_KEYS];
 const reportedKeys = new Set<string>();
 
 /**

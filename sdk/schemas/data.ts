@@ -1,10 +1,11 @@
 import { base64Decode } from "@bufbuild/protobuf/wire";
 import { essenceOf, isJsonMediaType } from "../../core/cloudevents/media-type.ts";
 import type { PlainPayload } from "../cloudevents/plain-payload.ts";
-import { stringifyData, summarize, warnOfLosses } from "./json.ts";
-import { childPath } from "./path.ts";
+import { stringifyData, warnOfLosses } from "./json.ts";
+import { type Misreading, reportMisreadings } from "./misreadings.ts";
 import { readBinary, readProtoJson, writeProtoJson } from "./protobuf.ts";
-import type { EventSchema, EventSchemas, StandardSchema } from "./schema.ts";
+import type { EventSchema, SchemaOptions } from "./schema.ts";
+import { readStandard } from "./standard.ts";
 
 interface Content extends PlainPayload<unknown> {
   readonly type: string;
@@ -15,9 +16,9 @@ interface Content extends PlainPayload<unknown> {
  * If the event's type has a schema, returns the event with its data as JSON text that the schema can read back. Throws
  * a TypeError with the path of a mistake.
  */
-export function encodeData<Event extends Content>(event: Event, schemas: EventSchemas | undefined): Event {
+export function encodeData<Event extends Content>(event: Event, options: SchemaOptions = {}): Event {
   const { type, data, datacontenttype = "application/json" } = event;
-  const schema = schemaOf(type, schemas);
+  const schema = schemaOf(type, options);
   if (schema === undefined) return event;
   if (!isJsonMediaType(datacontenttype))
     throw new TypeError(`"${type}" has a schema, so its data is sent as JSON. Leave out datacontenttype.`);
@@ -25,8 +26,11 @@ export function encodeData<Event extends Content>(event: Event, schemas: EventSc
   let dataJson: string | undefined;
   try {
     if (data !== undefined)
-      dataJson = "~standard" in schema ? stringifyData(data, losses) : writeProtoJson(schema, data, losses);
-    read(schema, { type, ...(dataJson !== undefined && { dataJson, data: JSON.parse(dataJson) }) });
+      dataJson =
+        "~standard" in schema
+          ? stringifyData(data, losses, { allowBigInt: true })
+          : writeProtoJson(schema, data, losses, options.registry);
+    read(schema, { type, ...(dataJson !== undefined && { dataJson, data: JSON.parse(dataJson) }) }, options);
   } catch (cause) {
     throw new TypeError(
       `The data of "${type}", as JSON, does not fit its schema. ${(cause as Error).message}`,
@@ -44,14 +48,14 @@ export function encodeData<Event extends Content>(event: Event, schemas: EventSc
  */
 export function parseData<Event extends Content>(
   event: Event,
-  schemas: EventSchemas | undefined,
+  options: SchemaOptions = {},
   typeUrl?: string,
 ): Event {
-  const schema = schemaOf(event.type, schemas);
+  const schema = schemaOf(event.type, options);
   if (schema === undefined) return event;
   try {
     const { dataText: _text, dataBase64: _bytes, ...rest } = event;
-    return { ...rest, data: read(schema, event, typeUrl) } as Event;
+    return { ...rest, data: read(schema, event, options, typeUrl) } as Event;
   } catch (error) {
     const { data: _data, ...rest } = event;
     return {
@@ -67,20 +71,25 @@ export function requireFit<Event extends Content>(event: Event): Event {
   return event;
 }
 
-function schemaOf(type: string, schemas: EventSchemas | undefined): EventSchema | undefined {
+function schemaOf(type: string, { schemas }: SchemaOptions): EventSchema | undefined {
   return schemas !== undefined && Object.hasOwn(schemas, type) ? schemas[type] : undefined;
 }
 
-function read(schema: EventSchema, content: Content, typeUrl?: string): unknown {
+function read(schema: EventSchema, content: Content, options: SchemaOptions, typeUrl?: string): unknown {
   const { data, dataJson, dataText, dataBase64 } = content;
   const isNotJson = (dataText ?? dataBase64) !== undefined;
   if ("~standard" in schema) {
     if (isNotJson) throw new Error("data: expected JSON");
-    return validate(schema, data);
+    return readStandard(schema, data, dataJson);
   }
   if (typeUrl !== undefined && typeUrl.split("/").at(-1) !== schema.typeName)
     throw new Error(`data: expected ${schema.typeName}, got ${typeUrl}`);
-  if (dataJson !== undefined) return readProtoJson(schema, dataJson);
+  if (dataJson !== undefined) {
+    const found: Misreading[] = [];
+    const message = readProtoJson(schema, dataJson, found, options.registry);
+    reportMisreadings(content.type, found, options.strict === true);
+    return message;
+  }
   if (typeUrl === undefined && !isBinary(content))
     throw new Error(isNotJson ? "data: expected JSON or application/protobuf" : "data: missing");
   // A binary payload arrives as text if it happens to be valid UTF-8.
@@ -95,21 +104,4 @@ function isBinary({ datacontenttype, dataText = "", dataBase64 }: Content): bool
     return /\b(?:proto|protobuf|octet-stream)$/.test(essenceOf(datacontenttype));
   // Plain words can be a valid message too, all of whose fields are unknown.
   return dataBase64 !== undefined || /\p{Cc}/u.test(dataText);
-}
-
-function validate(schema: StandardSchema, json: unknown): unknown {
-  const result = schema["~standard"].validate(json);
-  if ("then" in result) {
-    result.catch(() => {});
-    // zod also returns a promise if a synchronous transform throws.
-    throw new Error(
-      "The schema is asynchronous, or one of its functions threw. It must return its result at once.",
-    );
-  }
-  if (!result.issues) return result.value;
-  const issues = Array.from(result.issues, ({ path = [], message }) => {
-    const keys = Array.from(path, (each) => (typeof each === "object" ? each.key : each));
-    return `${keys.reduce(childPath, "data")}: ${message}`;
-  });
-  throw new Error(summarize(issues, "; "));
 }

@@ -1,3 +1,4 @@
+import { integerToJson } from "./integers.ts";
 import { childPath, classOf } from "./path.ts";
 
 const MAX_NAMED = 10;
@@ -8,18 +9,23 @@ const warnedTypes = new Set<string>();
 
 /**
  * Returns `JSON.stringify(data)`, and adds to `losses` a sentence for each value that it misrepresents. If it cannot write
- * a value at all, this throws a TypeError with the path and the remedy.
+ * a value at all, this throws a TypeError with the path and the remedy. `allowBigInt` is for data whose schema can
+ * read a bigint back.
  */
-export function stringifyData(data: unknown, losses: string[]): string {
+export function stringifyData(
+  data: unknown,
+  losses: string[],
+  { allowBigInt = false }: { readonly allowBigInt?: boolean } = {},
+): string {
   let text: string;
   try {
-    text = JSON.stringify(data);
+    text = JSON.stringify(data, allowBigInt ? replaceBigInt : undefined);
   } catch (cause) {
-    if ((cause as Error | undefined)?.name === "TypeError") findLosses(data, losses);
+    if ((cause as Error | undefined)?.name === "TypeError") findLosses(data, losses, allowBigInt);
     if (losses.length === 0) throw cause;
     throw new TypeError(`The data cannot be sent as JSON. ${summarize(losses)}`, { cause });
   }
-  findLosses(data, losses);
+  findLosses(data, losses, allowBigInt);
   return text;
 }
 
@@ -37,11 +43,16 @@ export function summarize(problems: readonly string[], separator = " "): string 
   return problems.slice(0, MAX_NAMED).join(separator) + more;
 }
 
-function findLosses(data: unknown, losses: string[]): void {
+function replaceBigInt(_key: string, value: unknown): unknown {
+  return typeof value === "bigint" ? integerToJson(String(value)) : value;
+}
+
+function findLosses(data: unknown, losses: string[], allowBigInt: boolean): void {
   const parents: unknown[] = [];
   // This runs for every event, so a path becomes text only if it is reported.
   const keys: PropertyKey[] = [];
   function visit(value: unknown): void {
+    if (allowBigInt && typeof value === "bigint") return;
     const isObject = typeof value === "object" && value !== null;
     const loss = isObject && parents.includes(value) ? "a circular reference: remove it" : lossOf(value);
     if (loss !== undefined) losses.push(`${keys.reduce(childPath, "data")} is ${loss}.`);
@@ -61,7 +72,7 @@ function findLosses(data: unknown, losses: string[]): void {
 export function lossOf(value: unknown): string | undefined {
   if (typeof value === "number" && !Number.isFinite(value)) return `${value}: send a finite number or null`;
   if (typeof value === "bigint" && !("toJSON" in BigInt.prototype))
-    return "a BigInt: convert it to a string or a number, or add the type's Protobuf schema to the option schemas";
+    return "a BigInt: convert it to a string or a number, or add the type's schema to the option schemas";
   if (typeof value !== "object" || value === null) return undefined;
   if ("toJSON" in value)
     return classOf(value) === "Date" && Number.isNaN(Number(value))

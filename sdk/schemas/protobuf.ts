@@ -7,35 +7,84 @@ import {
   type JsonValue,
   type Message,
   type Registry,
+  ScalarType,
   toJson,
 } from "@bufbuild/protobuf";
-import { parseWithExactInt64, withInt64AsNumbers } from "./int64.ts";
+import {
+  digitsOf,
+  findLargeNumbers,
+  integerToJson,
+  parseWithQuotedNumbers,
+  rejectRounded,
+  roundedValuesOf,
+} from "./integers.ts";
 import { checkInit } from "./message-init.ts";
+import { checkEnumName, checkUnknownMembers, type Misreading } from "./misreadings.ts";
 import { childPath, classOf } from "./path.ts";
+import { type Container, keyOf, pathOf, walkProtoJson } from "./walk.ts";
 
 // Each exported function throws an Error whose message begins with the path of the mistake.
 
 const MAX_PATH_DEPTH = 16;
-const registries = new WeakMap<DescMessage, Registry>();
+const NO_TYPES = createRegistry();
+const registries = new WeakMap<Registry, WeakMap<DescMessage, Registry>>();
 
 /**
  * Writes what `create` takes as ProtoJSON that filters can match: with default values, and with safe 64-bit integers as
  * numbers. Adds a sentence to `losses` for each member that is not a field.
  */
-export function writeProtoJson(schema: DescMessage, init: unknown, losses: string[]): string {
-  checkInit(schema, init, "data", losses);
-  const options = { alwaysEmitImplicit: true, registry: registryOf(schema) };
+export function writeProtoJson(
+  schema: DescMessage,
+  init: unknown,
+  losses: string[],
+  extraTypes?: Registry,
+): string {
+  const registry = registryOf(schema, extraTypes);
+  checkInit(schema, init, "data", { losses, registry });
   const json = withErrorPath(init, (part) =>
-    toJson(schema, create(schema, part as Record<string, unknown>), options),
+    toJson(schema, create(schema, part as Record<string, unknown>), { alwaysEmitImplicit: true, registry }),
   );
-  return JSON.stringify(withInt64AsNumbers(schema, json, options.registry));
+  return JSON.stringify(
+    walkProtoJson(schema, json, registry, {
+      value: ({ scalar }, value) => (isInt64(scalar) ? integerToJson(String(value)) : value),
+    }),
+  );
 }
 
-/** Reads ProtoJSON. It ignores unknown fields, and never rounds a 64-bit integer. */
-export function readProtoJson(schema: DescMessage, text: string): Message {
-  const options = { ignoreUnknownFields: true, registry: registryOf(schema) };
-  const json = parseWithExactInt64(schema, text, options.registry);
-  return withErrorPath(json, (part) => fromJson(schema, part as JsonValue, options));
+/** Reads ProtoJSON, and never rounds an integer. It skips what the schema lacks, and adds to `found` where that may matter. */
+export function readProtoJson(
+  schema: DescMessage,
+  text: string,
+  found: Misreading[],
+  extraTypes?: Registry,
+): Message {
+  const registry = registryOf(schema, extraTypes);
+  let withQuotedNumbers: unknown;
+  let rounded: ReadonlySet<unknown> | undefined;
+  const json = walkProtoJson(schema, JSON.parse(text), registry, {
+    unknown: (...args) => checkUnknownMembers(...args, found),
+    value(type, value, steps) {
+      if (isInt64(type.scalar)) {
+        // ProtoJSON allows 9007199254740993, which `JSON.parse` rounds, and "1e3", which protobuf-es rejects.
+        if (typeof value === "number" && !Number.isSafeInteger(value)) {
+          withQuotedNumbers ??= parseWithQuotedNumbers(text, () => true);
+          value = steps.reduce((parent, step) => (parent as Container)[keyOf(step)], withQuotedNumbers);
+        }
+        return typeof value === "string" ? (digitsOf(value) ?? value) : value;
+      }
+      if (type.enum !== undefined && typeof value === "string") checkEnumName(type.enum, value, steps, found);
+      const isFloat = type.scalar === ScalarType.DOUBLE || type.scalar === ScalarType.FLOAT;
+      // The numbers in a Struct or Value are doubles too.
+      if (isFloat || (type.message !== undefined && typeof value !== "string")) {
+        rounded ??= roundedValuesOf(findLargeNumbers(text));
+        if (rounded.size > 0) rejectRounded(isFloat ? Number(value) : value, pathOf(steps), rounded);
+      }
+      return value;
+    },
+  });
+  return withErrorPath(json, (part) =>
+    fromJson(schema, part as JsonValue, { ignoreUnknownFields: true, registry }),
+  );
 }
 
 /** Reads the binary format. */
@@ -43,14 +92,20 @@ export function readBinary(schema: DescMessage, bytes: Uint8Array): Message {
   return withErrorPath(bytes, () => fromBinary(schema, bytes));
 }
 
-/** The types that an `Any` can hold: those of the message's file, and of all that it imports. */
-function registryOf(schema: DescMessage): Registry {
-  if (!registries.has(schema)) {
+function isInt64(scalar: ScalarType | undefined): boolean {
+  return scalar !== undefined && ScalarType[scalar].endsWith("64");
+}
+
+/** The known extensions and types of an `Any`: those of the message's file, of all that it imports, and the extra ones. */
+function registryOf(schema: DescMessage, extraTypes: Registry = NO_TYPES): Registry {
+  if (!registries.has(extraTypes)) registries.set(extraTypes, new WeakMap());
+  const bySchema = registries.get(extraTypes)!;
+  if (!bySchema.has(schema)) {
     const files = new Set([schema.file]);
     for (const { dependencies } of files) for (const file of dependencies) files.add(file);
-    registries.set(schema, createRegistry(...files));
+    bySchema.set(schema, createRegistry(...files, extraTypes));
   }
-  return registries.get(schema)!;
+  return bySchema.get(schema)!;
 }
 
 /** The errors of protobuf-es have no path. So this looks for the smallest part of the value that fails in the same way. */
@@ -72,7 +127,8 @@ function withErrorPath<T>(value: unknown, convert: (value: unknown) => T): T {
       /^cannot \w+ field \S+ \w+ JSON: (?:list item #\d+: )?/,
       "",
     );
-    throw new Error(`${keys.reduce(childPath, "data")}: ${message}`, { cause });
+    const advice = message.endsWith("not in the type registry") ? ". Add it to the option registry." : "";
+    throw new Error(`${keys.reduce(childPath, "data")}: ${message}${advice}`, { cause });
   }
 }
 

@@ -1,4 +1,4 @@
-import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import type { DescMessage, MessageInitShape, MessageShape, Registry } from "@bufbuild/protobuf";
 
 /** The part of https://standardschema.dev that the SDK uses. The schemas of zod, Valibot and ArkType have it. */
 export interface StandardSchema<Input = unknown, Output = unknown> {
@@ -24,11 +24,21 @@ export type EventSchema = DescMessage | StandardSchema;
 /** Maps event types to their schemas. Check a map with `satisfies`, because a type annotation would hide its types. */
 export type EventSchemas = Readonly<Record<string, EventSchema>>;
 
-/** The option from which `Events` is inferred. */
+/** How data is written and read. `Events` is inferred from `schemas`, without which the other options have no effect. */
 export interface SchemaOptions<Events = unknown> {
   /** Validates the data of these event types when it is sent, and parses it when it is read. Other types pass unchanged. */
   readonly schemas?: (Events & EventSchemas) | undefined;
+  /**
+   * An event does not fit its Protobuf schema if it has an unknown name of an enum value, or a field that seems to have been
+   * renamed. By default it is read without that value, with a warning. An added field alone always fits.
+   */
+  readonly strict?: boolean | undefined;
+  /** Extensions, and types that an `Any` can hold, besides those of a message's own file and its imports. */
+  readonly registry?: Registry | undefined;
 }
+
+/** The keys of {@link SchemaOptions}. */
+export const SCHEMA_KEYS = ["schemas", "strict", "registry"] as const;
 
 /** The data that is published with a schema. A type that is not a schema stands for itself. */
 export type InputOf<T> = T extends DescMessage
@@ -43,6 +53,16 @@ export type OutputOf<T> = T extends DescMessage
   : T extends StandardSchema<unknown, infer Output>
     ? Output
     : T;
+
+/** Throws a TypeError for an invalid option. */
+export function checkSchemaOptions({ schemas, strict, registry }: SchemaOptions): void {
+  if (schemas === undefined) return;
+  checkSchemas(schemas);
+  if (strict !== undefined && typeof strict !== "boolean")
+    throw new TypeError("strict must be true or false");
+  if (registry !== undefined && registry?.kind !== "registry")
+    throw new TypeError("registry must be the result of createRegistry from @bufbuild/protobuf");
+}
 
 /** Throws a TypeError unless the value is a map of schemas, or undefined. */
 export function checkSchemas(schemas: unknown): asserts schemas is EventSchemas | undefined {

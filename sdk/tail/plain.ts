@@ -25,7 +25,7 @@ export function createPlainTail<Data>(
 ): PlainTail<Data> {
   checkKeys(options, TAIL_KEYS);
   const tail = createWeirTailClient(client).tail(options);
-  const schemas = options.withData ? client.schemas : undefined;
+  const schemaOptions = options.withData ? client : undefined;
   return {
     get cursor() {
       return tail.cursor;
@@ -35,7 +35,7 @@ export function createPlainTail<Data>(
       return {
         async next() {
           const next = await iterator.next();
-          return next.done === true ? next : { value: toParsedEvent<Data>(next.value, schemas) };
+          return next.done === true ? next : { value: toParsedEvent<Data>(next.value, schemaOptions) };
         },
         async return() {
           await iterator.return?.();

@@ -6,7 +6,7 @@ import { checkKeys } from "../check-keys.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
-import { checkSchemas, type SchemaOptions } from "../schemas/schema.ts";
+import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 import { importKey, signedContent } from "./signature.ts";
 
 /** Options of {@link signWebhook}. */
@@ -51,8 +51,8 @@ export async function signWebhook(
   event: NewEvent,
   options: SignOptions & SchemaOptions,
 ): Promise<SignedWebhook<unknown>> {
-  checkKeys(options, ["secret", "format", "template", "webhookId", "schemas"]);
-  checkSchemas(options.schemas);
+  checkKeys(options, ["secret", "format", "template", "webhookId", ...SCHEMA_KEYS]);
+  checkSchemaOptions(options);
   const { secret, format = "structured", template, webhookId = `msg_${crypto.randomUUID()}` } = options;
   if (!WEBHOOK_FORMATS.includes(format))
     throw new TypeError(`format must be one of ${WEBHOOK_FORMATS.join(", ")}.`);
@@ -66,7 +66,7 @@ export async function signWebhook(
 
   const encoder = createEncoder({ format, template });
   const content = encoder.ok
-    ? encoder.value({ event: decodeMessage(fromNewEvent(event, options.schemas)), acceptTime: Date.now() })
+    ? encoder.value({ event: decodeMessage(fromNewEvent(event, options)), acceptTime: Date.now() })
     : encoder;
   if (!content.ok) throw new TypeError(content.violations[0].description);
   const { headers, body } = content.value;

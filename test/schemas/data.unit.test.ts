@@ -1,7 +1,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { anyPack, DurationSchema } from "@bufbuild/protobuf/wkt";
 import { createRouterTransport } from "@connectrpc/connect";
-import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 
 import { compileSchema } from "#json-schema/compile.ts";
@@ -12,6 +12,7 @@ import { recordEvent } from "../../sdk/outbox.ts";
 import { createTestClient, signWebhook } from "../../sdk/testing.ts";
 import { verifyWebhook } from "../../sdk/webhook.ts";
 import { compileOrder } from "./order.ts";
+import { captureWarnings } from "./warnings.ts";
 
 const Order = compileOrder();
 const Item = Order.field["items"]!.message!;
@@ -37,13 +38,6 @@ async function receive(type: string, data: CloudEventInit["data"], datacontentty
   const weir = createTestClient({ schemas });
   await weir.ingest.createEvent({ event: cloudEvent({ ...BASE, type, data, datacontenttype }) });
   return weir.published[0]!;
-}
-
-function captureWarnings(): string[] {
-  const warnings: string[] = [];
-  const spy = vi.spyOn(console, "warn").mockImplementation((text: string) => void warnings.push(text));
-  onTestFinished(() => spy.mockRestore());
-  return warnings;
 }
 
 describe("publishing", () => {
@@ -157,6 +151,7 @@ describe("reading", () => {
     ['{"weight_grams": "1e3", "limit": 1.2e1}', { weightGrams: 1000n, limit: 12n }],
     ['{"added": 1, "kind": "KIND_ADDED"}', {}],
   ])("takes the ProtoJSON %s", async (text, init) => {
+    captureWarnings();
     expect((await receive("order", text)).data).toEqual(create(Order, init));
   });
 

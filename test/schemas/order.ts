@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempDisposableSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createFileRegistry, type DescMessage, fromBinary } from "@bufbuild/protobuf";
+import { createFileRegistry, type DescMessage, type FileRegistry, fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 
 import { folderWith } from "../event-types/tools.ts";
@@ -35,10 +35,15 @@ message OrderPlaced {
 
 /** Compiles a message that has every kind of field. */
 export function compileOrder(): DescMessage {
+  return compileProtos({ "order.proto": PROTO }).getMessage("shop.OrderPlaced")!;
+}
+
+/** Compiles `.proto` files, given by name. */
+export function compileProtos(files: Readonly<Record<string, string>>): FileRegistry {
   using folder = mkdtempDisposableSync(join(tmpdir(), "weir-proto-"));
-  writeFileSync(join(folder.path, "order.proto"), PROTO);
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder.path, name), text);
   const image = execFileSync(BUF, ["build", "-o", "-"], { cwd: folder.path });
-  return createFileRegistry(fromBinary(FileDescriptorSetSchema, image)).getMessage("shop.OrderPlaced")!;
+  return createFileRegistry(fromBinary(FileDescriptorSetSchema, image));
 }
 
 /** Creates a folder with these files and this repository's packages, and by default that message, for the running test. */

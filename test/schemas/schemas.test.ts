@@ -10,8 +10,8 @@ import { compileOrder, generateOrder, projectWith } from "./order.ts";
 
 const suite = useFixture();
 
-async function connect(schemas: EventSchemas) {
-  return createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token(), schemas });
+async function connect(schemas: EventSchemas, strict = false) {
+  return createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token(), schemas, strict });
 }
 
 async function subscribe(subscriptionId: string, filter: string): Promise<void> {
@@ -63,6 +63,27 @@ test("an event that does not fit fails its attempt with the path, and a correcte
   expect(handled).toEqual([[{ size: 17 }, 2]]);
   const { delivery } = await suite.client.deliveries.getDelivery({ name });
   expect(delivery!.attempts.map(({ error }) => error).join()).toContain("data.size: ");
+});
+
+test("no method of a strict client reads a renamed field as 0", async () => {
+  await subscribe("items", 'type = "item"');
+  const [name] = await store(suite.client, "item", [{ sku: "a", price: 4200 }]);
+  const weir = await connect({ item: compileOrder().field["items"]!.message! }, true);
+  const query = { filter: 'type = "item"', withData: true };
+  const results = [(await weir.get(name!)).dataError];
+  for (const events of [weir.list(query), weir.tail({ ...query, last: 1 })]) {
+    for await (const { dataError } of events) {
+      results.push(dataError);
+      break;
+    }
+  }
+  const stop = new AbortController();
+  function finish(result: unknown): void {
+    results.push(String(result));
+    stop.abort();
+  }
+  await weir.consume("items", () => finish("handled"), { signal: stop.signal, onError: finish });
+  expect(results).toEqual(Array(4).fill(expect.stringContaining("data.cents: missing")));
 });
 
 test("the guide's module is pushed, after a plan that says what it affects", { tags: "slow" }, async () => {

@@ -1,0 +1,87 @@
+import type { DescEnum, DescMessage } from "@bufbuild/protobuf";
+import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
+import { summarize } from "./json.ts";
+import { childPath } from "./path.ts";
+import { type Container, isExtensionName, pathOf, type Step } from "./walk.ts";
+
+const MAX_WARNINGS = 1000;
+const MAX_NAME_LENGTH = 100;
+const warned = new Set<string>();
+
+/** A part of an event that Protobuf reads without an error, but probably not as its producer meant it. */
+export interface Misreading {
+  readonly steps: readonly Step[];
+  readonly problem: string;
+  /** The event has only more than the reader knows, so it fits even with `strict`. */
+  readonly isAddition?: boolean;
+}
+
+/** Adds to `found` if the enum has no value of this name. */
+export function checkEnumName(
+  type: DescEnum,
+  name: string,
+  steps: readonly Step[],
+  found: Misreading[],
+): void {
+  if (type.values.some((value) => value.name === name || value.jsonName === name)) return;
+  found.push({ steps: [...steps], problem: `${type.typeName} has no value ${quote(name)}` });
+}
+
+/** Adds to `found` if an object's unknown members include an extension, or may be the new or old name of a field. */
+export function checkUnknownMembers(
+  schema: DescMessage,
+  json: Container,
+  names: readonly string[],
+  steps: readonly Step[],
+  found: Misreading[],
+): void {
+  for (const name of names.filter(isExtensionName)) {
+    const problem = "the extension is left out, because it is not in the option registry";
+    found.push({ steps: [...steps, name.slice(0, MAX_NAME_LENGTH)], problem, isAddition: true });
+  }
+  const members = names.filter((name) => !isExtensionName(name));
+  if (members.length === 0) return;
+  let problem: string | undefined;
+  for (const { name, jsonName, presence } of schema.fields) {
+    if (
+      presence === FeatureSet_FieldPresence.EXPLICIT ||
+      Object.hasOwn(json, jsonName) ||
+      Object.hasOwn(json, name)
+    )
+      continue;
+    problem ??= `missing, and may have been renamed, because ${schema.typeName} has no field ${summarize(members.map(quote), " or ")}`;
+    found.push({ steps: [...steps, jsonName], problem });
+  }
+}
+
+/** With `strict`, throws an Error with the paths. Otherwise, and for additions, warns once for each type and path. */
+export function reportMisreadings(type: string, found: readonly Misreading[], strict: boolean): void {
+  const mistakes = strict ? found.filter(({ isAddition }) => !isAddition) : [];
+  if (mistakes.length > 0)
+    throw new Error(
+      summarize(
+        mistakes.map(({ steps, problem }) => `${pathOf(steps)}: ${problem}`),
+        "; ",
+      ),
+    );
+  for (const { steps, problem, isAddition } of found) {
+    if (warned.size >= MAX_WARNINGS) return;
+    // All the items of a list or map share one warning.
+    const path = steps.reduce<string>(
+      (parent, step) => (typeof step === "string" ? childPath(parent, step) : `${parent}[*]`),
+      "data",
+    );
+    const key = `${type} ${path}`;
+    if (warned.has(key)) continue;
+    warned.add(key);
+    const advice = isAddition
+      ? ""
+      : " Update the schema, and set strict: true to keep such events from handlers.";
+    // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
+    console.warn(`Weir: an event of type "${type}" may be misread. ${path}: ${problem}.${advice}`);
+  }
+}
+
+function quote(name: string): string {
+  return JSON.stringify(name.slice(0, MAX_NAME_LENGTH));
+}
