@@ -49,6 +49,8 @@ describe("a failed condition", () => {
     ["data.big = 1", "data.big is the number 12345678901234567890"],
     ["data.huge = 1", "data.huge is the number 0.1e301"],
     ["data.paid = true", 'data.paid is the text "true", not a boolean'],
+    ["number(data.zip) < 5", 'data.zip is the text "90210"'],
+    ["number(data.paid) < 5", 'data.paid is the text "true", not a number'],
     ["data.none > 1", "data.none is null, not a number"],
     ["data.zap:*", "data.zap is missing"],
     ["data.lines.n = 1", "data.lines is an array, not an object"],

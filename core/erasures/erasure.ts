@@ -174,6 +174,7 @@ export function mayFindTooMuch(filter: Filter | undefined): boolean {
     case "visible":
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
       return false;
   }
@@ -192,6 +193,7 @@ function hashedWords(filter: Filter): readonly FullText[] {
     case "visible":
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
       return [];
   }

@@ -65,6 +65,7 @@ export function judgeInvalidRecord(filter: Filter, record: InvalidRecord, now: n
       case "visible":
       case "compare":
       case "glob":
+      case "numeric":
       case "present":
       case "text":
         return judgeCondition(node);

@@ -46,6 +46,29 @@ export function filterOf(
   return op === "!=" && condition !== undefined ? { kind: "not", of: condition } : condition;
 }
 
+/** Like {@link filterOf}, for a field inside `number()`. */
+export function numericFilterOf(
+  scanner: Scanner,
+  { position, field, op, value }: ConditionParts & { readonly field: DataField },
+): Filter | undefined {
+  if (op === ":") {
+    scanner.report(
+      position,
+      'number() does not support ":". For the elements of an array, put [*] in the path.',
+      {
+        expected: "one of = != < <= > >=",
+      },
+    );
+    return undefined;
+  }
+  if (!isNumeric(value)) return reportNonNumeric(scanner, "A comparison with number()", value);
+  if (!scanner.isStored && reportForeignValue(scanner, field, op, value)) return undefined;
+  const number = numberValue(scanner, value);
+  if (number === undefined) return undefined;
+  const condition: Condition = { kind: "numeric", field, op: op === "!=" ? "=" : op, value: number };
+  return op === "!=" ? { kind: "not", of: condition } : condition;
+}
+
 /** Expands `data.PATH:VALUE`, which matches the value at the path or any element of an array at the path. */
 function hasFilter(scanner: Scanner, position: number, field: DataField, value: Literal): Filter | undefined {
   if (field.path.length === MAX_PATH) {
@@ -74,7 +97,7 @@ function conditionOf(scanner: Scanner, field: Field, op: Operator, value: Litera
       return severity && { kind: "compare", field, op, value: severity };
     }
     case "position": {
-      if (!isNumeric(value)) return reportNonNumeric(scanner, field.name, value);
+      if (!isNumeric(value)) return reportNonNumeric(scanner, `The ${field.name} field`, value);
       const number = numberValue(scanner, value);
       return number && { kind: "compare", field, op, value: number };
     }
@@ -93,12 +116,12 @@ function conditionOf(scanner: Scanner, field: Field, op: Operator, value: Litera
   }
 }
 
-function reportNonNumeric(scanner: Scanner, name: string, value: Literal): undefined {
+function reportNonNumeric(scanner: Scanner, subject: string, value: Literal): undefined {
   const text = plainText(value);
   const isQuotedNumber = isNumeric({ ...value, isQuoted: false });
   scanner.report(
     value.position,
-    `The ${name} field takes a number, not ${isQuotedNumber ? "the string " : ""}${quote(text)}.`,
+    `${subject} takes a number, not ${isQuotedNumber ? "the string " : ""}${quote(text)}.`,
     {
       expected: "an unquoted number",
       ...(isQuotedNumber && { suggestion: text }),

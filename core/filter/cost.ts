@@ -29,6 +29,7 @@ export function costOf(filter: Filter): Cost {
       return 2;
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
       return FIELD_COSTS[filter.field.kind];
   }
@@ -70,6 +71,7 @@ function isScan(condition: Condition): boolean {
       return !fullTextOf(condition.text).isPlainWord;
     case "compare":
     case "glob":
+    case "numeric":
     case "present": {
       const { field } = condition;
       if (field.kind !== "data") return false;

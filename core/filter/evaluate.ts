@@ -59,6 +59,10 @@ function conditionEvaluator(condition: Condition): Evaluator {
       return globEvaluator(condition);
     case "compare":
       return comparisonEvaluator(condition);
+    case "numeric": {
+      const test = nodeTest(condition.op, condition.value);
+      return dataEvaluator(condition.field, (node) => test(typeof node === "string" ? numberOf(node) : node));
+    }
   }
 }
 

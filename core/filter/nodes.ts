@@ -48,12 +48,12 @@ function numberTest(op: Operator, { decimal }: NumberValue): (node: JsonNode | u
   };
 }
 
-const MAX_NUMERIC_EXTENSION = 100;
+const MAX_NUMERIC_TEXT = 100;
 const LONG_EXPONENT = /[eE][+-]?\d{4}/;
 
-/** Parses an extension's value as a number. Returns undefined if it is not one, or is too long. */
+/** Parses the text of an extension, or a string for `number()`, as a number. Returns undefined if it is not one, or is too long. */
 export function numberOf(text: string | undefined): Decimal | undefined {
-  if (text === undefined || text.length > MAX_NUMERIC_EXTENSION || LONG_EXPONENT.test(text)) return undefined;
+  if (text === undefined || text.length > MAX_NUMERIC_TEXT || LONG_EXPONENT.test(text)) return undefined;
   return decimalOf(text);
 }
 

@@ -193,7 +193,19 @@ describe("an invalid filter is reported with the error's position", () => {
     ["(a", "0: Missing closing parenthesis."],
     ["a)", "1: Unmatched closing parenthesis."],
     ["()", "0: Empty parentheses."],
-    ["type(x)", "4: Functions are not supported. To start a group, put a space before the parenthesis."],
+    ["number(ext.n) > 1", "7: number() takes one path in the payload, as in number(data.amount) > 100."],
+    ["number() > 1", "7: number() takes one path in the payload, as in number(data.amount) > 100."],
+    ["number(data.a > 1", "13: number() takes one path in the payload, as in number(data.amount) > 100."],
+    ["number(data.a)", "14: Missing operator after the field."],
+    [
+      "number(data.a):1",
+      '0: number() does not support ":". For the elements of an array, put [*] in the path.',
+    ],
+    ["number(data.a) = null", '17: A comparison with number() takes a number, not "null".'],
+    [
+      "type(x)",
+      "4: The only function is number(data.PATH). To start a group, put a space before the parenthesis.",
+    ],
     ['"a""b"', String.raw`3: Unexpected "\"b\"". Put text with special characters in quotes.`],
   ])("%s", (text, error) => {
     expect(errorsOf(text)[0]).toBe(error);

@@ -1,7 +1,7 @@
 import { quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
 import { utf8Length } from "../encoding/utf8.ts";
-import { filterOf } from "./condition.ts";
+import { type ConditionParts, filterOf, numericFilterOf } from "./condition.ts";
 import { countConditions } from "./cost.ts";
 import { takeField } from "./field.ts";
 import { reportForeignWord } from "./foreign-syntax.ts";
@@ -102,6 +102,7 @@ function depthOf(filter: Filter): number {
     case "visible":
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return 1;
@@ -196,6 +197,7 @@ function takeSimple(scanner: Scanner, depth: number, isNegated: boolean): Filter
   const first = scanner.text[position] ?? "";
   if (first === "(") return takeGroup(scanner, depth);
   if (first === '"' || first === "'") return takePhrase(scanner);
+  if (peek(scanner, NUMBER_CALL) !== undefined) return takeNumericCondition(scanner);
   const word = peek(scanner, WORD);
   if (word === undefined || /^-+$/.test(word)) {
     const stray = take(scanner, STRAY) ?? "";
@@ -216,6 +218,8 @@ function takeSimple(scanner: Scanner, depth: number, isNegated: boolean): Filter
 
 /** A bare word, or a field name including its dots. */
 const WORD = /(?:[^\s()"'=<>!:,[\]\\&|~]|&(?!&)|\|(?!\|))+/y;
+/** With a space before the parenthesis, it is the word "number" and a group. */
+const NUMBER_CALL = /number\(\s*/y;
 const STRAY = /[-=<>!:~]+|[^]/y;
 
 function takeGroup(scanner: Scanner, depth: number): Filter | undefined {
@@ -281,6 +285,27 @@ function textFilter(scanner: Scanner, { position, runs }: Literal): Filter | und
 function takeCondition(scanner: Scanner): Filter | undefined {
   const position = scanner.at;
   const field = takeField(scanner);
+  const rest = takeOperatorAndValue(scanner);
+  return rest && field && filterOf(scanner, { position, field, ...rest });
+}
+
+function takeNumericCondition(scanner: Scanner): Filter | undefined {
+  const position = scanner.at;
+  take(scanner, NUMBER_CALL);
+  const isPath = peek(scanner, /data\b/y) !== undefined;
+  const field = isPath ? takeField(scanner) : undefined;
+  if (!isPath || take(scanner, /\s*\)/y) === undefined) {
+    scanner.report(scanner.at, "number() takes one path in the payload, as in number(data.amount) > 100.", {
+      expected: isPath ? ")" : "data.PATH",
+    });
+    // Skip the rest of the argument, so that it does not cause a second error.
+    take(scanner, /[^)=<>!]*\)?/y);
+  }
+  const rest = takeOperatorAndValue(scanner);
+  return rest && field?.kind === "data" ? numericFilterOf(scanner, { position, field, ...rest }) : undefined;
+}
+
+function takeOperatorAndValue(scanner: Scanner): Pick<ConditionParts, "op" | "value"> | undefined {
   skipSpace(scanner);
   const missing = scanner.at;
   const op = takeOperator(scanner);
@@ -289,7 +314,7 @@ function takeCondition(scanner: Scanner): Filter | undefined {
     return undefined;
   }
   const value = takeValue(scanner);
-  return value && field && filterOf(scanner, { position, field, op, value });
+  return value && { op, value };
 }
 
 /** A condition must be followed by a space, a closing parenthesis or the end. Reports and skips anything else. */
@@ -300,7 +325,7 @@ function checkEndOfTerm(scanner: Scanner): void {
   if (rest === undefined) return;
   const isCall = rest.startsWith("(");
   const description = isCall
-    ? "Functions are not supported. To start a group, put a space before the parenthesis."
+    ? "The only function is number(data.PATH). To start a group, put a space before the parenthesis."
     : `Unexpected ${quote(rest)}. Put text with special characters in quotes.`;
   scanner.report(position, description, {
     expected: "a space, a closing parenthesis or the end of the filter",

@@ -21,6 +21,8 @@ function printed(filter: Filter): string {
       return filter.of.map(printedInside).join(" OR ");
     case "not": {
       const { of } = filter;
+      if (of.kind === "numeric" && of.op === "=")
+        return `number(${printedField(of.field)}) != ${printedValue(of)}`;
       const isEquality = of.kind === "glob" || (of.kind === "compare" && of.op === "=");
       if (isEquality && of.field.kind !== "tags") return `${printedField(of.field)} != ${printedValue(of)}`;
       return `NOT ${printedInside(of)}`;
@@ -42,6 +44,7 @@ function printedInside(filter: Filter): string {
     case "visible":
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return printed(filter);
@@ -54,6 +57,8 @@ function printedCondition(condition: Condition): string {
       return quoted([condition.text]);
     case "present":
       return `${printedField(condition.field)}:*`;
+    case "numeric":
+      return `number(${printedField(condition.field)}) ${condition.op} ${printedValue(condition)}`;
     case "glob":
     case "compare": {
       const value = printedValue(condition);

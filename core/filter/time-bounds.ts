@@ -52,6 +52,7 @@ export function timeBounds(filter: Filter, now: number, name: TimeField["name"] 
     case "not":
     case "visible":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return {};

@@ -21,7 +21,7 @@ export interface Visible {
 }
 
 /** A leaf of the filter tree. */
-export type Condition = Comparison | Glob | Presence | Text;
+export type Condition = Comparison | NumericComparison | Glob | Presence | Text;
 
 /** `field op value`. False if the event's value has a different type. */
 export type Comparison =
@@ -63,6 +63,14 @@ export type Comparison =
       /** True if any tag is equal. */ readonly op: "=";
       readonly value: StringValue;
     };
+
+/** `number(data.PATH) op value`. It reads a JSON number, or a string that would count as a number in an extension. */
+export interface NumericComparison {
+  readonly kind: "numeric";
+  readonly field: DataField;
+  readonly op: Operator;
+  readonly value: NumberValue;
+}
 
 /** Strings are ordered by their UTF-8 bytes. */
 export type Operator = "=" | "<" | "<=" | ">" | ">=";

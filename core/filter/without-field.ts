@@ -27,6 +27,7 @@ function testsOnly(filter: Filter, field: Field): boolean {
       return false;
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
       return filter.field.kind === field.kind && nameOf(filter.field) === nameOf(field);
   }

@@ -96,8 +96,10 @@ function dataFact(
   if (values.length === 0) return missingFact(root, field) + asForm;
   if (values.length > 1 && isNegated) return `${name} includes such a value`;
   const wanted = isNegated ? undefined : kindWantedBy(condition);
-  const hint =
-    wanted === undefined || values.some((each) => kindOf(each) === wanted) ? "" : `, not ${wanted}`;
+  const isWanted = (value: JsonNode): boolean =>
+    kindOf(value) === wanted ||
+    (condition.kind === "numeric" && typeof value === "string" && numberOf(value) !== undefined);
+  const hint = wanted === undefined || values.some(isWanted) ? "" : `, not ${wanted}`;
   return `${name} ${values.length === 1 ? "is" : "has"} ${list(values, describeValue)}${hint}${unicodeHint(condition, values)}`;
 }
 
@@ -128,13 +130,15 @@ function valuesAt(root: JsonNode, path: DataField["path"]): readonly JsonNode[] 
   return values;
 }
 
-/** The only {@link kindOf} value that can meet a condition. Undefined if any can. */
+/** The {@link kindOf} value that a condition asks for. Undefined if any can meet it. */
 function kindWantedBy(condition: FieldCondition): string | undefined {
   switch (condition.kind) {
     case "present":
       return undefined;
     case "glob":
       return "text";
+    case "numeric":
+      return "a number";
     case "compare":
       if (condition.value.kind === "string") return "text";
       if (condition.value.kind === "constant") return kindOf(condition.value.value);

@@ -14,7 +14,7 @@ export const MINIMUM = { version: "0.7.0", level: 24 } as const;
  * minimum's, so only append, and do so in the commit that implements the feature.
  */
 const FEATURES = [
-  "late_after", // level 25. No call is refused for it, but it tells this release's processes from those of 0.7.
+  "number() in a stored filter", // level 25
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -18,7 +18,7 @@ import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { type Parameters } from "../db/encoding/parameters.ts";
 
-import { compareData, hasData, matchData } from "./data.ts";
+import { compareAsNumber, compareData, hasData, matchData } from "./data.ts";
 import { matchText } from "./text.ts";
 import { compareInteger, compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
 
@@ -71,6 +71,8 @@ function compileCondition(condition: Condition, options: CompileOptions): string
   switch (condition.kind) {
     case "compare":
       return compileComparison(condition, options);
+    case "numeric":
+      return compareAsNumber(condition, options.parameters);
     case "glob":
       return compileGlob(condition, options.parameters);
     case "present":

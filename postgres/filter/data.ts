@@ -2,6 +2,7 @@ import {
   type Comparison,
   type DataField,
   type Glob,
+  type NumericComparison,
   type Operator,
   type Segment,
 } from "#core/filter/tree.ts";
@@ -37,6 +38,19 @@ export function compareData({ field, op, value }: DataComparison, parameters: Pa
   if (value.kind === "number" && op !== "=")
     return guarded(mayHaveNumber(path, op, value.decimal, parameters), found);
   return guarded(mayHaveName(path, parameters), found);
+}
+
+/** `number(data.PATH) op value`. */
+export function compareAsNumber({ field, op, value }: NumericComparison, parameters: Parameters): string {
+  const steps = stepsOf(field.path);
+  if (steps === undefined) return NO_ROWS;
+  const found = valuesAt(steps, '@.type() == "number" || @.type() == "string"', parameters);
+  // A JSON number can be longer than the text that number_of accepts.
+  const number = `case jsonb_typeof(found) when 'number' then found::numeric else events.number_of(found #>> '{}') end`;
+  return guarded(
+    mayHaveName(field.path, parameters),
+    `exists (select from ${found} as found where ${number} ${op} ${parameters.bind(value.decimal, "numeric")})`,
+  );
 }
 
 /** `data.PATH:*`. */
@@ -149,11 +163,16 @@ function exists(
 function anyText(
   steps: readonly string[],
   condition: (text: string) => string,
-  { bind }: Parameters,
+  parameters: Parameters,
 ): string {
-  const path = steps.map((step) => (step === "" ? "" : ` ? (exists(@${step}))${step}`)).join("");
-  const found = `jsonb_path_query(${PAYLOAD}::jsonb, ${bind(`strict $${path} ? (@.type() == "string")`, "jsonpath")}, '{}', true)`;
+  const found = valuesAt(steps, '@.type() == "string"', parameters);
   return `exists (select from ${found} as found where ${condition(`(found #>> '{}') collate "C"`)})`;
+}
+
+/** SQL: the set of jsonb values at the path that satisfy a jsonpath predicate. */
+function valuesAt(steps: readonly string[], predicate: string, { bind }: Parameters): string {
+  const path = steps.map((step) => (step === "" ? "" : ` ? (exists(@${step}))${step}`)).join("");
+  return `jsonb_path_query(${PAYLOAD}::jsonb, ${bind(`strict $${path} ? (${predicate})`, "jsonpath")}, '{}', true)`;
 }
 
 function jsonOf(value: DataComparison["value"]): string {

@@ -23,6 +23,7 @@ export function mayMatchType(
       case "visible":
       case "compare":
       case "glob":
+      case "numeric":
       case "present":
       case "text":
         return (resultOf(node, type, source) ?? result) === result;

@@ -42,6 +42,7 @@ function sourcesNamedIn(filter: Filter): string[] {
     case "not":
     case "visible":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return [];

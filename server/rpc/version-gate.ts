@@ -1,10 +1,12 @@
 import { Code, type HandlerContext } from "@connectrpc/connect";
 
+import { countConditions } from "#core/filter/cost.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { findOlderProcesses, type GatedFeature, listProcesses } from "#postgres/db/version-gate.ts";
 
 import { tenantIdOf } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
-import { toConnectError } from "./errors.ts";
+import { toConnectError, valueOf } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";
 
 /**
@@ -31,4 +33,19 @@ export async function requireFeature(
         : `Cannot use ${feature} until an upgrade of this service is finished. Retry later.`;
     throw toConnectError({ code: Code.FailedPrecondition, reason: "OLDER_VERSION_RUNNING", message });
   }
+}
+
+/**
+ * Refuses a valid filter that a running process could not parse, as {@link requireFeature} does. Call it before storing any
+ * filter that may read the payload, because a worker stops storing events when it meets one that it cannot parse.
+ */
+export type FilterGate = (filter: string, call: HandlerContext) => Promise<void>;
+
+/** Creates the {@link FilterGate}. It queries PostgreSQL only for a filter with newer syntax. */
+export function createFilterGate(context: ServerContext): FilterGate {
+  return async (text, call) => {
+    const filter = valueOf(parseStoredFilter(text));
+    if (filter !== undefined && countConditions(filter, ({ kind }) => kind === "numeric") > 0)
+      await requireFeature(context, "number() in a stored filter", call);
+  };
 }

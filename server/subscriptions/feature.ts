@@ -5,6 +5,7 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createHoldCheck } from "../restores/check.ts";
 import { toReadError } from "../rpc/read-errors.ts";
+import { createFilterGate } from "../rpc/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
@@ -21,6 +22,7 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
   const service = createSubscriptionService({
     database: adminDatabase,
     withPermit: adminLimiter,
+    gateFilter: createFilterGate(context),
     outboundFor: destinations.outboundFor,
     tenantLimits,
     webhookDefaults: context.webhookDefaults,

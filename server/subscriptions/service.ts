@@ -38,6 +38,7 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
+import { type FilterGate } from "../rpc/version-gate.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { type DestinationSetup, type Prepared, type PrepareRequest } from "./destination-setup.ts";
@@ -61,6 +62,7 @@ import { fillDefaults } from "./webhook-defaults.ts";
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits" | "webhookDefaults"> {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
+  readonly gateFilter: FilterGate;
   readonly outboundFor: Destinations["outboundFor"];
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
@@ -75,7 +77,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
+  const { database, withPermit, gateFilter, outboundFor, setup, findSample, tenantLimits } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -102,12 +104,12 @@ export function createSubscriptionService(
     });
 
   /** Checks an update. Returns the subscription after it, and the destination before it. */
-  function readUpdate(
+  async function readUpdate(
     current: SubscriptionRow,
     changes: Subscription,
     mask: readonly string[] | undefined,
     context: HandlerContext,
-  ): { readonly read: ReadSubscription; readonly before: Plain | undefined } {
+  ): Promise<{ readonly read: ReadSubscription; readonly before: Plain | undefined }> {
     const { id, filter } = current;
     const violations = createViolationCollector();
     const merged = applyUpdateMask(toSpecMessage(id, current), changes, mask ?? [], violations);
@@ -115,7 +117,9 @@ export function createSubscriptionService(
     const read = metered(context, () =>
       readSubscription(merged, outboundFor(id), violations, { filter, plain: before }),
     );
-    return valueOf(violations.result(() => ({ read, before })));
+    const spec = valueOf(violations.result(() => read.spec));
+    if (spec.filter !== filter) await withPermit(context, () => gateFilter(spec.filter, context));
+    return { read, before };
   }
 
   async function prepare(
@@ -151,7 +155,10 @@ export function createSubscriptionService(
       checkDisabledReason(disabledReason, violations);
       const since = readStartTime(request.startTime, violations);
       valueOf(violations.result(() => spec));
-      if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
+      await withPermit(context, async () => {
+        if (await findSubscription(database, ref)) throw alreadyExists(id);
+        await gateFilter(spec.filter, context);
+      });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) {
         const health =
@@ -192,7 +199,7 @@ export function createSubscriptionService(
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const current = await find(ref, context);
         if (isOutdated(changes.etag, current)) break;
-        const { read, before } = readUpdate(current, changes, updateMask?.paths, context);
+        const { read, before } = await readUpdate(current, changes, updateMask?.paths, context);
         const { spec } = read;
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
@@ -214,7 +221,7 @@ export function createSubscriptionService(
       const ref = valueOf(readSubscriptionName(context, changes.name, "subscription.name"));
       const current = await find(ref, context);
       if (isOutdated(changes.etag, current)) throw etagMismatch(changes.name, "update");
-      const { read } = readUpdate(current, changes, updateMask?.paths, context);
+      const { read } = await readUpdate(current, changes, updateMask?.paths, context);
       return { subscription: toSpecMessage(ref.id, read.spec) };
     },
 

@@ -150,6 +150,7 @@ function hasRelativeTime(filter: Filter): boolean {
       return filter.value.kind === "now";
     case "visible":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return false;

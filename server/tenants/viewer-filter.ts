@@ -74,9 +74,10 @@ function isAllowedForViewers(filter: Filter): boolean {
       return true;
     case "glob":
       return filter.runs.length === 2 && filter.runs[1] === "";
+    case "numeric":
     case "text":
     case "visible":
-      // With FIELDS, the parser produces neither.
+      // With FIELDS, the parser produces none of these.
       return false;
   }
 }

@@ -278,6 +278,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
     op: fc.constant("=" as const),
     value: constantValue,
   }),
+  fc.record({ kind: fc.constant("numeric" as const), field: dataField, op, value: numberValue }),
   fc.record({ kind: fc.constant("compare" as const), field: timeField, op, value: timeValue }),
   fc.record({ kind: fc.constant("compare" as const), field: severityField, op, value: severityValue }),
   fc.record({ kind: fc.constant("compare" as const), field: positionField, op, value: numberValue }),

@@ -186,4 +186,40 @@ export function testSearches(subject: StoreUnderTest): void {
       (await subject.store.count({ ...ALL, filter: filterOf(`${path} ${comparison}`), limit: 1 })).value;
     expect([await count("> 5"), await count("<= 0")]).toEqual([1, 0]);
   });
+
+  test("number() compares numbers and numeric strings exactly, and ignores every other value", async () => {
+    const largest = ["9223372036854775807", '"9223372036854775807"'];
+    const nextLargest = ["9223372036854775806", '"9223372036854775806"'];
+    const huge = ["1e400", '"1e999"', `"${"9".repeat(100)}"`];
+    const five = ["5", '"5.0"', '"50E-1"', String.raw`"\u0035"`];
+    const negative = ['"-9223372036854775808"'];
+    const texts = ["", " 5", "5\n", "+5", "05", "5.", "0x5", "1_0", "٥", "NaN", "1e1000", "9".repeat(101)];
+    const others = [...texts, true, null, ["5"], { a: 5 }].map((each) => JSON.stringify(each));
+    const values = [...largest, ...nextLargest, ...huge, ...five, ...negative, ...others];
+    const events = values.map((value, index) =>
+      sketchEvent({
+        offset: BigInt(index),
+        datacontenttype: "application/json",
+        data: Buffer.from(`{"a":${value},"b":[null,{"c":${value}}]}`),
+      }),
+    );
+    await subject.clear();
+    await write(subject, events);
+    const cases = {
+      "= 9223372036854775807": largest,
+      "> 9223372036854775806": [...largest, ...huge],
+      ">= 0": [...largest, ...nextLargest, ...huge, ...five],
+      "<= 5": [...five, ...negative],
+      "< -9223372036854775807": negative,
+      "!= 5": values.filter((each) => !five.includes(each)),
+    };
+    for (const path of ["data.a", "data.b[*].c", "data.b[1].c"])
+      for (const [comparison, expected] of Object.entries(cases)) {
+        const filter = filterOf(`number(${path}) ${comparison}`);
+        const page = await subject.store.page({ ...ALL, filter, size: EVENTS });
+        for (const found of [page.events, createOracle(events)(filter)])
+          expect(offsetsOf(found).map((offset) => values[Number(offset)])).toEqual(expected);
+        expect((await subject.store.count({ ...ALL, filter, limit: EVENTS })).value).toBe(expected.length);
+      }
+  });
 }

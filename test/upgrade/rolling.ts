@@ -33,6 +33,7 @@ const WEBHOOKS_OF_EACH = 8;
 const LARGE_DATA = "compressible ".repeat(500);
 const COMPRESSED = "select from event_log.batch where get_byte(records, 0) = 2";
 const NONE = { repeated: 0, overlaps: [] };
+const NUMERIC_FILTER = "number(data.cents) > 9007199254740992";
 const NO_OLDER = /^No older server or worker is connected\.$/;
 
 /** The releases that may run beside this code, oldest first. */
@@ -198,6 +199,30 @@ function declareTests(version: Release): void {
     expect(subscription).toMatchObject({ description: "New", lateAfter });
   });
 
+  test("beside the release, number() can be searched for, but no call stores it", async () => {
+    const { search, subscriptions, deliveries, erasures, deadLetters, tenants } = current!.clients;
+    const filter = `id = a OR NOT ${NUMERIC_FILTER}`;
+    expect((await search.searchEvents({ filter })).events).not.toEqual([]);
+    const { name } = hooks[0]!;
+    const recovery = { subscription: name, filter, since: { seconds: 1n }, dryRun: false };
+    for (const call of [
+      () => current!.pull({}, { filter }),
+      () => subscriptions.updateSubscription({ subscription: { name, filter } }),
+      () => subscriptions.validateSubscriptionUpdate({ subscription: { name, filter } }),
+      () => deliveries.recoverDeliveries({ ...recovery, mode: RecoveryMode.FAILED }),
+      () => deliveries.cancelDeliveries(recovery),
+      () => erasures.startErasure({ filter, reason: "Test", dryRun: false }),
+      () => erasures.startErasure({ containing: { text: "ann@example.com", filter }, reason: "Test" }),
+    ])
+      await expect(call()).rejects.toThrow("Cannot use number() in a stored filter while an older version");
+    // These need no gate as long as their filters cannot read the payload.
+    for (const call of [
+      () => deadLetters.startRedrive({ filter }),
+      () => tenants.createViewerToken({ parent: "tenants/viewed", filter }),
+    ])
+      await expect(call()).rejects.toThrow("The field data is not supported here");
+  });
+
   test.each(["binary", "JSON"])(
     "a consumer whose calls in %s reach both versions in turn loses no acknowledgement",
     async (format) => {
@@ -236,6 +261,20 @@ function declareTests(version: Release): void {
       await expect.poll(olderProcesses).toMatch(NO_OLDER);
     },
   );
+
+  test("once the release has stopped, a subscription can use number()", { timeout: SLOW }, async () => {
+    const { clients } = current!;
+    const queue = await current!.pull({}, { filter: NUMERIC_FILTER });
+    const attributes = { id: "large", source: queue.source, datacontenttype: "application/json" };
+    await clients.ingest.createEvent({
+      event: toMessage(sketch(attributes, '{"cents":"9007199254740993"}')),
+    });
+    expect((await queue.until("large", "PENDING")).attemptCount).toBe(0);
+    // The manual's step before a rollback.
+    await clients.subscriptions.updateSubscription({
+      subscription: { name: queue.name, filter: "data.cents:*" },
+    });
+  });
 
   test(
     "the release starts again on the new schema, and takes everything back",

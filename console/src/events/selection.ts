@@ -48,6 +48,7 @@ function at(now: number, filter: Filter): Filter {
       return { ...filter, value: { kind: "time", micros: microsOf(filter.value, now) } } as Comparison;
     case "visible":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return filter;

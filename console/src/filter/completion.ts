@@ -14,6 +14,7 @@ const FIELDS: readonly Completion[] = [
   { label: "tags", apply: "tags:", detail: "One of the tags" },
   { label: "id", apply: "id = ", detail: "The event ID" },
   { label: "data.", detail: "A path in the payload" },
+  { label: "number(data.", detail: "A number, even if sent as a string" },
   { label: "ext.", detail: "An extension attribute" },
   { label: "time", apply: "time >= ", detail: "When it happened" },
   { label: "receive_time", apply: "receive_time >= ", detail: "When Weir accepted it" },

@@ -54,6 +54,7 @@ export function compileFilter(filter: Filter | undefined, now: number): Matches 
       return compileText(filter.text);
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
       return compileCondition(filter, now);
   }
@@ -147,6 +148,11 @@ function compileLeaves(condition: FieldCondition, path: string): Matches {
   if (!path.isWellFormed()) return exactly(NONE);
   if (condition.kind === "present") return exactly(hasPrefix(leafOf(path)));
   if (condition.kind === "glob") return compileGlob(condition.runs, path);
+  if (condition.kind === "numeric") {
+    // Strings are indexed as text, so the evaluator must read them.
+    const numbers = compileLeaves({ ...condition, kind: "compare" }, path);
+    return orPerhaps(numbers, hasPrefix(leafOf(path, "string")));
+  }
   const { op, value } = condition;
   switch (value.kind) {
     case "string":

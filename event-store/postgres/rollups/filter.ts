@@ -46,6 +46,7 @@ function isDecidedByRollups(filter: Filter, columns: Set<"type" | "source">): bo
       return false;
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
       return isConditionDecided(filter, columns);
   }

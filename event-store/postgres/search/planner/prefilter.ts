@@ -48,6 +48,7 @@ function isOnSource(condition: Condition): boolean {
     case "compare":
     case "glob":
       return condition.field.kind === "string" && condition.field.name === "source";
+    case "numeric":
     case "present":
     case "text":
       return false;
@@ -79,6 +80,7 @@ function isDecidedByTerms(filter: Filter): boolean {
     case "not":
     case "visible":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return false;
@@ -106,6 +108,7 @@ function approximate(filter: Filter, side: "above" | "below", rules: KeyRules): 
       return undefined;
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       if (rules.decides(filter)) return filter;

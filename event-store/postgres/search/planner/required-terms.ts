@@ -77,6 +77,7 @@ function termsOfCondition(condition: Condition): RequiredTerms | undefined {
       return termsOfText(condition.text);
     case "glob":
       return requireAll(termsOfGlob(condition));
+    case "numeric":
     case "present":
       return undefined;
     case "compare":

@@ -86,6 +86,7 @@ export function impliedShapeCondition(condition: Condition): Condition | undefin
   switch (condition.kind) {
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
       return presenceInShape(condition.field);
     case "text":

@@ -68,6 +68,7 @@ export function createGroupFilter(filter: Filter | undefined, now: number): Grou
     }
     case "compare":
     case "glob":
+    case "numeric":
     case "present":
     case "text":
       return createConditionFilter(filter, now);
