@@ -238,7 +238,11 @@ test("an erasure neither hides an event from the filter nor makes an effect coun
     code: 4,
     listed: listing(/^private unknown: Its event was erased/, /^public unknown: Its effect .* erased/),
   });
-  expect(await verify(await delivered("unrelated"))).toMatchObject({ code: 1 });
+  const later = await delivered("unrelated");
+  expect(await verify(later)).toMatchObject({ code: 1 });
+  // The erased event has the expected type, but is older than this delivery.
+  const sameType = ["--expect", `type = "${effectType(orders)}"`, "--until", "now"];
+  expect(await cli("deliveries", "verify", later.name, ...sameType)).toMatchObject({ code: 1 });
 });
 
 test("an effect that may be held up on its way is unknown", async () => {

@@ -8,6 +8,8 @@ import { type Event, type WeirClient } from "../../../sdk/index.ts";
 
 /** Storing counts as behind from this age on, because an outbox that has just caught up puts old events into the log. */
 const STORING_BEHIND_MS = 10_000;
+/** How far the clock of the server that received an event may be behind the database's. */
+const CLOCK_SKEW_MS = 60_000;
 
 /**
  * Says where an event that was produced between two times could be waiting instead of being stored. Call it before searching.
@@ -36,18 +38,31 @@ export async function findUnstored(
   return deadLetters.length > 0 ? "Its effect may be an unresolved dead letter." : undefined;
 }
 
-/** Names an erased event that may have been an expected effect. An erasure removes the link to the cause. */
+/** An erased event that may have been an expected effect. An erasure removes the link to the cause. */
+export interface ErasedEffect {
+  readonly name: string;
+  /** It existed by this time, by the database's clock. So no delivery that was created later can have caused it. */
+  readonly existedMs: number;
+}
+
+/** Finds the latest erased event that may have been an expected effect. */
 export async function findErased(
   client: WeirClient,
   since: string,
   expect: string,
-): Promise<string | undefined> {
+): Promise<ErasedEffect | undefined> {
   // No filter selects erased events, but few others lack all of these attributes.
   const filter = `receive_time >= "${since}" -subject:* -datacontenttype:* -ext.causationid:*`;
+  let latest: ErasedEffect | undefined;
   for await (const event of client.events({ filter, pageSize: 500 })) {
-    if (mayHaveMatched(event, expect)) return `Its effect may be ${event.name}, which was erased.`;
+    if (!mayHaveMatched(event, expect)) continue;
+    const existedMs = Math.min(
+      timestampMs(event.eraseTime!),
+      timestampMs(event.receiveTime!) + CLOCK_SKEW_MS,
+    );
+    if (existedMs > (latest?.existedMs ?? 0)) latest = { name: event.name, existedMs };
   }
-  return undefined;
+  return latest;
 }
 
 /** Whether an event was erased, and may have matched a filter before that. */

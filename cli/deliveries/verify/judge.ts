@@ -1,6 +1,6 @@
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 
-import { DeliveryState } from "../../../sdk/index.ts";
+import { type Delivery, DeliveryState } from "../../../sdk/index.ts";
 import { nameOf } from "../../command/layout.ts";
 import { mayHaveMatched } from "./doubts.ts";
 import { type Evidence } from "./evidence.ts";
@@ -16,7 +16,7 @@ export interface Circumstances {
   /** The effect of a delivery that ended after this time may still be on its way. */
   readonly settledMs: number;
   /** Says why an effect that was not found may exist all the same, if there is such a reason. */
-  findDoubt(this: void): Promise<string | undefined>;
+  findDoubt(this: void, delivery: Delivery): Promise<string | undefined>;
 }
 
 /** A delivery is verified only if a stored effect names its event, and can mean no other. */
@@ -36,7 +36,7 @@ export async function judge(
   if (event.eraseTime !== undefined)
     return unknown("Its event was erased, perhaps together with its effect.");
   if (timestampMs(delivery.endTime!) > settledMs) return unknown("It was delivered too recently to tell.");
-  const doubt = await findDoubt();
+  const doubt = await findDoubt(delivery);
   return doubt === undefined
     ? { outcome: "missing", reason: "It led to no expected event." }
     : unknown(doubt);

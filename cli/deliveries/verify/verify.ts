@@ -1,4 +1,4 @@
-import { durationMs } from "@bufbuild/protobuf/wkt";
+import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
 
 import { createWeirClient, Summary, type WeirClient } from "../../../sdk/index.ts";
 import { timestamp } from "../../command/arguments.ts";
@@ -14,7 +14,7 @@ import { openOutput } from "../../output/output.ts";
 import { formatCount, plural, showProgress } from "../../output/progress.ts";
 import { filterOption, type Selection } from "../recover.ts";
 import { addTenantOption, subscriptionName, type TenantOption } from "../subcommand.ts";
-import { findErased, findUnstored } from "./doubts.ts";
+import { type ErasedEffect, findErased, findUnstored } from "./doubts.ts";
 import { type Evidence, type Expectation, gatherEvidence, toMicros } from "./evidence.ts";
 import { type Circumstances, judge, type Verdict } from "./judge.ts";
 
@@ -27,6 +27,7 @@ type Counts = Record<Verdict["outcome"], number>;
 
 /** How long an effect may take to be stored. */
 const SETTLE_MS = 5 * 60_000;
+const INCLUDE_RECENT = "By default the last five minutes are left out. To include them, use --until now.";
 const DAY_MS = 86_400_000;
 
 /** Defines `weir deliveries verify`. */
@@ -122,7 +123,9 @@ async function choosePeriod(client: WeirClient, name: string, options: Options):
   const { since = fromMillis(toDate(until).getTime() - DAY_MS) } = options;
   if (toDate(until).getTime() > Date.now()) throw new UsageError("--until cannot be in the future.");
   if (toMicros(since) >= toMicros(until))
-    throw new UsageError(`--since must be before --until, which is ${formatTimestamp(until)}.`);
+    throw new UsageError(
+      `--since must be before --until, which is ${formatTimestamp(until)}. ${INCLUDE_RECENT}`,
+    );
   return { since, until };
 }
 
@@ -135,11 +138,16 @@ async function readCircumstances(
   const settledMs = Math.max(toDate(period.until).getTime(), Date.now() - SETTLE_MS);
   const unstored = await findUnstored(client, since, settledMs);
   // This search can be slow, and a run that finds every effect does not need it.
-  let erased: Promise<string | undefined> | undefined;
+  let erased: Promise<ErasedEffect | undefined> | undefined;
   return {
     filter,
     settledMs,
-    findDoubt: async () => unstored ?? (erased ??= findErased(client, since, expect)),
+    async findDoubt({ createTime }) {
+      if (unstored !== undefined) return unstored;
+      const effect = await (erased ??= findErased(client, since, expect));
+      if (effect === undefined || effect.existedMs < timestampMs(createTime!)) return undefined;
+      return `Its effect may be ${effect.name}, which was erased.`;
+    },
   };
 }
 
@@ -150,7 +158,7 @@ function warningsAbout({ since }: Period, keptSince: Timestamp | undefined, tota
     return [
       `Retention may have removed deliveries of this period. To check only what is complete, use --since ${formatTimestamp(keptSince)}`,
     ];
-  return total === 0 ? ["There was nothing to check."] : [];
+  return total === 0 ? [`There was nothing to check. ${INCLUDE_RECENT}`] : [];
 }
 
 function describeDelivery(
