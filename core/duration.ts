@@ -17,3 +17,9 @@ export function parseDuration(text: string): number | undefined {
   const ms = Math.round(exact);
   return exact === 0 || (ms > 0 && ms <= MAX_MS) ? ms : undefined;
 }
+
+/** Formats a duration as a person would type it, in the largest unit that keeps it exact, such as "90m". */
+export function formatMillis(ms: number): string {
+  const [unit, size] = [...DURATION_UNITS].find(([, each]) => ms >= each && ms % each === 0) ?? ["ms", 1];
+  return `${ms / size}${unit}`;
+}

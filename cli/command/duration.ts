@@ -1,4 +1,4 @@
-import { DURATION_UNITS } from "../../sdk/duration.ts";
+import { formatMillis } from "../../sdk/duration.ts";
 
 /** A protobuf duration or timestamp. */
 interface Span {
@@ -9,8 +9,7 @@ interface Span {
 /** Formats a duration in the largest unit that divides it, or else in milliseconds. */
 export function formatDuration({ seconds, nanos }: Span = fromMillis(0)): string {
   const ms = Number(seconds) * 1_000 + Math.round(nanos / 1_000_000);
-  const [unit, size] = [...DURATION_UNITS].find(([, each]) => ms >= each && ms % each === 0) ?? ["ms", 1];
-  return `${ms / size}${unit}`;
+  return formatMillis(ms);
 }
 
 /** Converts whole milliseconds to a protobuf duration, or to a timestamp if they count from the Unix epoch. */

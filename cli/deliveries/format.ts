@@ -19,7 +19,7 @@ export function describeDeliveries(deliveries: readonly Delivery[]): string {
     stateOf(each),
     String(each.attemptCount),
     time(each.createTime),
-    each.leased ? "" : time(each.scheduleTime ?? each.nextAttemptTime),
+    each.leased ? "with a consumer" : time(each.scheduleTime ?? each.nextAttemptTime),
     excerpt(lastResultOf(each)),
     excerpt(each.eventType),
     each.event,

@@ -1,6 +1,7 @@
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { CHANGE, IS, IS_DUE } from "../schema/delivery-states.ts";
+import { FIRST_OF_KEY } from "../subscriptions/backlog.ts";
 import { type QueuePosition } from "./position.ts";
 
 // Fan-out takes no queue lock, so it makes every delivery due. When a delivery of an ordered subscription comes up and
@@ -22,10 +23,8 @@ export const IS_BLOCKED = `(delivery.order_key is not null and (
     where subscription = any((select $1::int4[])::int4[]) and ${IS.leased} and order_key is not null)))`;
 
 /** SQL: the id of the first unfinished delivery of the same order key, if the row `delivery` waits behind it. Otherwise null. */
-export const FIRST_AHEAD = `case when delivery.order_key is not null and delivery.finished_at is null then (
-  select nullif(other.id, delivery.id) from delivery.delivery as other
-  where other.subscription = delivery.subscription and other.order_key = delivery.order_key and other.finished_at is null
-  order by other.position limit 1) end`;
+export const FIRST_AHEAD: string = `case when delivery.order_key is not null and delivery.finished_at is null then (
+  select nullif(first.id, delivery.id) from ${FIRST_OF_KEY}) end`;
 
 const PARK = CHANGE.park(`array(
   select id from unnest($1::int4[], $2::timestamptz[], $3::int8[]) as start (key, time, place), lateral (

@@ -64,7 +64,7 @@ export function stopsOf({ events }: GetEventChainResponse): ChainDelivery[] {
 function describe(name: string, state: DeliveryState, why: string): ChainDelivery {
   const [word, progress] = STATES[state] ?? ["unknown", "waiting"];
   const hasFailed = progress === "stopped" || state === DeliveryState.RETRYING;
-  const text = `to ${receiverOf(name)}: ${word}${hasFailed && why !== "" ? `, ${why}` : ""}`;
+  const text = `to ${receiverOf(name)}: ${word}${hasFailed && why !== "" && why !== "CANCELLED" ? `, ${why}` : ""}`;
   return { name, text, progress };
 }
 

@@ -1,9 +1,10 @@
+import { formatMillis } from "#core/duration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
 import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
 import { type Lateness, type LatePlace } from "#postgres/subscriptions/lateness.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 
-import { formatTime, formatWait } from "../status/problem.ts";
+import { formatTime } from "../status/problem.ts";
 
 const PLACES: Readonly<Record<LatePlace, string>> = {
   retrying: "retrying",
@@ -23,6 +24,9 @@ export function describeCondition({
     CONDITIONS[condition].detail,
     condition === "NO_CONSUMER" && `The consumer was last seen at ${formatTime(vanishedAt!)}.`,
     lateness && describeLateness(lateness, subscription.lateAfterMs ?? DEFAULT_LATE_AFTER_MS),
+    condition === "LATE" &&
+      lateness!.places.withConsumer > 0 &&
+      "Look for a handler that hangs, and restart its consumer.",
     lateness?.blockedBy && `Delivery ${lateness.blockedBy} holds up the later ones with its key.`,
     lateness?.awaitsRecovery &&
       "A cancellation, undo or catch-up is still running, and can hold deliveries back.",
@@ -36,7 +40,7 @@ function describeLateness({ count, isCapped, places, since }: Lateness, lateAfte
     .filter(([, there]) => there > 0)
     .map(([place, there]) => `${there.toLocaleString("en")} ${PLACES[place as LatePlace]}`);
   return (
-    `${howMany} still unfinished after ${formatWait(lateAfterMs)}: ${where.join(", ")}. ` +
+    `${howMany} still unfinished after ${formatMillis(lateAfterMs)}: ${where.join(", ")}. ` +
     `${count === 1 ? "It" : "The oldest"} has been late since ${formatTime(BigInt(since))}.`
   );
 }

@@ -56,7 +56,8 @@ test("the finding says how many deliveries are late, where they are, since when,
   const [finding] = await findings();
   expect(finding).toMatchObject({ code: "SUBSCRIPTION_LATE", severity: "warning" });
   for (const text of [
-    "5 deliveries are still unfinished after 5 min: 1 retrying, 1 with a consumer, 2 behind another with the same key, 1 waiting.",
+    "5 deliveries are still unfinished after 5m: 1 retrying, 1 with a consumer, 2 behind another with the same key, 1 waiting.",
+    "a handler that hangs",
     `late since ${new Date(since).toISOString()}`,
     `weir subscriptions retry-now ${queue.topic}`,
     `weir subscriptions update ${queue.topic} --late-after`,
