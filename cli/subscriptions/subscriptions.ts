@@ -24,7 +24,7 @@ import {
   subscriptionName,
   WRITE_SCOPE,
 } from "../deliveries/subcommand.ts";
-import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
+import { warnOfFilter } from "./filter-warnings.ts";
 import { warnOfUnorderedSources } from "../sources/ordering.ts";
 import { defineFileCommands } from "./apply/commands.ts";
 import { type ExtraSignatureOptions, readExtraSecret } from "./extra-signature.ts";
@@ -209,7 +209,7 @@ async function create(
   const response = await call(dryRun);
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
-  await warnOfUnknownTypes(options, shown.subscription!.filter, { subscription: shown.subscription!.name });
+  await warnOfFilter(options, shown.subscription!.name, shown.subscription!.filter);
   await warnOfUnorderedSources(options, shown.subscription!);
   if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
 }
@@ -230,7 +230,7 @@ async function update(
     .catch(explainUnknownSetting);
   await print([subscription!], describeSubscription(subscription!));
   if (paths.includes("filter")) {
-    await warnOfUnknownTypes(options, subscription!.filter, { subscription: name });
+    await warnOfFilter(options, name, subscription!.filter);
     await warnOfUnorderedSources(options, subscription!);
   }
   if (paths.includes("delay")) process.stderr.write("Deliveries that already wait keep their times.\n");

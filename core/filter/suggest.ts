@@ -16,7 +16,8 @@ export function nearest(typed: string, names: readonly string[]): string | undef
 /** Longer than any known name plus the allowed edits. */
 const MAX_LENGTH = 24;
 
-function simplified(name: string): string {
+/** A name in lower case and without separators, so that taxCents and tax_cents are the same. */
+export function simplified(name: string): string {
   return name.toLowerCase().replaceAll(/[_-]/g, "");
 }
 

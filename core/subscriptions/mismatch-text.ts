@@ -96,10 +96,8 @@ function dataFact(
   if (values.length === 0) return missingFact(root, field) + asForm;
   if (values.length > 1 && isNegated) return `${name} includes such a value`;
   const wanted = isNegated ? undefined : kindWantedBy(condition);
-  const isWanted = (value: JsonNode): boolean =>
-    kindOf(value) === wanted ||
-    (condition.kind === "numeric" && typeof value === "string" && numberOf(value) !== undefined);
-  const hint = wanted === undefined || values.some(isWanted) ? "" : `, not ${wanted}`;
+  const hint =
+    wanted === undefined || values.some((each) => isOfWantedKind(condition, each)) ? "" : `, not ${wanted}`;
   return `${name} ${values.length === 1 ? "is" : "has"} ${list(values, describeValue)}${hint}${unicodeHint(condition, values)}`;
 }
 
@@ -121,7 +119,8 @@ function missingFact(root: JsonNode, field: DataField): string {
   return `${nameOf({ kind: "data", path })} is ${describeValue(parent!)}, not ${needed}`;
 }
 
-function valuesAt(root: JsonNode, path: DataField["path"]): readonly JsonNode[] {
+/** The values that a payload has at a path. */
+export function valuesAt(root: JsonNode, path: DataField["path"]): readonly JsonNode[] {
   const values: JsonNode[] = [];
   someAt(root, path, 0, (value) => {
     values.push(value);
@@ -131,7 +130,7 @@ function valuesAt(root: JsonNode, path: DataField["path"]): readonly JsonNode[] 
 }
 
 /** The {@link kindOf} value that a condition asks for. Undefined if any can meet it. */
-function kindWantedBy(condition: FieldCondition): string | undefined {
+export function kindWantedBy(condition: FieldCondition): string | undefined {
   switch (condition.kind) {
     case "present":
       return undefined;
@@ -146,7 +145,14 @@ function kindWantedBy(condition: FieldCondition): string | undefined {
   }
 }
 
-function kindOf(value: JsonNode): string {
+/** Whether a value is of a type that a condition can read, whether or not it meets the condition. */
+export function isOfWantedKind(condition: FieldCondition, value: JsonNode): boolean {
+  if (condition.kind === "numeric" && typeof value === "string") return numberOf(value) !== undefined;
+  return condition.kind === "present" || kindOf(value) === kindWantedBy(condition);
+}
+
+/** The JSON type of a value, in words for a message. */
+export function kindOf(value: JsonNode): string {
   if (value === null) return "null";
   if (typeof value === "string") return "text";
   if (typeof value === "boolean") return "a boolean";
@@ -183,8 +189,8 @@ function cut(text: string, maxLength: number): string {
   return (text.length <= maxLength ? text : `${text.slice(0, maxLength)}…`).toWellFormed();
 }
 
-// These can move a terminal's cursor or reverse a line, and they make values differ that look the same.
-function escaped(text: string): string {
+/** Escapes invisible characters, which can move a terminal's cursor, reverse a line, or make different values look the same. */
+export function escaped(text: string): string {
   return text.replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
     character.replaceAll(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`),
   );

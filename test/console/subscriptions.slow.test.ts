@@ -258,6 +258,20 @@ describe("a subscription that misses events", () => {
     await review(page, "subscription-unknown-type");
   });
 
+  it("gets a warning in its form about a number that recent events have as text", async () => {
+    const event = toMessage(
+      sketch({ source: "/go", datacontenttype: "application/json" }, '{"cents":"250"}'),
+    );
+    await clients.ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
+    const page = await suite.open("subscriptions");
+    await button(page, "New subscription").click();
+    await page.getByRole("textbox", { name: "Filter" }).fill("data.cents > 100");
+    await expectText(page, "This filter reads them: number(data.cents) > 100");
+    await page.getByRole("textbox", { name: "Filter" }).clear();
+    await page.getByRole("textbox", { name: "Filter" }).fill("number(data.cents) > 100");
+    await expectText(page, "1 event in the last 24 hours");
+  });
+
   it("is told in its form that its backlog stays when the filter changes", async () => {
     const subscription = { filter: 'source = "/kept"', destination: { case: "pull", value: {} } } as const;
     await clients.subscriptions.createSubscription({ subscriptionId: "kept", subscription });

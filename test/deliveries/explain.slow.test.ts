@@ -289,4 +289,27 @@ describe("the CLI", () => {
     expect(await warnedOf(create, tenant.token)).toEqual(types.slice(1));
     expect(await warnedOf([...update, "--tenant", tenant.id])).toEqual(types.slice(1));
   });
+
+  test("gets a warning about a path that recent events of the filter's types have as another JSON type", async () => {
+    const tenant = await createSubscriber(fixture);
+    const json = { datacontenttype: "application/json" };
+    await publish({ ...json, type: PUBLIC, tenant: tenant.id }, '{"taxCents":"250"}');
+    await publish({ ...json, type: PUBLIC }, '{"taxCents":250}');
+    await publish({ ...json, type: PRIVATE }, '{"taxCents":250}');
+    const warningOf = async (words: string, filter: string, token?: string) => {
+      const { code, stderr } = await weir(["subscriptions", ...words.split(" "), "--filter", filter], token);
+      expect(code).toBe(0);
+      return /Recent events have (.*)/.exec(stderr)?.[1];
+    };
+    const filter = `type = ${PUBLIC} data.taxCents > 100`;
+    const corrected = `type = "${PUBLIC}" AND number(data.taxCents) > 100`;
+    const warning = `data.taxCents as text, not as a number. This filter reads them: ${corrected}`;
+
+    expect(await warningOf("create tax --pull", filter, tenant.token)).toBe(warning);
+    expect(await warningOf("update tax", corrected, tenant.token)).toBeUndefined();
+    expect(await warningOf(`update tax --tenant ${tenant.id}`, filter)).toBe(warning);
+    expect(await warningOf("create tax --pull", filter)).toContain("both as text and as a number");
+    expect(await warningOf("update tax", `NOT (type != ${PRIVATE} OR data.taxCents < 1)`)).toBeUndefined();
+    expect(await warningOf("update tax", `NOT (type != ${PUBLIC} OR data.taxCents < 1)`)).toBeDefined();
+  });
 });

@@ -3,7 +3,7 @@ import { type ConnectionOptions, isTenant } from "../../command/connection.ts";
 import { toText } from "../../command/layout.ts";
 import { type PlanOptions, withPlanOptions } from "../../command/subcommand.ts";
 import { addTenantOption, type Context, handle, READ_SCOPE } from "../../deliveries/subcommand.ts";
-import { warnOfUnknownTypes } from "../../event-types/unknown-types.ts";
+import { warnOfFilter } from "../filter-warnings.ts";
 import { warnOfUnorderedSources } from "../../sources/ordering.ts";
 import { applyPlan } from "./apply.ts";
 import { exportSubscriptions } from "./export.ts";
@@ -88,7 +88,7 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
     )
       continue;
     if (includesPath(change.wanted.hidden ?? [], ["filter"])) continue;
-    await warnOfUnknownTypes(options, change.after.filter, { subscription: change.name });
+    await warnOfFilter(options, change.name, change.after.filter);
     await warnOfUnorderedSources(options, change.after);
   }
   return applyPlan(context, plan, "apply");

@@ -22,7 +22,7 @@ import { BacklogStays } from "./backlog-stays.tsx";
 import { DroppedSource } from "./dropped-source.tsx";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
-import { UnknownTypes } from "./unknown-types.tsx";
+import { FilterWarnings } from "./filter-warnings.tsx";
 import { UnorderedSources } from "./unordered-sources.tsx";
 import { useSubscriptionForm, type WritableField } from "./use-form.ts";
 import { SecretDialog } from "../secret.tsx";
@@ -105,7 +105,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
       />
       <div className="admin-split">
         <form id={formId} className="stack" onSubmit={onSubmit}>
-          <EventFields {...fields} original={original} isForTenant={tenant !== undefined} />
+          <EventFields {...fields} original={original} tenant={tenant} />
           <Panel
             title={original ? `${label} destination` : "Destination"}
             actions={
@@ -138,8 +138,8 @@ function EventFields({
   change,
   errorAt,
   original,
-  isForTenant,
-}: FieldsProps & { readonly original: Subscription | undefined; readonly isForTenant: boolean }) {
+  tenant,
+}: FieldsProps & { readonly original: Subscription | undefined; readonly tenant: string | undefined }) {
   const filterError = errorAt("filter");
   return (
     <Panel title="Subscription">
@@ -170,9 +170,9 @@ function EventFields({
         </p>
         <DroppedSource stored={original?.filter ?? ""} filter={draft.filter} />
         {original && <BacklogStays stored={original} filter={draft.filter} />}
-        <UnknownTypes filter={draft.filter} isForTenant={isForTenant} />
+        <FilterWarnings filter={draft.filter} tenant={tenant} />
       </div>
-      {!isForTenant && (
+      {tenant === undefined && (
         <div className="field-row">
           {isNew && (
             <TimeField
