@@ -63,7 +63,9 @@ export async function startSimulation(db: Database, clock: Clock, settings: Sett
   async function recordCall(name: string, { isStop = false } = {}): Promise<void> {
     const lastSeenAt = performance.now();
     const stoppedAt = isStop ? lastSeenAt : undefined;
-    await saveConsumers(db, [{ subscription: real.key, name, client: "", lastSeenAt, stoppedAt }]);
+    await saveConsumers(db, [
+      { subscription: real.key, name, instance: "", client: "", lastSeenAt, stoppedAt },
+    ]);
   }
 
   /** Also yields the attempts that begin meanwhile. */
