@@ -4,6 +4,7 @@ import { createConnectTransport } from "@connectrpc/connect-node";
 import { IngestService } from "../gen/weir/v1/ingest_pb.ts";
 import { TRUNCATED } from "../rpc/call.ts";
 import { checkWellFormed, type ClientOptions, createTransport } from "../rpc/transport.ts";
+import { normalizeTimes } from "../rpc/times.ts";
 
 /** A stream has no timeout by default, so only a ping notices a connection that has died silently. */
 const PING_INTERVAL_MS = 30_000;
@@ -47,7 +48,7 @@ export function createStreamEvents(
           while (credit === 0 && !hasEnded) await new Promise<void>((resolve) => (wake = resolve));
           if (hasEnded) return;
           credit -= 1;
-          yield request;
+          yield normalizeTimes(IngestService.method.streamEvents.input, request);
         }
       } catch (error) {
         failure = { error };

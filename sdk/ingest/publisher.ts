@@ -5,9 +5,10 @@ import { createAbortListeners } from "./abort-listeners.ts";
 import { attributeOf, isWellFormed } from "../cloudevents/cloud-event.ts";
 import { dataErrorOf } from "../cloudevents/plain-event.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
-import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { BatchCreateEventsRequestSchema, type IngestService } from "../gen/weir/v1/ingest_pb.ts";
+import { normalizeTimes } from "../rpc/times.ts";
 import { createKeyQueues } from "./key-queues.ts";
 import { createBufferSlots } from "./buffer-slots.ts";
 import { PublishError, type PublishReason } from "./publish-error.ts";
@@ -217,7 +218,7 @@ function encode(
       return new PublishError(event, { reason: "SCHEMA_MISMATCH", outcome: "refused", text: dataError });
     const request = toBinary(
       BatchCreateEventsRequestSchema,
-      create(BatchCreateEventsRequestSchema, { events: [event] }),
+      create(BatchCreateEventsRequestSchema, { events: [normalizeTimes(CloudEventSchema, event, "event")] }),
     );
     return { key: keyOf(event), request, bytes: request.length };
   } catch (error) {

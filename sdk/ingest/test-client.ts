@@ -23,6 +23,7 @@ import { type Receipt, ReceiptSchema, Stage } from "../gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema } from "../gen/weir/v1/ingest_pb.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { checkWellFormed } from "../rpc/transport.ts";
+import { normalizeTimes } from "../rpc/times.ts";
 import { parseData } from "../schemas/data.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 import { plainEventOf } from "../webhook/content.ts";
@@ -95,7 +96,10 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     ingest: {
       ...client.ingest,
       async createEvent({ event, waitFor }) {
-        const receipt = { ...accept(create(CloudEventSchema, event)), stage: waitFor || Stage.ACCEPTED };
+        const receipt = {
+          ...accept(create(CloudEventSchema, normalizeTimes(CloudEventSchema, event, "request.event"))),
+          stage: waitFor || Stage.ACCEPTED,
+        };
         return create(CreateEventResponseSchema, { receipt });
       },
     },

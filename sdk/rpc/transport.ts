@@ -5,6 +5,7 @@ import { MAX_TIMER_MS } from "../timers.ts";
 import { readDuring, startCall } from "./call.ts";
 import { createFetchTransport } from "./fetch-transport.ts";
 import { checkOptions, type ClientOptions, type WeirClientOptions } from "./options.ts";
+import { normalizeTimes } from "./times.ts";
 import { markUnsent } from "./unsent.ts";
 
 export { type ClientOptions, type WeirClientOptions };
@@ -24,7 +25,7 @@ export function createTransport(
   return {
     async unary(method, signal, callTimeoutMs = defaultTimeoutMs, callHeader, input, values) {
       const timeoutMs = normalizeTimeout(callTimeoutMs);
-      let message = create(method.input, input);
+      let message = create(method.input, normalizeTimes(method.input, input));
       const call = startCall(signal, timeoutMs);
       try {
         const header = await prepareRequest(token, call.signal, callHeader, message);

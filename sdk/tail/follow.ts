@@ -176,6 +176,7 @@ function requestOf(options: TailOptions, heartbeatMs: number): TailRequest {
   const { filter = "", fromTime, last, withData = false, withPreview = false, onGap } = options;
   if (fromTime !== undefined && last !== undefined)
     throw new TypeError("Set either fromTime or last, not both");
+  if (fromTime && typeof fromTime.getTime !== "function") throw new TypeError("fromTime must be a Date");
   if (Number.isNaN(fromTime?.getTime())) throw new TypeError("fromTime is an invalid date");
   return {
     filter,
