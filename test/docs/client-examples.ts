@@ -30,6 +30,10 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "client -- go",
     ),
     ...notRun(
+      "test/interop/generated-clients.release.test.ts runs it, and a program with the client.",
+      "buf generate",
+    ),
+    ...notRun(
       "test/server/openapi/generators.release.test.ts runs it, and a program with the client.",
       "oazapfts",
       "openapi-python-client",
