@@ -5,6 +5,7 @@ import { RE2JS } from "re2js";
 import { printedField } from "#core/filter/print.ts";
 import { quote } from "#core/violations.ts";
 import { KEYWORDS } from "./keywords.ts";
+import { acceptAllProtoJson, PROTOBUF_KEYWORDS } from "./protobuf-fields.ts";
 import { typeOf } from "./type-of.ts";
 
 /** One way in which a payload differs from a schema. It names members, but has no value from the payload. */
@@ -61,7 +62,8 @@ export function compileSchema(text: string): Validate {
       code: { regExp: Object.assign(compilePattern, { code: "re2js" }), optimize: false },
     });
     formats.default(ajv, { keywords: false });
-    for (const definition of KEYWORDS) ajv.removeKeyword(definition.keyword).addKeyword(definition);
+    for (const definition of [...KEYWORDS, ...PROTOBUF_KEYWORDS])
+      ajv.removeKeyword(definition.keyword).addKeyword(definition);
     const validate = ajv.compile(schema);
     // Overflows the stack if the schema refers to itself without going deeper into the data.
     validate({});
@@ -72,7 +74,7 @@ export function compileSchema(text: string): Validate {
 }
 
 function readSchema(text: string): { readonly draft: (typeof DRAFTS)[number]; readonly schema: Schema } {
-  const root: unknown = JSON.parse(text);
+  const root: unknown = JSON.parse(text, acceptAllProtoJson);
   if (typeof root === "boolean") return { draft: DRAFTS[0]!, schema: root };
   if (typeOf(root) !== "object") throw new InvalidSchemaError("A schema must be a JSON object.");
   // With $async, which is not JSON Schema, Ajv would return a promise.

@@ -57,7 +57,7 @@ function toDecimal(value: number): { readonly digits: bigint; readonly exponent:
 }
 
 /** The same text for values that differ only in the order of their members. */
-function canonicalText(value: unknown): string {
+export function canonicalText(value: unknown): string {
   return JSON.stringify(value, (_, each: unknown) =>
     typeof each === "object" && each !== null && !Array.isArray(each)
       ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1)))

@@ -1,6 +1,7 @@
 import { type DescEnum, type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
-import { isWrapperDesc } from "@bufbuild/protobuf/wkt";
+import { FeatureSet_FieldPresence as Presence, isWrapperDesc } from "@bufbuild/protobuf/wkt";
 import { type Schema } from "#core/openapi.ts";
+import { FIELDS, type ProtobufField, VALUES } from "./protobuf-fields.ts";
 
 // ProtoJSON as JSON Schema, for the OpenAPI document and the catalogue of event types.
 
@@ -97,17 +98,41 @@ export function messageToJsonSchema(root: DescMessage): Schema {
   function define(type: DescMessage | DescEnum): Schema {
     if (Object.hasOwn(WELL_KNOWN, type.typeName)) return WELL_KNOWN[type.typeName]!;
     // A value that its writer does not know is written as its number.
-    if (type.kind === "enum")
-      return { anyOf: [{ enum: type.values.map(({ name, jsonName }) => jsonName ?? name) }, INT32] };
+    if (type.kind === "enum") {
+      const values = type.values.map(({ name, jsonName, number }) => [jsonName ?? name, number] as const);
+      return { anyOf: [{ enum: values.map(([name]) => name) }, INT32], [VALUES]: Object.fromEntries(values) };
+    }
     const fields = type.fields.map(
       (field) => [field.jsonName, fieldSchema(field, refer, "string or number")] as const,
     );
     if (isWrapperDesc(type)) return fields[0]![1];
-    return { type: "object", properties: Object.fromEntries(fields), ...oneofKeywords(type) };
+    return {
+      type: "object",
+      properties: Object.fromEntries(fields),
+      ...oneofKeywords(type),
+      [FIELDS]: type.fields.map(describeField),
+    };
   }
   const schema = define(root);
   const $defs: Record<string, Schema> = {};
   // The set grows during the loop.
   for (const type of referred) $defs[type.typeName] = define(type);
   return referred.size > 0 ? { ...schema, $defs } : schema;
+}
+
+function describeField(field: DescField): ProtobufField {
+  const { number, name, jsonName, message, presence, oneof, proto } = field;
+  const scalar = message !== undefined && isWrapperDesc(message) ? message.fields[0].scalar : field.scalar;
+  return {
+    number,
+    name,
+    jsonName,
+    type: scalar === undefined ? (message?.kind ?? "enum") : ScalarType[scalar].toLowerCase(),
+    presence:
+      presence === Presence.IMPLICIT ? "implicit" : presence === Presence.EXPLICIT ? "explicit" : "required",
+    ...(field.fieldKind === "map" && { mapKey: ScalarType[field.mapKey].toLowerCase() }),
+    ...(oneof !== undefined && { oneof: oneof.name }),
+    ...(proto.defaultValue !== "" && { default: proto.defaultValue }),
+    ...(field.deprecated && { deprecated: true }),
+  };
 }

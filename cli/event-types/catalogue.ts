@@ -5,11 +5,13 @@ import { excerpt, toText } from "../command/layout.ts";
 import { type PlanOptions, readPages, runPlan, type SubcommandContext } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { invalidFile } from "../files/documents.ts";
-import { plural } from "../output/progress.ts";
+import { formatCount, plural } from "../output/progress.ts";
 import { changedFields, type Definition, listChanges } from "./definition.ts";
 import { type DefinitionFile, readAndReport, writeDefinitions } from "./folder.ts";
-import { describeImpacts, type TypesClient } from "./impact.ts";
+import { createAssessor, explainFailure, type TypesClient } from "./impact.ts";
 import { isModule } from "./module.ts";
+import { describeDetails } from "./report.ts";
+import { checkEvents } from "./stored-events.ts";
 import { warnOfNonSchemas } from "./validate.ts";
 
 /** What a subcommand of `weir types` runs with. */
@@ -70,7 +72,7 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
   warnOfNonSchemas(changed);
 
   const update = async (
-    { path, ...definition }: DefinitionFile,
+    { path, omitted: _omitted, ...definition }: DefinitionFile,
     validateOnly: boolean,
   ): Promise<EventType> => {
     const { type } = definition;
@@ -83,10 +85,14 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
   const planned: EventType[] = [];
   for (const file of changed) planned.push(await update(file, true));
 
-  const impacts = await describeImpacts(
-    client,
-    changed.filter((file) => hasNewSchema(current.get(file.type), file)),
-  );
+  const assess = createAssessor(client, [...current.values()], { alwaysList: true });
+  const impacts = new Map<string, readonly string[]>();
+  for (const file of changed.filter((each) => hasNewSchema(current.get(each.type), each))) {
+    const mismatches = await describeMismatches(client, file).catch((cause: unknown) =>
+      explainFailure("check recent events", cause),
+    );
+    impacts.set(file.type, [mismatches, ...describeDetails(await assess(file))]);
+  }
 
   const isEmpty = changed.length + removed.length === 0;
   const text = toText([
@@ -126,6 +132,13 @@ export async function inFile<T>(path: string, call: Promise<T>): Promise<T> {
     );
     throw invalidFile(path, lines);
   }
+}
+
+async function describeMismatches(client: TypesClient, definition: Definition): Promise<string> {
+  const { checked, invalid, examples } = await checkEvents(client, definition);
+  if (checked === 0) return "No stored events to check.";
+  const count = `${formatCount(invalid)} of ${plural(checked, "recent event")} would not match`;
+  return invalid === 0 ? `${count}.` : `Warning: ${count}, such as at ${examples[0]?.errors[0]}`;
 }
 
 function hasNewSchema(before: Definition | undefined, after: Definition): boolean {

@@ -1,29 +1,66 @@
 import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
-import { type CheckEventsResponse, formatEventTypeName } from "../../sdk/event-types.ts";
+import { type CheckEventsResponse } from "../../sdk/event-types.ts";
+import { jsonLine } from "../command/json.ts";
 import { toText } from "../command/layout.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { invalidFile, readDocument } from "../files/documents.ts";
 import { isObject } from "../files/exact-json.ts";
+import { openOutput } from "../output/output.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { bundleSchema } from "./bundle.ts";
-import { type Context, inFile } from "./catalogue.ts";
+import { type Context, inFile, listDescribed } from "./catalogue.ts";
 import { textOf } from "./definition.ts";
-import { type DefinitionFile, readAndReport } from "./folder.ts";
+import { readAndReport } from "./folder.ts";
+import { createAssessor, type Subject } from "./impact.ts";
+import { describeImpact } from "./report.ts";
+import { checkEvents, MAX_EXAMPLES, type Selection } from "./stored-events.ts";
+import { requireUsableSchemas } from "./validate.ts";
 
-/** The options of `weir types check`. */
-export interface CheckOptions {
+/** The options of `weir types check` and `weir types breaking`. */
+export interface CheckOptions extends Selection {
   readonly type?: string;
-  readonly filter?: string;
-  readonly limit: number;
 }
-
-type Subject = Pick<DefinitionFile, "path" | "type" | "schema">;
-
-const MAX_EXAMPLES = 5;
 
 /** Checks stored events against the schemas in files. Resolves with 1 if any event does not match, and otherwise 0. */
 export async function check(context: Context<CheckOptions>, paths: readonly string[]): Promise<number> {
-  const { type } = context.options;
+  const { client, options } = context;
+  const subjects = await readSubjects(paths, options);
+  const assess = createAssessor(client, await listDescribed(client), options);
+  let exitCode = 0;
+  for (const subject of subjects) {
+    if (subject.schema === "") {
+      await context.print([], toText([`${subject.type}: skipped, because it has no schema.`]));
+      continue;
+    }
+    const result = await inFile(subject.path, checkEvents(client, subject, options));
+    await context.print([result], describeResult(subject.type, result));
+    if (result.invalid > 0) exitCode = 1;
+    const impact = await assess(subject);
+    const text = toText(describeImpact(impact));
+    if (impact.findings.length > 0 && !options.json) await context.print([], text);
+    else if (impact.verdict !== "safe") process.stderr.write(text);
+  }
+  return exitCode;
+}
+
+/** Compares schemas with those in the catalogue. Resolves with 1 if a change is breaking or may be, and otherwise 0. */
+export async function breaking(
+  { client, options }: Context<CheckOptions>,
+  paths: readonly string[],
+): Promise<number> {
+  const subjects = await readSubjects(paths, options);
+  await requireUsableSchemas(subjects);
+  const assess = createAssessor(client, await listDescribed(client), options);
+  let exitCode = 0;
+  for (const subject of subjects) {
+    const impact = await assess(subject);
+    await openOutput().write(options.json ? jsonLine(impact) : toText(describeImpact(impact)));
+    if (impact.verdict === "breaking" || impact.verdict === "unknown") exitCode = 1;
+  }
+  return exitCode;
+}
+
+async function readSubjects(paths: readonly string[], { type }: CheckOptions): Promise<readonly Subject[]> {
   const subjects =
     type === undefined
       ? (await readAndReport(paths)).files
@@ -34,17 +71,7 @@ export async function check(context: Context<CheckOptions>, paths: readonly stri
     const problem = schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
     if (problem !== undefined) throw invalidFile(path, [`schema: ${problem}`]);
   }
-  let exitCode = 0;
-  for (const subject of subjects) {
-    if (subject.schema === "") {
-      await context.print([], toText([`${subject.type}: skipped, because it has no schema.`]));
-      continue;
-    }
-    const result = await inFile(subject.path, checkEvents(context, subject));
-    await context.print([result], describeResult(subject.type, result));
-    if (result.invalid > 0) exitCode = 1;
-  }
-  return exitCode;
+  return subjects;
 }
 
 async function readSchema(path: string, type: string): Promise<Subject> {
@@ -53,26 +80,6 @@ async function readSchema(path: string, type: string): Promise<Subject> {
   if (isObject(document) && "schema" in document)
     throw new UsageError(`${path} names its own type, so leave out --type.`);
   return { path, type, schema: textOf((await bundleSchema(document, path)).schema) };
-}
-
-/** Adds up calls until the limit is reached or no event is left. */
-async function checkEvents(
-  { client, options }: Context<CheckOptions>,
-  { type, schema }: Subject,
-): Promise<CheckEventsResponse> {
-  const request = { name: formatEventTypeName(type), schema, filter: options.filter ?? "" };
-  let total = await client.eventTypes.checkEvents(request);
-  while (total.truncated && total.checked < options.limit) {
-    const next = await client.eventTypes.checkEvents({ ...request, pageToken: total.nextPageToken });
-    total = {
-      ...next,
-      checked: total.checked + next.checked,
-      invalid: total.invalid + next.invalid,
-      erased: total.erased + next.erased,
-      examples: total.examples.length < MAX_EXAMPLES ? [...total.examples, ...next.examples] : total.examples,
-    };
-  }
-  return total;
 }
 
 function describeResult(

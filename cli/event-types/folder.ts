@@ -26,10 +26,10 @@ import {
   toDefinition,
   toMembers,
 } from "./definition.ts";
-import { isModule, readModule } from "./module.ts";
+import { isModule, type ModuleDefinition, readModule } from "./module.ts";
 
 /** A definition and the path of its file. Its schema is converted and bundled. */
-export interface DefinitionFile extends Definition {
+export interface DefinitionFile extends ModuleDefinition {
   readonly path: string;
 }
 
@@ -110,11 +110,15 @@ export async function readDefinitions(paths: readonly string[]): Promise<Definit
   };
 }
 
-/** Like `readDefinitions`, and names each skipped file on standard error. */
+/** Like `readDefinitions`, and names each skipped file and omitted rule on standard error. */
 export async function readAndReport(paths: readonly string[]): Promise<Definitions> {
   const definitions = await readDefinitions(paths);
   for (const { path, reason } of definitions.skipped)
     process.stderr.write(`Skipped ${withoutControls(path)}: ${reason}.\n`);
+  for (const { type, omitted = [] } of definitions.files) {
+    const note = `Note: the schema of ${type} leaves out what JSON Schema cannot express: ${omitted.join(", ")}.`;
+    if (omitted.length > 0) process.stderr.write(`${withoutControls(note)}\n`);
+  }
   return definitions;
 }
 

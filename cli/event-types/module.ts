@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 
+import { disablePatterns } from "../../json-schema/flagged-patterns.ts";
 import { messageToJsonSchema } from "../../json-schema/protobuf.ts";
 import { checkSchemas, type EventSchema, type EventSchemas } from "../../sdk/schemas/schema.ts";
 import { invalidFile, isFolder } from "../files/documents.ts";
@@ -20,6 +21,31 @@ interface Unrepresentable {
   readonly message: string;
 }
 
+/** A part of a schema that zod has converted. A string format is its own first check. */
+interface ZodPart {
+  readonly _zod: {
+    readonly def: {
+      readonly type?: string;
+      readonly check?: string;
+      readonly pattern?: RegExp;
+      readonly checks?: readonly ZodPart[];
+    };
+  };
+}
+
+/** A step of a pipe that Valibot has tried to convert. */
+interface ValibotStep {
+  readonly valibotAction: { readonly type: string; readonly requirement?: unknown };
+  readonly jsonSchema: object;
+  readonly errors: readonly string[] | undefined;
+}
+
+/** A type of a module. */
+export interface ModuleDefinition extends Definition {
+  /** The rules of its schema that JSON Schema cannot express, such as "the pattern /a/i". */
+  readonly omitted?: readonly string[];
+}
+
 /** The JSON that carries a value for `z.coerce`. */
 const COERCED: Readonly<Record<string, object>> = {
   date: { type: "string", format: "date-time" },
@@ -32,13 +58,14 @@ export function isModule(path: string): boolean {
 }
 
 /** Runs a module, and converts the SDK's `schemas` that it exports. Throws a UsageError that says what is wrong with it. */
-export async function readModule(path: string): Promise<readonly Definition[]> {
+export async function readModule(path: string): Promise<readonly ModuleDefinition[]> {
   const schemas = await importSchemas(path).catch((error: Error) => {
     throw invalidFile(path, error.message.split("\n", 1));
   });
   return Object.entries(schemas).map(([type, schema]) => {
     try {
-      return toDefinition({ type, schema: toJsonSchema(schema) });
+      const omitted = new Set<string>();
+      return { ...toDefinition({ type, schema: toJsonSchema(schema, omitted) }), omitted: [...omitted] };
     } catch (error) {
       throw invalidFile(path, [`${type}: ${(error as Error).message}`]);
     }
@@ -55,15 +82,63 @@ async function importSchemas(path: string): Promise<EventSchemas> {
   return schemas;
 }
 
-function toJsonSchema(schema: EventSchema): unknown {
+/** Adds to `omitted` each rule that the result lacks. */
+function toJsonSchema(schema: EventSchema, omitted: Set<string>): unknown {
   if (!("~standard" in schema)) return messageToJsonSchema(schema);
-  const { vendor, jsonSchema } = schema["~standard"] as StandardJsonSchema;
-  const libraryOptions = vendor === "zod" ? { unrepresentable: convertCoerced } : {};
+  const { vendor = "", jsonSchema } = schema["~standard"] as StandardJsonSchema;
+  const flagged: RegExp[] = [];
+  function omitPattern(pattern: RegExp): void {
+    flagged.push(pattern);
+    omitted.add(`the pattern ${String(pattern)}`);
+  }
+  const options: Readonly<Record<string, object>> = {
+    zod: {
+      unrepresentable: convertCoerced,
+      override({ zodSchema }: { readonly zodSchema: ZodPart }): void {
+        for (const {
+          _zod: { def },
+        } of [zodSchema, ...(zodSchema["_zod"].def.checks ?? [])]) {
+          if (hasFlags(def.pattern)) omitPattern(def.pattern);
+          if (def.check === "custom") omitted.add("a refinement");
+          if (def.type === "pipe" || def.check === "overwrite") omitted.add("a transform");
+        }
+      },
+    },
+    valibot: {
+      overrideAction({
+        valibotAction: { type, requirement },
+        jsonSchema: converted,
+        errors,
+      }: ValibotStep): object | undefined {
+        if (errors === undefined) return undefined;
+        if (hasFlags(requirement)) omitPattern(requirement);
+        else omitted.add(`the action "${type}"`);
+        return converted;
+      },
+    },
+    arktype: {
+      fallback: {
+        predicate({ base }: { readonly base: object }): object {
+          omitted.add("a predicate");
+          return base;
+        },
+      },
+    },
+  };
   // An event carries the schema's input, before defaults and transforms.
-  if (jsonSchema !== undefined) return jsonSchema.input({ target: "draft-2020-12", libraryOptions });
+  if (jsonSchema !== undefined)
+    return disablePatterns(
+      jsonSchema.input({ target: "draft-2020-12", libraryOptions: options[vendor] ?? {} }),
+      flagged,
+    );
   throw new Error(
     "The schema lacks Standard JSON Schema. Upgrade zod (not zod/mini) or ArkType, or wrap a Valibot schema in toStandardJsonSchema from @valibot/to-json-schema.",
   );
+}
+
+/** Whether a value is a regular expression that can reject more without its flags. */
+function hasFlags(value: unknown): value is RegExp {
+  return value instanceof RegExp && /[imsv]/.test(value.flags);
 }
 
 function convertCoerced({ zodSchema: { def }, path, message }: Unrepresentable): object {

@@ -23,7 +23,7 @@ import { openOutput } from "../output/output.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { generateAsyncApi } from "./asyncapi.ts";
 import { type Context, listDescribed, pull, push } from "./catalogue.ts";
-import { check, type CheckOptions } from "./check.ts";
+import { breaking, check, type CheckOptions } from "./check.ts";
 import { type Definition, formatDefinition } from "./definition.ts";
 import { readAndReport } from "./folder.ts";
 import { requireUsableSchemas, warnOfNonSchemas } from "./validate.ts";
@@ -87,17 +87,19 @@ export function define(command: WeirCommand): void {
     { 1: "not confirmed, or a type changed in the meantime" },
   );
   handle(
-    add("check", "Check stored events against the schemas in files")
-      .argument(
-        "[paths...]",
-        `files of types, folders of them, or modules that export schemas (default: ${FOLDER})`,
-      )
-      .option("--type <type>", "the event type, if the file is a plain JSON Schema")
-      .option("--filter <filter>", "only events that match, such as 'time > now-7d'")
-      .option("--limit <n>", "stop once at least this many events of a type are checked", integer(1), 10_000),
+    withCheckOptions(add("check", "Check stored events against the schemas in files")),
     READ_SCOPE,
     (context: Context<CheckOptions>, paths: string[]) => check(context, paths.length > 0 ? paths : [FOLDER]),
     { 0: "every checked event matches", 1: "an event does not match, or a schema is too complex" },
+  );
+  handle(
+    withCheckOptions(
+      add("breaking", "Compare schemas with those in the catalogue, and show what the changes would break"),
+    ),
+    "the scope events.read, and subscriptions.read to name subscriptions",
+    (context: Context<CheckOptions>, paths: string[]) =>
+      breaking(context, paths.length > 0 ? paths : [FOLDER]),
+    { 0: "no breaking change was found", 1: "a change is breaking, or its effect is unknown" },
   );
   withDocumentOptions(add("export", "Write the described types as an AsyncAPI 3 document"))
     .option("--title <text>", "the document's title", "Events")
@@ -143,6 +145,17 @@ async function infer({ client, print }: Context, type: string): Promise<void> {
   const response = await client.eventTypes.inferSchema({ name });
   await print([response], escapeControls(formatDefinition({ ...eventType!, schema: response.schema })));
   process.stderr.write(`Inferred from ${plural(response.sampled, "event")}. Nothing was saved.\n`);
+}
+
+function withCheckOptions(command: WeirCommand): WeirCommand {
+  return command
+    .argument(
+      "[paths...]",
+      `files of types, folders of them, or modules that export schemas (default: ${FOLDER})`,
+    )
+    .option("--type <type>", "the event type, if the file is a plain JSON Schema")
+    .option("--filter <filter>", "only events that match, such as 'time > now-7d'")
+    .option("--limit <n>", "stop once at least this many events of a type are checked", integer(1), 10_000);
 }
 
 function withDocumentOptions(command: WeirCommand): WeirCommand {

@@ -4,7 +4,9 @@ import { withoutControls } from "../output/control-characters.ts";
 import { type DefinitionFile } from "./folder.ts";
 
 /** Throws the UsageError that pushing would, without a server, if a file's schema cannot be used. */
-export async function requireUsableSchemas(files: readonly DefinitionFile[]): Promise<void> {
+export async function requireUsableSchemas(
+  files: readonly Pick<DefinitionFile, "path" | "schema">[],
+): Promise<void> {
   // Loaded here because its libraries would slow down the other subcommands.
   const { compileSchema } = await import("../../json-schema/compile.ts");
   for (const { path, schema } of files) {

@@ -21,10 +21,10 @@ export interface Fixture {
 }
 
 /** Starts a Weir for the tests of the calling file. */
-export function useFixture(): Fixture {
+export function useFixture(env: Readonly<Record<string, string>> = {}): Fixture {
   let [weir, client, token] = [] as unknown as [Weir, WeirClient, string];
   beforeAll(async () => {
-    weir = await startWeir({ workers: true });
+    weir = await startWeir({ workers: true, env });
     token = await weir.token();
     client = createWeirClient({ baseUrl: weir.baseUrl, token, timeoutMs: 60_000 });
     await untilConsuming(weir);

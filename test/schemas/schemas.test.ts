@@ -109,7 +109,7 @@ test("the guide's module is pushed, after a plan that says what it affects", { t
   const { stdout, stderr } = await suite.types("push", path, "--yes");
   expect(stderr).toContain("  0 of 1 recent event would not match.\n  No subscription gets this type.\n");
   expect(stderr).toMatch(
-    /Warning: 1 of 3 recent events would not match.* data\.weightGrams: .*\n.* type: orders\n/,
+    /Warning: 1 of 3 recent events would not match.* data\.weightGrams: .*\n.* type: orders \(0 waiting; no live consumer\)\n/,
   );
   expect(stdout).toBe(`Saved ${mail}\nSaved ${order}\n`);
   const { eventType } = await suite.client.eventTypes.getEventType({ name: `eventTypes/${order}` });
@@ -165,5 +165,18 @@ test.each([
   expect(await suite.types("push", path)).toMatchObject({
     code: 2,
     stderr: expect.stringContaining(message),
+  });
+});
+
+test.each([
+  [0, "changed: safe.", { required: ["a"], properties: { b: {} } }],
+  [1, "data.a: It is removed. Deployed readers reject new events.", { required: [] }],
+  [1, "Not compared: data: ", { required: ["a"], not: { required: ["b"] } }],
+])("types breaking exits with %i and says %j", async (code, text, schema) => {
+  await suite.update("changed", { schema: '{"required": ["a"]}' });
+  const path = join(projectWith({ "plain.json": JSON.stringify(schema) }), "plain.json");
+  expect(await suite.types("breaking", path, "--type", "changed")).toMatchObject({
+    code,
+    stdout: expect.stringContaining(text),
   });
 });
