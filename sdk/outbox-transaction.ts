@@ -55,6 +55,7 @@ interface TypeOrmObject {
 
 /** The functions that take a transaction, and what replaces each with an unknown library. */
 const ALTERNATIVES = {
+  "The outbox": "run recordEventStatement(event)",
   recordEvent: "run recordEventStatement(event)",
   markHandled: "call weir.mark_handled in SQL",
 } as const;

@@ -1,15 +1,18 @@
-import { base64Encode } from "@bufbuild/protobuf/wire";
 import { utf8Length } from "../core/encoding/utf8.ts";
 import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../core/idempotency-key.ts";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { activeTraceContext } from "./ingest/trace-context.ts";
 import { queryText, type Statement, type Transaction } from "./outbox-transaction.ts";
+import { type NewEntry, statementForOne } from "./outbox/statements.ts";
+import { warnIfPoisoned, warnOfDroppedKeys } from "./outbox/warnings.ts";
 import type { SchemaOptions } from "./schemas/schema.ts";
 
 export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../core/outbox/install-sql.ts";
 export { markHandled } from "./inbox.ts";
 export type { DrizzleTransaction, PgTransaction, Statement, Transaction } from "./outbox-transaction.ts";
+export type { OutboxOptions } from "./outbox/checker.ts";
+export { createOutbox, type Outbox } from "./outbox/create-outbox.ts";
 
 /** An event to record. Unlike {@link CloudEventInit}, `id` and `time` are optional. */
 export interface OutboxEvent extends Omit<CloudEventInit, "id" | "time"> {
@@ -22,11 +25,6 @@ export interface OutboxEvent extends Omit<CloudEventInit, "id" | "time"> {
 /** The other optional attributes travel among the extensions. */
 const OWN_ARGUMENTS = new Set(["time", "subject", "datacontenttype"]);
 
-/** Every value is sent as text, so that no driver re-encodes it. */
-const TEXT =
-  "select weir.record_event_bytes($1::text, $2::text, decode($3::text, 'base64'), $4::text, $5::text, $6::text, " +
-  "$7::text::jsonb, $8::text::timestamptz) as name";
-
 /**
  * Records an event in the outbox as part of `tx`, and returns the event's name. Weir publishes it if and only if the
  * transaction commits. The payload is kept byte for byte, and the active OpenTelemetry span becomes the event's
@@ -35,6 +33,8 @@ const TEXT =
  * `tx` is a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. Rejects with a TypeError if it is
  * one of their pools, whose statement would commit on its own, for an idempotency key that is empty or too long, and for
  * the values that `cloudEvent` rejects.
+ *
+ * It only warns of an unknown key, and of an event that will be poisoned. Prefer `createOutbox`, which rejects both.
  *
  * @example
  * ```ts
@@ -94,17 +94,17 @@ export function recordEventStatement(event: OutboxEvent, options?: SchemaOptions
     ...(event.extensions?.["traceparent"] === undefined && activeTraceContext()),
     ...Object.fromEntries(names.map((name) => [name, attributeOf(message, name)])),
   };
-  const data = dataOf(message);
-  const occurredAt = time === undefined ? undefined : attributeOf(message, "time");
-  const values = [
+  const entry: NewEntry = {
     type,
     source,
-    data && base64Encode(data),
-    attributeOf(message, "datacontenttype"),
-    subject,
-    id,
-    JSON.stringify(extensions),
-    occurredAt,
-  ];
-  return { text: TEXT, values: values.map((value) => value ?? null) };
+    id: id ?? null,
+    subject: subject ?? null,
+    datacontenttype: attributeOf(message, "datacontenttype") ?? null,
+    time: time === undefined ? null : attributeOf(message, "time")!,
+    extensions,
+    data: dataOf(message) ?? null,
+  };
+  warnOfDroppedKeys(event);
+  warnIfPoisoned(entry);
+  return statementForOne(entry);
 }

@@ -1,2 +1,3 @@
 export { createTestClient, type TestClient, type TestClientOptions } from "./ingest/test-client.ts";
+export { createTestOutbox, type TestOutbox } from "./outbox/test-outbox.ts";
 export { type SignedWebhook, type SignOptions, signWebhook } from "./webhook/sign.ts";

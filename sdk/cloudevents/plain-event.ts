@@ -57,7 +57,8 @@ export interface PlainEvent<Data = unknown> extends PlainPayload<Data> {
 }
 
 const OPTIONAL_ATTRIBUTES = ["time", "subject", "datacontenttype", "dataschema"];
-const KEYS = [
+/** The keys of {@link NewEvent}. */
+export const EVENT_KEYS: readonly string[] = [
   "id",
   "source",
   "type",
@@ -70,7 +71,7 @@ const KEYS = [
 
 /** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
 export function fromNewEvent(event: NewEvent, options?: SchemaOptions): CloudEvent {
-  checkKeys(event, KEYS);
+  checkKeys(event, EVENT_KEYS);
   const { id = randomUuid(), time = new Date(), data } = event;
   for (const [name, value] of Object.entries({ id, source: event.source, type: event.type })) {
     if (typeof value !== "string") throw new TypeError(`${name} must be a string`);

@@ -8,8 +8,8 @@ import { generateOrder, projectWith } from "./order.ts";
 
 const PROGRAM = `import { cloudEvent, createWeirClient, type EventSchemas, type WeirClient } from "@weir/sdk";
 import { createWeirDeliveryClient } from "@weir/sdk/deliveries";
-import { recordEvent, recordEventStatement, type Transaction } from "@weir/sdk/outbox";
-import { createTestClient, signWebhook } from "@weir/sdk/testing";
+import { createOutbox, type Outbox, recordEvent, recordEventStatement, type Transaction } from "@weir/sdk/outbox";
+import { createTestClient, createTestOutbox, signWebhook } from "@weir/sdk/testing";
 import { verifyWebhook } from "@weir/sdk/webhook";
 import { z } from "zod";
 import { type OrderPlaced, OrderPlacedSchema } from "./gen/order_pb.js";
@@ -19,6 +19,7 @@ const schemas = { order: OrderPlacedSchema, size: z.string().transform(Number) }
 const options = { baseUrl: "", token: "", schemas };
 const weir = createWeirClient(options);
 createTestClient({ schemas }) satisfies WeirClient<typeof schemas>;
+createTestOutbox({ schemas }) satisfies Outbox<typeof schemas>;
 const right = { id: "1", time: "", source: "/", type: "size", data: "1" } as const;
 const wrong = { ...right, data: 1 };
 
@@ -26,6 +27,8 @@ ${[
   "weir.publish(EVENT)",
   "createTestClient({ schemas }).publish(EVENT)",
   "cloudEvent(EVENT, { schemas })",
+  "createOutbox({ schemas }).record(tx, EVENT)",
+  "createOutbox({ schemas }).recordAll(tx, [EVENT])",
   "recordEvent(tx, EVENT, { schemas })",
   "recordEventStatement(EVENT, { schemas })",
   'signWebhook(EVENT, { secret: "", schemas })',

@@ -1,0 +1,63 @@
+import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../../core/cloudevents/admission.ts";
+import { encodedSize } from "../../core/cloudevents/encoded-size.ts";
+import type { CloudEvent } from "../../core/event.ts";
+import { checkKeys } from "../check-keys.ts";
+import { decodeMessage } from "../cloudevents/json-event.ts";
+import { EVENT_KEYS, fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
+import { activeTraceContext } from "../ingest/trace-context.ts";
+import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
+
+/** Options of `createOutbox` and `createTestOutbox`. */
+export interface OutboxOptions<Events = unknown> extends SchemaOptions<Events> {
+  /** The limits in which your Weir differs from the defaults. */
+  readonly limits?: Partial<Limits> | undefined;
+}
+
+/** Fills in the id, time and trace context of events. Throws a TypeError for one that `publish` would reject. */
+interface Checker {
+  check(event: NewEvent): CloudEvent;
+  checkAll(events: readonly NewEvent[]): CloudEvent[];
+}
+
+/** PostgreSQL holds several copies of a statement's parameter in memory. */
+const MAX_BATCH_MIB = 64;
+
+/** Creates the checks that real and test outboxes share. Throws a TypeError for an invalid option. */
+export function createChecker(options: OutboxOptions): Checker {
+  checkKeys(options, ["limits", ...SCHEMA_KEYS]);
+  checkSchemaOptions(options);
+  const limits = { ...DEFAULT_LIMITS, ...options.limits };
+  checkKeys(limits, Object.keys(DEFAULT_LIMITS));
+
+  function check(event: NewEvent): CloudEvent {
+    checkKeys(event, EVENT_KEYS);
+    const { id = crypto.randomUUID(), extensions: own } = event;
+    const extensions = own?.["traceparent"] === undefined ? { ...own, ...activeTraceContext() } : own;
+    const decoded = decodeMessage(fromNewEvent({ ...event, id, extensions }, options));
+    const violations = checkAdmission(decoded, Date.now(), limits);
+    if (violations.length === 0) return decoded;
+    const problems = violations.map(({ description }) => description).join(" ");
+    const isLimit = violations.some(({ reason }) => reason !== "INVALID_ATTRIBUTES");
+    throw new TypeError(
+      isLimit ? `${problems} If your Weir has other limits, pass the option limits.` : problems,
+    );
+  }
+
+  function checkAll(events: readonly NewEvent[]): CloudEvent[] {
+    if (!Array.isArray(events)) throw new TypeError("recordAll needs an array of events");
+    const checked = Array.from(events, (event: NewEvent, index) => {
+      try {
+        return check(event);
+      } catch (cause) {
+        throw new TypeError(`events[${index}]: ${(cause as Error).message}`, { cause });
+      }
+    });
+    if (checked.reduce((bytes, event) => bytes + encodedSize(event), 0) > MAX_BATCH_MIB * 2 ** 20)
+      throw new TypeError(
+        `recordAll takes at most ${MAX_BATCH_MIB} MiB of events. Call it several times in the same transaction.`,
+      );
+    return checked;
+  }
+
+  return { check, checkAll };
+}
