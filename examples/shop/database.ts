@@ -10,14 +10,24 @@ export async function createTables(pool: pg.Pool): Promise<void> {
     create table if not exists shop.invoices (id uuid primary key, order_id uuid not null)`);
 }
 
-/** Commits if `work` resolves, and otherwise rolls back. */
+/** Listens for the errors of a pool or a connection. The pool opens a new connection when it needs one. */
+export function reportLostConnection(error: Error): void {
+  console.error(`A database connection was lost: ${error.message}`);
+}
+
+/** Commits if `work` resolves, and otherwise rolls back. It resolves only if the transaction has committed. */
 export async function inTransaction<T>(pool: pg.Pool, work: (tx: pg.PoolClient) => Promise<T>): Promise<T> {
   const tx = await pool.connect();
+  // Without a listener, a connection that closes between two queries would end the process.
+  tx.on("error", reportLostConnection);
   try {
     await tx.query("begin");
     const result = await work(tx);
-    await tx.query("commit");
-    tx.release();
+    // If `work` has caught the error of a statement, COMMIT rolls back without an error.
+    const { command } = await tx.query("commit");
+    if (command !== "COMMIT")
+      throw new Error("The transaction rolled back, because a statement in it failed.");
+    tx.off("error", reportLostConnection).release();
     return result;
   } catch (error) {
     // Closing the connection rolls the transaction back.

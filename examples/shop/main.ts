@@ -1,18 +1,19 @@
 import { type AddressInfo } from "node:net";
-import { createWeirClient, RejectDelivery } from "@weir/sdk";
+import { createWeirClient, RejectDelivery, type WeirClient } from "@weir/sdk";
 import pg from "pg";
 import { z } from "zod";
 
 import { billOrder } from "./billing.ts";
-import { createTables } from "./database.ts";
+import { createTables, reportLostConnection } from "./database.ts";
 import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
-import { clientWithKey } from "./keys.ts";
+import { withKey } from "./keys.ts";
 import { mailInvoice, type SendMail } from "./mail.ts";
 import { orderPage, orderToken } from "./order-page.ts";
 import { newOrderSchema, ORDER_PLACED, ORDER_SHIPPED, placeOrder, shipOrder } from "./orders.ts";
 import { partnerWebhook } from "./partner.ts";
 import { publishEventType, settingsPage } from "./portal.ts";
+import { type Schemas, schemas } from "./schemas.ts";
 import { applySubscriptions } from "./subscriptions.ts";
 
 const env = z
@@ -27,18 +28,25 @@ const env = z
 // This token only sets things up. Each part of the shop then has a key for what it does.
 const setup = { baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN };
 const weir = createWeirClient<Events>(setup);
-const partner = await clientWithKey(setup, "shop-partner", ["events.write:/partner"]);
-const warehouse = await clientWithKey(setup, "shop-warehouse", ["deliveries.pull:shop-shipping"]);
-const billing = await clientWithKey(setup, "shop-billing", ["deliveries.pull:shop-billing"]);
-const mail = await clientWithKey(setup, "shop-mail", ["deliveries.pull:shop-mail"]);
-const website = await clientWithKey(setup, "shop-website", [
-  "viewers.write",
-  "events.read:com.example.shop.order.*",
-]);
-const portal = await clientWithKey(setup, "shop-portal", ["tenants.write", "events.read"]);
+const partner = createWeirClient<Events>(await withKey(setup, "shop-partner", ["events.write:/partner"]));
+const website = createWeirClient<Events>(
+  await withKey(setup, "shop-website", ["viewers.write", "events.read:com.example.shop.order.*"]),
+);
+const portal = createWeirClient<Events>(
+  await withKey(setup, "shop-portal", ["tenants.write", "events.read"]),
+);
+
+/** With `strict`, an event with a renamed field fails its attempt, instead of being read with "" or 0. */
+async function consumerOf(subscription: string, keyId: string): Promise<WeirClient<Schemas>> {
+  const access = await withKey(setup, keyId, [`deliveries.pull:${subscription}`]);
+  return createWeirClient({ ...access, schemas, strict: true });
+}
+const warehouse = await consumerOf("shop-shipping", "shop-warehouse");
+const billing = await consumerOf("shop-billing", "shop-billing");
+const mail = await consumerOf("shop-mail", "shop-mail");
 
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL });
-pool.on("error", (error) => console.error(`A database connection was lost: ${error.message}`));
+pool.on("error", reportLostConnection);
 await createTables(pool);
 await publishEventType(weir, ORDER_PLACED);
 await publishEventType(weir, ORDER_SHIPPED);

@@ -1,11 +1,11 @@
 import { randomUUID } from "node:crypto";
 import type { ReceivedEvent } from "@weir/sdk";
-import { recordEvent } from "@weir/sdk/outbox";
 import type pg from "pg";
 import { z } from "zod";
 
 import { inTransaction } from "./database.ts";
 import type { Events } from "./events.ts";
+import { outbox } from "./outbox.ts";
 
 export const ORDER_PLACED = "com.example.shop.order.placed";
 export const ORDER_SHIPPED = "com.example.shop.order.shipped";
@@ -28,7 +28,7 @@ export function placeOrder(
   const order = { id: randomUUID(), ...input };
   return inTransaction(pool, async (tx) => {
     await tx.query("insert into shop.orders values ($1, $2, $3)", [order.id, order.item, order.quantity]);
-    const event = await recordEvent<Events>(tx, {
+    const event = await outbox.record(tx, {
       type: ORDER_PLACED,
       source: "/shop",
       subject: `orders/${order.id}`,
@@ -49,7 +49,7 @@ export function shipOrder(pool: pg.Pool, id: string, placed: ReceivedEvent): Pro
     );
     if (rowCount === 0) return false;
     const customer = String(placed.extensions["tenant"]);
-    await recordEvent<Events>(tx, {
+    await outbox.record(tx, {
       type: ORDER_SHIPPED,
       source: "/shop",
       subject: `orders/${id}`,

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { billOrder } from "../../examples/shop/billing.ts";
-import { type Events } from "../../examples/shop/events.ts";
 import { mailInvoice, type SendMail } from "../../examples/shop/mail.ts";
 import { placeOrder } from "../../examples/shop/orders.ts";
+import { schemas } from "../../examples/shop/schemas.ts";
 import { createWeirClient } from "../../sdk/node.ts";
 import { openPool } from "./query.ts";
 
@@ -13,9 +13,11 @@ const UNKNOWN_ADDRESS = "unknown@example.com";
 
 const [service] = process.argv.slice(2);
 const pool = openPool(process.env["DATABASE_URL"]!, 10);
-const weir = createWeirClient<Events>({
+const weir = createWeirClient({
   baseUrl: process.env["WEIR_URL"]!,
   token: process.env["WEIR_TOKEN"]!,
+  schemas,
+  strict: true,
 });
 const send: SendMail = ({ email }) => (email === UNKNOWN_ADDRESS ? 550 : 250);
 

@@ -3,13 +3,16 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 
 import { formatEventName } from "#core/event-name.ts";
 
+import { inTransaction } from "../../examples/shop/database.ts";
 import {
+  createOutbox,
   markHandled,
   type OutboxEvent,
   recordEvent,
   recordEventStatement,
   type Transaction,
 } from "../../sdk/outbox.ts";
+import { createTestOutbox } from "../../sdk/testing.ts";
 import { type Application, begin, createApplication } from "./application.ts";
 import { LIBRARIES, type Library } from "./libraries.ts";
 
@@ -75,6 +78,24 @@ describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
     expect(await pending()).toMatchObject([{ subject: null, data: null }, ROW]);
   });
 
+  it("records one event or many with an outbox, unless the transaction rolls back", async () => {
+    const outbox = createOutbox({ limits: { timeBehindMs: Infinity, timeAheadMs: Infinity } });
+    const undone = library.transaction(async (tx) => {
+      await outbox.recordAll(tx, [EVENT]);
+      throw new Error("Roll back");
+    });
+    await expect(undone).rejects.toThrow("Roll back");
+    const bare = { type: "t", source: "/shop" };
+    const names = await library.transaction(async (tx) => [
+      await outbox.record(tx, EVENT),
+      ...(await outbox.recordAll(tx, [])),
+      ...(await outbox.recordAll(tx, [bare, EVENT, { ...bare, data: "" }])),
+    ]);
+    const rows = await pending();
+    expect(rows).toMatchObject([ROW, { subject: null, data: null }, ROW, { data: Buffer.alloc(0) }]);
+    expect(names).toEqual(rows.map(({ id }) => formatEventName("/shop", id as string)));
+  });
+
   it("marks an event as handled, unless the transaction rolls back", async () => {
     const undone = library.transaction(async (tx) => {
       await markHandled(tx, consumer, RECEIVED);
@@ -99,6 +120,38 @@ describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
         await expect(recordEvent(pool as Transaction, EVENT)).rejects.toThrow("not a pool");
     });
     expect(await pending()).toEqual([]);
+  });
+});
+
+it("records many events in their order, and none if one is invalid", async () => {
+  const events = Array.from({ length: 500 }, (_, n) => ({
+    type: "t",
+    source: "/shop",
+    subject: `${500 - n}`,
+  }));
+  const invalid = { type: "t", source: "my shop" };
+  await inTransaction(shop.app, async (tx) => {
+    await expect(createOutbox().record(tx, invalid)).rejects.toThrow("source");
+    await expect(createOutbox().recordAll(tx, [...events, invalid])).rejects.toThrow("events[500]: ");
+    await createOutbox().recordAll(tx, events);
+  });
+  expect(await pending()).toMatchObject(events.map(({ subject }) => ({ subject })));
+});
+
+describe("the example shop's transaction", () => {
+  it("fails if its work has caught the error of a statement", async () => {
+    const caught = inTransaction(shop.app, (tx) => tx.query("select 1 / 0").catch(() => {}));
+    await expect(caught).rejects.toThrow("rolled back");
+  });
+
+  it("fails without ending the process if PostgreSQL closes its connection", async () => {
+    const closed = inTransaction(shop.app, async (tx) => {
+      const ended = new Promise((resolve) => void tx.once("end", () => resolve(undefined)));
+      await tx.query("set local idle_in_transaction_session_timeout = 1");
+      await ended;
+    });
+    await expect(closed).rejects.toThrow("not queryable");
+    expect(await inTransaction(shop.app, async () => "next")).toBe("next");
   });
 });
 
@@ -144,7 +197,7 @@ it("markHandled rejects a pg client that is in no transaction", async () => {
   await expect(markHandled(client, "billing", RECEIVED)).rejects.toThrow("Run BEGIN");
 });
 
-it("keeps the active trace context, unless the event has its own", () => {
+it("keeps the active trace context, unless the event has its own", async () => {
   const span = {
     traceId: "a".repeat(32),
     spanId: "b".repeat(16),
@@ -171,4 +224,9 @@ it("keeps the active trace context, unless the event has its own", () => {
     tracestate: "k=v",
   });
   expect(extensionsOf({ traceparent: "own" })).toEqual({ traceparent: "own" });
+  const outbox = createTestOutbox();
+  for (const extensions of [{}, { traceparent: "own" }]) {
+    await outbox.record(null, { type: "t", source: "/shop", extensions });
+    expect(outbox.recorded.at(-1)!.extensions).toEqual(extensionsOf(extensions));
+  }
 });
