@@ -1,7 +1,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { createOutbox, recordEventStatement } from "../outbox.ts";
-import { createTestClient, createTestOutbox } from "../testing.ts";
+
+import { createOutbox, recordEventStatement } from "../../sdk/outbox.ts";
+import { createTestClient, createTestOutbox } from "../../sdk/testing.ts";
 
 const EVENT = { type: "t", source: "/shop" };
 const schemas = { paid: z.object({ cents: z.coerce.bigint() }) };
