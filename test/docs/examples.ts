@@ -238,7 +238,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     ...runBy("test/outbox/application.ts", "to shop_app", "to shop_relay"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
-    { has: "recordEvent", after: stored("subject = order-18"), prints: /"order-18"/ },
+    ...runBy("test/outbox/end-to-end.test.ts", "delete from weir.poisoned"),
+    { has: "createOutbox", after: stored("subject = order-18"), prints: /"order-18"/ },
     {
       has: "weir outbox list",
       before: `entry=$(psql "$DATABASE_URL" -qAt -c "

@@ -14,6 +14,8 @@ import {
 import { createWeirClient, dataOf, Stage, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { recordEvent } from "../../sdk/outbox.ts";
 import { runInProcess } from "../cli/command.ts";
+import { blocksOf } from "../docs/markdown.ts";
+import { queryOnce } from "../faults/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Application, begin, createApplication, record } from "./application.ts";
@@ -306,6 +308,27 @@ describe("with a default worker", () => {
       { resource: entryOf(5), method: expect.stringContaining("DiscardOutboxEntries") },
       { resource: entryOf(4), method: expect.stringContaining("RequeueOutboxEntries") },
     ]);
+  });
+
+  it("stores a poisoned event once it is corrected as the manual says", async () => {
+    const time = new Date().toISOString().replace("Z", "123Z");
+    const name = await record(shop.app, { id: "typo", time, extensions: { customerId: "7", tags: "eu" } });
+    await expect.poll(() => shop.count("poisoned"), { timeout: 20_000 }).toBe(1);
+    const [entry] = (await shop.owner.query("select seq from weir.poisoned")).rows;
+    expect((await cli("outbox", "get", entryOf(entry.seq))).stdout).toMatch(/Error.*customerId/);
+    const correction = blocksOf("docs/guides/outbox.md")
+      .find(({ text }) => text.includes("delete from weir.poisoned"))!
+      .text.replace("42", entry.seq);
+    expect(await queryOnce(shop.relayUrl, correction)).toEqual([{ name }]);
+    expect(await queryOnce(shop.relayUrl, correction)).toEqual([]);
+    await stored(name);
+    expect(await client.get(name)).toMatchObject({
+      time,
+      dataJson: "{}",
+      extensions: { customerid: "7", tags: "eu" },
+    });
+    expect((await cli("where", name)).stdout).toMatch(/stored/i);
+    expect(await shop.count("poisoned")).toBe(0);
   });
 
   it("takes the same event over HTTP for a duplicate, although jsonb has rewritten its data", async () => {
