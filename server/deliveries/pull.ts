@@ -11,7 +11,14 @@ import {
 } from "#gen/weir/v1/delivery_pb.ts";
 import { truncateText } from "#postgres/db/encoding/text.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
-import { extend, fail, postpone, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
+import {
+  type DueTime,
+  extend,
+  fail,
+  postpone,
+  type PullLease,
+  release,
+} from "#postgres/deliveries/pull/leases.ts";
 import { type LockedPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
@@ -183,20 +190,26 @@ function readConsumer(
   return { name: consumer, instance: consumer === "" ? "" : instance, client };
 }
 
-/** Returns milliseconds since 1970. */
-function readDueTime({ dueTime }: ReleaseDeliveriesRequest, ref: SubscriptionRef): number | undefined {
-  if (dueTime === undefined) return undefined;
+function readDueTime(
+  { dueTime, delay }: ReleaseDeliveriesRequest,
+  ref: SubscriptionRef,
+): DueTime | undefined {
+  if (dueTime === undefined && delay === undefined) return undefined;
   const violations = createViolationCollector();
-  const time = Number(readTimeRange({ since: dueTime }, violations, "due_time").since) / 1_000;
+  const delayMs = readDuration(delay, "delay", { min: 0, max: MAX_DELAY_MS }, violations);
+  const due =
+    delayMs === undefined
+      ? Number(readTimeRange({ since: dueTime }, violations, "due_time").since) / 1_000
+      : { delayMs };
   if (ownerOf(ref.id) !== undefined)
     violations.add(
-      "due_time",
+      delay === undefined ? "due_time" : "delay",
       "INVALID_REQUEST",
       "A tenant's deliveries cannot be postponed. Nack with a delay instead.",
     );
-  else if (time > Date.now() + MAX_DELAY_MS + MAX_SKEW_MS)
+  else if (typeof due === "number" && due > Date.now() + MAX_DELAY_MS + MAX_SKEW_MS)
     violations.add("due_time", "INVALID_REQUEST", "Must be at most 90 days from now.");
-  return valueOf(violations.result(() => time));
+  return valueOf(violations.result(() => due));
 }
 
 /** Reads a subscription's name. Throws SCOPE_MISSING, whether or not it exists, if the token is for other ones. */

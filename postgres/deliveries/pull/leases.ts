@@ -74,20 +74,24 @@ export async function release(
   return current;
 }
 
+/** A time in milliseconds since 1970, or a delay from now by the database's clock. */
+export type DueTime = number | { readonly delayMs: number };
+
 /**
- * Like {@link release}, but the deliveries are not due before `time`, in milliseconds since 1970. Those that would be too old by
- * then expire.
+ * Like {@link release}, but the deliveries are not due before `due`. Those that would be too old by then expire.
  */
 export async function postpone(
   locked: QueueLock,
   store: EventSource,
   leases: readonly PullLease[],
-  time: number,
+  due: DueTime,
 ): Promise<readonly PullLease[]> {
   const { key, retry } = locked.subscription;
   const current = await findCurrent(locked, leases);
   if (current.length === 0) return current;
-  const dueAt = Math.ceil(Math.max(time, current[0]!.now + MIN_POSTPONEMENT_MS));
+  const { now } = current[0]!;
+  const time = typeof due === "number" ? due : now + due.delayMs;
+  const dueAt = Math.ceil(Math.max(time, now + MIN_POSTPONEMENT_MS));
   const { late = [], kept = [] } = Object.groupBy(current, (delivery) =>
     !delivery.isCancelling && isTooOld(delivery, { maxAgeMs: retry.maxAgeMs, now: dueAt }) ? "late" : "kept",
   );
