@@ -15,9 +15,18 @@ export interface DrizzleTransaction {
   rollback(): never;
 }
 
-/** The argument of Prisma's `prisma.$transaction()`. */
+/** The argument of `prisma.$transaction()`, up to Prisma 7. */
 interface PrismaTransaction {
   $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>;
+}
+
+/** The argument of `db.transaction()` in Prisma 8. */
+interface Prisma8Transaction {
+  readonly invalidated: boolean;
+  readonly raw: {
+    sql(strings: never, ...values: string[]): { returnsRow(columns: never): { build(): unknown } };
+  };
+  query(plan: never): PromiseLike<unknown>;
 }
 
 /** The argument of Kysely's `db.transaction().execute()`. */
@@ -42,6 +51,7 @@ export type Transaction =
   | PgTransaction
   | DrizzleTransaction
   | PrismaTransaction
+  | Prisma8Transaction
   | KyselyTransaction
   | KnexTransaction
   | PostgresJsTransaction;
@@ -77,31 +87,41 @@ function run(tx: Transaction, { text, values }: Statement, caller: Caller): Prom
   const rejectPool = (isPool: boolean, transaction: string): void => {
     if (isPool) throw new TypeError(`${caller} needs a transaction, not a pool: pass ${transaction}.`);
   };
+  // Many libraries have a method such as `raw` or `execute`, so advice for one of them needs a second sign of it.
+  const requireAny = (...members: string[]): void => {
+    if (!members.some((member) => member in tx)) throw unknownTransaction(caller);
+  };
+  if (Object(tx) !== tx) throw unknownTransaction(caller);
+  if (isPrisma8(tx)) {
+    rejectPool(!("invalidated" in tx), "the argument of db.transaction()");
+    return runInPrisma8(tx, { text, values });
+  }
   if ("$queryRawUnsafe" in tx) {
     rejectPool("$connect" in tx, "the argument of prisma.$transaction()");
     return tx.$queryRawUnsafe(text, ...values);
   }
   if ("executeQuery" in tx) {
+    requireAny("isTransaction");
     rejectPool(!tx.isTransaction, "the argument of db.transaction().execute()");
     const query = { kind: "RawNode", sqlFragments: [text], parameters: [] };
     return tx.executeQuery({ sql: text, parameters: values, query, queryId: { queryId: "weir" } } as never);
   }
   if ("raw" in tx) {
+    requireAny("isTransaction", "queryBuilder");
     rejectPool(tx.isTransaction !== true, "the argument of knex.transaction()");
     return tx.raw(text.replace(/\$\d+/g, "?"), values);
   }
   if ("unsafe" in tx) {
+    requireAny("savepoint", "begin");
     rejectPool(!("savepoint" in tx), "the argument of sql.begin()");
     return tx.unsafe(text, values as never[]);
   }
   if ("execute" in tx) {
+    requireAny("rollback", "$with");
     rejectPool(!("rollback" in tx), "the argument of db.transaction()");
     return tx.execute({ getSQL: () => ({ toQuery: () => ({ sql: text, params: values }) }) } as never);
   }
-  if (!("query" in tx))
-    throw new TypeError(
-      `${caller} needs a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. With another library, ${ALTERNATIVES[caller]}.`,
-    );
+  if (typeof tx.query !== "function") throw unknownTransaction(caller);
   if ("createQueryBuilder" in tx || "isTransactionActive" in tx) {
     const typeOrm = tx as TypeOrmObject;
     const runner = (typeOrm.manager ?? typeOrm).queryRunner;
@@ -109,4 +129,28 @@ function run(tx: Transaction, { text, values }: Statement, caller: Caller): Prom
   }
   rejectPool("idleCount" in tx, "the client on which you ran BEGIN");
   return tx.query(text, values);
+}
+
+function unknownTransaction(caller: Caller): TypeError {
+  return new TypeError(
+    `${caller} does not recognise this kind of transaction. Pass the argument of your library's transaction callback. If you already do, ${ALTERNATIVES[caller]} instead.`,
+  );
+}
+
+function isPrisma8(tx: Transaction): tx is Prisma8Transaction {
+  return "query" in tx && typeof (tx as Partial<Prisma8Transaction>).raw?.sql === "function";
+}
+
+/** Prisma 8 takes SQL only as a template. It needs the name of the result's column, and accepts no null as a parameter. */
+function runInPrisma8(tx: Prisma8Transaction, { text, values }: Statement): PromiseLike<unknown> {
+  const parameters: string[] = [];
+  const withNulls = text.replace(/\$(\d+)/g, (placeholder, number: string) => {
+    const value = values[Number(number) - 1];
+    if (typeof value !== "string") return "null";
+    parameters.push(value);
+    return placeholder;
+  });
+  const strings = `select value from (${withNulls}) as result (value)`.split(/\$\d+/);
+  const query = tx.raw.sql(Object.assign(strings, { raw: strings }) as never, ...parameters);
+  return tx.query(query.returnsRow({ value: "pg/text@1" } as never).build() as never);
 }
