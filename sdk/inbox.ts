@@ -1,16 +1,31 @@
 import { parseTimestamp, timestampFrom } from "../core/encoding/timestamp.ts";
 import { checkReceived, type ReceivedEvent } from "./cloudevents/received-event.ts";
+import { joinTransaction } from "./deliveries/running-handlers.ts";
 import { queryText, type Transaction } from "./outbox-transaction.ts";
 
-/** The result is text too, so that a driver's own type parsers cannot change its meaning. */
-const TEXT = "select weir.mark_handled($1::text, $2::text, $3::text, $4::text::timestamptz)::text as first";
+/** The process id tells apart the transactions of different servers. */
+const TRANSACTION_ID = "txid_current()::text || '/' || pg_backend_pid()::text";
+const NO_TRANSACTION = "no transaction";
+
+/**
+ * Marks the event only in the transaction $1. Outside a transaction, each statement has an id of its own.
+ * The result is text, so that a driver's own type parsers cannot change its meaning.
+ */
+const MARK = `select case when ${TRANSACTION_ID} = $1::text
+  then weir.mark_handled($2::text, $3::text, $4::text, $5::text::timestamptz)::text
+  else '${NO_TRANSACTION}' end as first`;
+
+/** The `tx` of each call in progress, by the id of its transaction. */
+const marking = new Map<string, Transaction>();
+let hasWarned = false;
 
 /**
  * Records as part of `tx` that `consumer` has handled an event, and resolves with true if this is the first time. If
  * another transaction is handling the event, it waits for that one's outcome. Events are remembered for 90 days.
  *
  * `consumer` is any name, such as "billing", and `tx` is a transaction as for `recordEvent`. Rejects with a TypeError
- * for a pool, for the result of a webhook template, and for a time that is not the event's text.
+ * outside a transaction, for the result of a webhook template, and for a time that is not the event's text.
+ * Warns once if it finds that concurrent handlers share a transaction.
  *
  * @example
  * ```ts
@@ -27,11 +42,30 @@ export async function markHandled(tx: Transaction, consumer: string, event: Rece
       'markHandled needs the name of the consumer, as in markHandled(tx, "billing", event).',
     );
   checkReceived("markHandled", event);
-  // A mark that committed on its own would make the retry of a failed handler skip its work. Only a recent pg can tell.
-  if ((tx as { getTransactionStatus?(): unknown }).getTransactionStatus?.() === "I")
-    throw new TypeError("markHandled needs a transaction. Run BEGIN on this client, and await it first.");
-  const values = [consumer, event.source, event.id, event.time === undefined ? null : inUtc(event.time)];
-  return (await queryText(tx, { text: TEXT, values }, "markHandled")) === "true";
+  const time = event.time === undefined ? null : inUtc(event.time);
+  // A mark that committed on its own would make the retry of a failed handler skip its work. Only PostgreSQL can rule
+  // that out: a driver that reports an open transaction may already have another handler's COMMIT in its queue.
+  const id = await queryText(tx, { text: `select ${TRANSACTION_ID} as id`, values: [] }, "markHandled");
+  // The second condition finds handlers that `consume` does not run, such as those of webhooks.
+  if (joinTransaction(event, id) || (marking.has(id) && marking.get(id) !== tx)) warnOfSharing();
+  marking.set(id, tx);
+  const values = [id, consumer, event.source, event.id, time];
+  const result = await queryText(tx, { text: MARK, values }, "markHandled").finally(() => marking.delete(id));
+  if (result === NO_TRANSACTION)
+    throw new TypeError(
+      "markHandled needs a transaction, but none is open. Run BEGIN on a connection that only this handler uses, or pass the argument of your library's transaction callback.",
+    );
+  return result === "true";
+}
+
+function warnOfSharing(): void {
+  if (hasWarned) return;
+  hasWarned = true;
+  // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
+  console.warn(
+    "Weir: concurrent handlers called markHandled in one transaction, on a shared connection. One handler's commit or rollback " +
+      "also applies to the others, which can lose their work. Use a pool, so that each handler has its own connection.",
+  );
 }
 
 /** RFC 3339 allows larger offsets than PostgreSQL. */

@@ -49,6 +49,8 @@ export class PostponeDelivery extends Error {
   override readonly name = "PostponeDelivery";
   /** When the delivery is due again. Weir waits for at least a second. */
   readonly until: Date;
+  /** The delay, if one was given. Weir measures it with its own clock, so `until` is then only an estimate. */
+  readonly delayMs: number | undefined;
 
   /** Throws a TypeError unless it gets exactly one of the two options, and a RangeError beyond 90 days. */
   constructor(
@@ -72,7 +74,15 @@ export class PostponeDelivery extends Error {
     if (time > Date.now() + MAX_POSTPONEMENT_MS)
       throw new RangeError("A delivery can be postponed by at most 90 days.");
     this.until = new Date(Math.max(time, 0));
+    this.delayMs = typeof delayMs === "number" ? Math.max(delayMs, 0) : undefined;
   }
+}
+
+/** Whether a handler's result is one of the errors that say what becomes of its delivery. */
+export function isDeliveryOutcome(value: unknown): value is Error {
+  return (
+    value instanceof PostponeDelivery || value instanceof RetryDelivery || value instanceof RejectDelivery
+  );
 }
 
 /** Gives a delivery back without using an attempt. It is not public, because a handler that always threw it would loop. */

@@ -5,6 +5,8 @@ import { type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
 import { parseData, requireFit } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
+import { isDeliveryOutcome } from "./errors.ts";
+import { trackHandler } from "./running-handlers.ts";
 import { traceAttempt } from "./tracing.ts";
 
 /** The delivery that a handler is working on. */
@@ -22,6 +24,7 @@ export interface ConsumedDelivery {
 /**
  * Processes one event. Returning acknowledges it. Throwing records a failed attempt, which Weir retries on the subscription's
  * schedule, unless the error is a `RejectDelivery`, a `RetryDelivery` or a `PostponeDelivery`.
+ * Returning one of those three is the same as throwing it.
  */
 export type ConsumeHandler<Data = unknown, Events = unknown> = (
   event: TypedEvent<Events, PlainEvent<Data>>,
@@ -35,8 +38,10 @@ export function withSchemas<Data>(
 ): ConsumeHandler<Data> {
   // Wrapping anything but a function would hide it from the checks of `consume`.
   if (options.schemas === undefined || typeof handler !== "function") return handler;
-  return (event, delivery) =>
-    handler(requireFit(parseData(event, options, typeUrlOf(delivery.message.cloudEvent!))), delivery);
+  return (event, delivery) => {
+    const parsed = requireFit(parseData(event, options, typeUrlOf(delivery.message.cloudEvent!)));
+    return trackHandler(parsed, () => handler(parsed, delivery));
+  };
 }
 
 /** The application's code for one delivery, bound to the event's trace context. */
@@ -69,8 +74,9 @@ export function bindHandler<Data>(
       async run() {
         attempt.start();
         try {
-          // The inner await is for a lazy result, such as a query builder, which only runs when it is awaited.
-          await attempt.within(async () => await handler(toPlainEvent(delivery.message), delivery));
+          const event = toPlainEvent<Data>(delivery.message);
+          const returned = await attempt.within(() => trackHandler(event, () => handler(event, delivery)));
+          if (isDeliveryOutcome(returned)) throw returned;
         } catch (error) {
           attempt.end({ error });
           throw error;

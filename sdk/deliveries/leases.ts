@@ -116,10 +116,16 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
   }
 
   /** Resolves with the reason if Weir refuses, which must not stop the consumer as other permanent errors do. */
-  async function postpone(ackId: string, until: Date, callOptions: CallOptions): Promise<Response | string> {
+  async function postpone(
+    ackId: string,
+    { until, delayMs }: PostponeDelivery,
+    callOptions: CallOptions,
+  ): Promise<Response | string> {
+    // Weir 0.7 ignores the delay, so the time is always sent too.
+    const delay = delayMs === undefined ? {} : { delay: durationFromMs(Math.ceil(delayMs)) };
     try {
       return await service.releaseDeliveries(
-        { subscription, ackIds: [ackId], dueTime: timestampFromDate(until) },
+        { subscription, ackIds: [ackId], dueTime: timestampFromDate(until), ...delay },
         callOptions,
       );
     } catch (error) {
@@ -223,7 +229,7 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
       return sendUntil(deadline, async (callOptions) => {
         if (error instanceof PostponeDelivery) {
           const response = mayPostpone
-            ? await postpone(ackId, error.until, callOptions)
+            ? await postpone(ackId, error, callOptions)
             : "It needs Weir 0.7 or newer.";
           if (typeof response !== "string") return response;
           error = new Error(`The delivery cannot be postponed. ${response}`);

@@ -5,7 +5,14 @@ import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 
-import { createWeirClient, PostponeDelivery, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
+import {
+  createWeirClient,
+  PostponeDelivery,
+  RejectDelivery,
+  RetryDelivery,
+  type WeirClient,
+  weirErrorOf,
+} from "../../sdk/index.ts";
 import { runWithEnv } from "../cli/command.ts";
 import { queryOnce } from "../faults/query.ts";
 import { startConsuming } from "../sdk/consuming.ts";
@@ -180,6 +187,36 @@ describe("a postponement", () => {
     expect(onError).not.toHaveBeenCalled();
   });
 
+  it("counts when it is returned, as do a retry and a rejection", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("a", "b", "c");
+    const outcomes: Record<string, Error> = {
+      a: new PostponeDelivery({ delayMs: DAY }),
+      b: new RetryDelivery("Busy", { delayMs: DAY }),
+      c: new RejectDelivery("No customer"),
+    };
+    const handler = vi.fn<(event: { id: string }) => unknown>(({ id }) => outcomes[id]);
+    const consumer = startConsuming(weir, queue, handler);
+    await expect.poll(() => handler.mock.calls.length).toBe(3);
+    await consumer.stop();
+    expect(await queue.delivery("a")).toMatchObject({ attemptCount: 0, scheduleTime: expect.anything() });
+    expect(await queue.delivery("b")).toMatchObject({ state: DeliveryState.RETRYING });
+    expect(await queue.delivery("c")).toMatchObject({ failureReason: "REJECTED" });
+  });
+
+  it.each([-2, 100])("lasts for its delay if the consumer's clock is off by %d days", async (days) => {
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    const now = Date.now();
+    const clock = vi.spyOn(Date, "now").mockReturnValue(now + days * DAY);
+    const postponement = new PostponeDelivery({ delayMs: DAY });
+    clock.mockRestore();
+    const consumer = startConsuming(weir, queue, () => Promise.reject(postponement));
+    await expect.poll(async () => (await queue.delivery("a")).scheduleTime).toBeDefined();
+    await consumer.stop();
+    expect((timestampMs((await queue.delivery("a")).scheduleTime!) - now) / DAY).toBeCloseTo(1);
+  });
+
   it("of a tenant's delivery is a failed attempt that says why, and the consumer goes on", async () => {
     await fixture.clients.eventTypes.updateEventType({
       eventType: { name: "eventTypes/shown", public: true },
@@ -214,6 +251,10 @@ describe("a postponement", () => {
     expect(() => new PostponeDelivery({ delayMs: 91 * DAY })).toThrow(RangeError);
     const request = { subscription: "subscriptions/any", dueTime: timestampFromMs(Date.now() + 91 * DAY) };
     expect(await weir.deliveries.releaseDeliveries(request).catch(violationOf)).toBe("due_time");
+    for (const seconds of [-1n, 91n * 86_400n])
+      expect(
+        await weir.deliveries.releaseDeliveries({ ...request, delay: { seconds } }).catch(violationOf),
+      ).toBe("delay");
   });
 });
 

@@ -1,5 +1,6 @@
 import { context, createTraceState, ROOT_CONTEXT, trace } from "@opentelemetry/api";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { drizzle } from "drizzle-orm/node-postgres";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
 
@@ -195,6 +196,42 @@ it("markHandled rejects a pg client that is in no transaction", async () => {
   using client = await begin(shop.app);
   await client.query("commit");
   await expect(markHandled(client, "billing", RECEIVED)).rejects.toThrow("Run BEGIN");
+});
+
+it("markHandled marks nothing outside a transaction, whatever the object looks like", async () => {
+  using client = await begin(shop.app);
+  // The client still reports an open transaction when markHandled is called.
+  const committed = client.query("commit");
+  const wrappers = [shop.app, client].map((target) => ({
+    query: (text: string, values: unknown[]) => target.query(text, values),
+  }));
+  for (const tx of [client, ...wrappers])
+    await expect(markHandled(tx, "careless", RECEIVED)).rejects.toThrow(TypeError);
+  await committed;
+  expect((await shop.owner.query("select from weir.handled where consumer = 'careless'")).rowCount).toBe(0);
+});
+
+it("markHandled warns once of transactions that share a connection, but not of a batch", async () => {
+  using warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  const ids = ["a", "b", "c"];
+  const mark = (tx: Transaction, id: string) => markHandled(tx, "sharing", { ...RECEIVED, id });
+  const pooled = drizzle(shop.app);
+  await Promise.all(ids.map((id) => pooled.transaction((tx) => mark(tx, id))));
+  await pooled.transaction(async (tx) => {
+    await Promise.all(ids.map((id) => mark(tx, id)));
+    for (const id of ids) await tx.transaction((savepoint) => mark(savepoint, id));
+  });
+  expect(warn).not.toHaveBeenCalled();
+
+  using client = await begin(shop.app);
+  await Promise.all(ids.map((id) => drizzle(client).transaction((tx) => mark(tx, id))));
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("shared connection")]]);
+});
+
+it("gives no other library's advice for an unknown kind of transaction", async () => {
+  const lookalikes = ["raw", "execute", "executeQuery", "unsafe"].map((method) => ({ [method]() {} }));
+  for (const tx of [undefined, null, "tx", { query: {} }, ...lookalikes])
+    await expect(markHandled(tx as never, "billing", RECEIVED)).rejects.toThrow("does not recognise");
 });
 
 it("keeps the active trace context, unless the event has its own", async () => {

@@ -69,6 +69,23 @@ def test_a_postponement_is_no_failure(
     assert (found, caplog.text) == ([(0, due)] * 2, "")
 
 
+def test_a_returned_outcome_counts_and_a_delay_ignores_the_local_clock(
+    client: weir.Client, consuming: Consuming, source: str
+) -> None:
+    name, postponement = subscribe(client, source, "abc"), weir.PostponeDelivery(delay=3600)
+    # As if this machine's clock were a day behind.
+    postponement.until -= timedelta(1)
+    outcomes = {"a": weir.RejectDelivery("No"), "b": weir.RetryDelivery("Busy", delay=600), "c": postponement}
+    earliest = datetime.now(UTC) + timedelta(minutes=59)
+
+    with consuming(name, lambda event, _: outcomes[event.id]):
+        until(lambda: all(each.schedule_time or each.attempt_count for each in deliveries(client, name)))
+    a, b, c = (by_id(client, name)[each] for each in "abc")
+    assert (a.failure_reason, last_error(b), c.attempt_count) == ("REJECTED", "RetryDelivery: Busy", 0)
+    assert c.schedule_time is not None
+    assert c.schedule_time.to_datetime() > earliest
+
+
 def test_a_refused_postponement_is_a_failed_attempt(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -79,7 +96,7 @@ def test_a_refused_postponement_is_a_failed_attempt(
         return Answer(200, response.to_binary(), answer.headers)
 
     def handle(event: weir.Event, delivery: weir.Delivery) -> None:
-        postponement = weir.PostponeDelivery(delay=60)
+        postponement = weir.PostponeDelivery(until=datetime.now(UTC))
         # As if this machine's clock were far ahead.
         postponement.until += timedelta(100)
         raise postponement

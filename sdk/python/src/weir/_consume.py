@@ -17,7 +17,7 @@ from typing import Any
 from ._errors import WeirError, is_retryable
 from ._event import Event, to_event
 from ._event_loop import EventLoopWatch
-from ._handler import DaemonThreads, check_callback
+from ._handler import DaemonThreads, PostponeDelivery, RejectDelivery, RetryDelivery, check_callback
 from ._leases import Calls, Lease, Leases
 from ._presence import Presence
 from ._pull import Puller
@@ -292,6 +292,8 @@ class Consumer:
             self.spans.start(lease)
             with within(self.spans.context_of(lease)):
                 returned = await self.call(self.handler, to_event(lease.pulled.event), lease.delivery)
+            if isinstance(returned, PostponeDelivery | RejectDelivery | RetryDelivery):
+                raise returned
             if inspect.isawaitable(returned) or inspect.isgenerator(returned) or inspect.isasyncgen(returned):
                 unfinished = TypeError("The handler returned a coroutine or generator, so its work was not done.")
                 self.fail(unfinished)

@@ -74,6 +74,8 @@ class PostponeDelivery(Exception):  # noqa: N818
             raise ValueError("A delivery can be postponed by at most 90 days.")
         super().__init__("The handler postponed the delivery.")
         self.until = now + timedelta(seconds=max(delay, 0))
+        self.delay = max(delay, 0) if until is None else None
+        """The delay, if one was given. Weir measures it with its own clock, so `until` is then only an estimate."""
 
 
 def check_callback(name: str, function: Callable[..., object], first_argument: str, *, is_async: bool) -> None:

@@ -43,7 +43,7 @@ ACK, RELEASE = Result("ack"), Result("release")
 
 def result_of(error: BaseException) -> Result:
     if isinstance(error, PostponeDelivery):
-        return Result("release", until=error.until)
+        return Result("release", delay=error.delay, until=error.until)
     delay = error.delay if isinstance(error, RetryDelivery) else None
     return Result("reject" if isinstance(error, RejectDelivery) else "nack", describe(error), delay)
 
@@ -176,19 +176,20 @@ class Results:
     async def send(self, result: Result, ids: list[str]) -> list[str]:
         """Returns the ack ids whose leases had ended."""
         service, name, text = self.calls.service, self.calls.subscription, result.error
+        delay = None if result.delay is None else Duration.from_seconds(result.delay)
         try:
             with decoded_errors():
                 if result.kind == "ack":
                     ack = pb.AckDeliveriesRequest(subscription=name, ack_ids=ids)
                     return (await service.ack_deliveries(ack)).expired_ack_ids
                 if result.kind == "release":
+                    # Weir 0.7 ignores the delay, so the time is always sent too.
                     due = None if result.until is None else Timestamp.from_datetime(result.until)
-                    release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, due_time=due)
+                    release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, due_time=due, delay=delay)
                     return (await service.release_deliveries(release)).expired_ack_ids
                 if result.kind == "reject":
                     rejection = pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text)
                     return (await service.reject_deliveries(rejection)).expired_ack_ids
-                delay = None if result.delay is None else Duration.from_seconds(result.delay)
                 nack = pb.NackDeliveriesRequest(subscription=name, ack_ids=ids, error=text, delay=delay)
                 return (await service.nack_deliveries(nack)).expired_ack_ids
         except WeirError as error:
