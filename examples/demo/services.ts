@@ -14,13 +14,16 @@ const FAILING_ORDER = "order-demo-2";
 export async function runServices(baseUrl: string, token: string, outboxUrl: string): Promise<void> {
   const weir = createWeirClient({ baseUrl, token });
   const pool = new pg.Pool({ connectionString: outboxUrl, max: 2 }).on("error", console.error);
+  // The pool listens only to idle connections, and an error without a listener ends the process.
+  pool.on("connect", (client) => client.on("error", () => {}));
 
   async function inTransaction(work: (tx: pg.PoolClient) => Promise<unknown>): Promise<void> {
     const tx = await pool.connect();
     try {
       await tx.query("begin");
       await work(tx);
-      await tx.query("commit");
+      const { command } = await tx.query("commit");
+      if (command !== "COMMIT") throw new Error("The transaction was rolled back.");
     } finally {
       // Closing the connection rolls back whatever has not committed.
       tx.release(true);
