@@ -32,7 +32,7 @@ let hasWarned = false;
  * await db.transaction(async (tx) => {
  *   if (!(await markHandled(tx, "billing", event))) return;
  *   await tx.insert(invoices).values(invoice);
- *   await recordEvent(tx, { type: "com.acme.invoice.created", source: "/billing", causedBy: event });
+ *   await outbox.record(tx, { type: "com.acme.invoice.created", source: "/billing", causedBy: event });
  * });
  * ```
  */

@@ -9,7 +9,7 @@ import { createApplication } from "./application.ts";
 const PROGRAM = `
 import { defineContract, postgres18, postgresDriver } from "@prisma/orm-postgres/contract-builder";
 import postgres from "@prisma/orm-postgres/runtime";
-import { markHandled, recordEvent } from "@weir/sdk/outbox";
+import { createOutbox, markHandled, recordEvent } from "@weir/sdk/outbox";
 
 const contract = defineContract({ requiredCapabilities: [...postgres18, ...postgresDriver] });
 const db = postgres({ contract, url: process.env.DATABASE_URL! });
@@ -19,7 +19,10 @@ const event = { type: "billed", source: "/billing", subject: "it's $1", data: { 
 for (const fails of [true, false, false]) {
   const outcome = db.transaction(async (tx) => {
     const isFirst = await markHandled(tx, "billing", received);
-    if (isFirst) await recordEvent(tx, event);
+    if (isFirst) {
+      await recordEvent(tx, event);
+      await createOutbox().recordAll(tx, [{ ...event, subject: "a" }, { ...event, subject: "b" }]);
+    }
     if (fails) throw new Error("Roll back");
     return isFirst;
   });
@@ -44,7 +47,11 @@ test(
       "false",
       expect.stringContaining("not a pool: pass the argument of db.transaction()"),
     ]);
-    expect(await shop.takeEntries()).toMatchObject([{ subject: "it's $1", data: { total: 1 } }]);
+    expect(await shop.takeEntries()).toMatchObject([
+      { subject: "it's $1", data: { total: 1 } },
+      { subject: "a" },
+      { subject: "b" },
+    ]);
     await project.run("tsc", [
       "--noEmit",
       "--strict",
