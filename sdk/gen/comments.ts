@@ -887,7 +887,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.ReleaseDeliveriesRequest.subscription": "\"subscriptions/{id}\".",
   "weir.v1.ReleaseDeliveriesRequest.ack_ids": "At most 500 ack ids.",
   "weir.v1.ReleaseDeliveriesRequest.due_time": "Postpones the deliveries until this time, at most 90 days from now, and by at least a second. Later deliveries of an ordered\nkey wait. One that would be past its maximum age by then fails as EXPIRED at once. A tenant's deliveries cannot be postponed.\nA server of Weir 0.6 ignores it, so set it only if the pull's response had accepts_acks.",
-  "weir.v1.ReleaseDeliveriesRequest.delay": "Postpones the deliveries like due_time, but for this long, so that the caller's clock does not matter. From 0 to 90 days.\nIt takes precedence over due_time. A server of Weir 0.7 ignores it, so set both if you may reach one.",
+  "weir.v1.ReleaseDeliveriesRequest.delay": "Postpones the deliveries like due_time, but for this long, so that the caller's clock does not matter. From 0 to 90 days.\nIt takes precedence over due_time. Weir 0.7 rejects it in JSON. In binary requests it ignores it, so set both there.",
   "weir.v1.ReleaseDeliveriesResponse": "The response of ReleaseDeliveries.",
   "weir.v1.ReleaseDeliveriesResponse.expired_ack_ids": "The ack ids whose leases had already ended. They changed nothing.",
   "weir.v1.ReportConsumerRequest": "The request of ReportConsumer.",

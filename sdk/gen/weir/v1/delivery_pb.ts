@@ -1650,7 +1650,7 @@ export type ReleaseDeliveriesRequest = Message<"weir.v1.ReleaseDeliveriesRequest
 
   /**
    * Postpones the deliveries like due_time, but for this long, so that the caller's clock does not matter. From 0 to 90 days.
-   * It takes precedence over due_time. A server of Weir 0.7 ignores it, so set both if you may reach one.
+   * It takes precedence over due_time. Weir 0.7 rejects it in JSON. In binary requests it ignores it, so set both there.
    *
    * @generated from field: google.protobuf.Duration delay = 4;
    */
