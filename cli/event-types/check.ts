@@ -50,6 +50,9 @@ export async function breaking(
 ): Promise<number> {
   const subjects = await readSubjects(paths, options);
   await requireUsableSchemas(subjects);
+  // Weir must see the filter even if there is no finding to count events for, so that an invalid one fails.
+  if (options.filter)
+    await checkEvents(client, { type: subjects[0]!.type, schema: "{}" }, { filter: options.filter });
   const assess = createAssessor(client, await listDescribed(client), options);
   let exitCode = 0;
   for (const subject of subjects) {

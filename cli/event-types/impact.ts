@@ -15,7 +15,7 @@ import { checkEvents, type Selection } from "./stored-events.ts";
 export type TypesClient = WeirEventTypeClient & Pick<WeirDeliveryClient, "subscriptions">;
 
 /** A type with the schema that is proposed for it. */
-export type Subject = Pick<DefinitionFile, "path" | "type" | "schema" | "omitted"> & {
+export type Subject = Pick<DefinitionFile, "path" | "type" | "schema"> & {
   readonly public?: boolean;
 };
 
@@ -132,7 +132,7 @@ export function createAssessor(
         templates: usersOf("template"),
         events,
       };
-      findings.push(isStillInUse(assessed) ? { ...assessed, severity: "breaking" } : assessed);
+      findings.push(escalateIfUsed(assessed));
     }
     findings.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
     const verdict = findings[0]?.severity ?? (comparison.notes.length > 0 ? "unchecked" : "safe");
@@ -153,21 +153,24 @@ export function explainFailure(action: string, cause: unknown): string {
   return `Could not ${action}: ${error.message}`;
 }
 
-function compareWith(current: Definition | undefined, { schema, omitted = [] }: Subject): Comparison {
+function compareWith(current: Definition | undefined, { schema }: Subject): Comparison {
   if (!current?.schema)
     return { findings: [], notes: ["The catalogue has no schema of this type to compare with."] };
   if (schema === "") return { findings: [], notes: ["Its file has no schema to compare."] };
-  const { findings, notes } = compareSchemas(current.schema, schema);
-  return { findings, notes: [...notes, ...omitted.map((rule) => `Could not compare ${rule}.`)] };
+  return compareSchemas(current.schema, schema);
 }
 
-/** Whether a warning is about a name that goes away, although something is known to depend on it. */
-function isStillInUse({ code, filters, templates, events }: AssessedFinding): boolean {
+/** Makes a warning about a name that goes away breaking, if something is known to depend on that name. */
+function escalateIfUsed(found: AssessedFinding): AssessedFinding {
+  const { code, filters, templates, events } = found;
   const isUsed = [filters, templates].some(
     (users) => users !== undefined && users.own.length + users.tenants > 0,
   );
-  if (code === "PROTO_NAME_CHANGED") return isUsed || (events?.matching ?? 0) > 0;
-  return code === "DEPRECATED_FIELD_REMOVED" && isUsed;
+  const move = "Move the filters and templates that use it to another field before it goes away.";
+  if (isUsed && code === "DEPRECATED_FIELD_REMOVED") return { ...found, severity: "breaking", remedy: move };
+  if (isUsed && (code === "FIELD_REMOVED" || code === "PROTO_NAME_CHANGED"))
+    return { ...found, severity: "breaking", remedy: `${found.remedy} ${move}` };
+  return code === "PROTO_NAME_CHANGED" && events?.matching ? { ...found, severity: "breaking" } : found;
 }
 
 function split<T extends { readonly name: string }, Entry>(

@@ -1,16 +1,18 @@
 import { resolve } from "node:path";
 
 import { disablePatterns } from "../../json-schema/flagged-patterns.ts";
+import { COMPUTED_DEFAULT, OMITTED, OMITTED_HERE } from "../../json-schema/omitted-rules.ts";
 import { messageToJsonSchema } from "../../json-schema/protobuf.ts";
 import { checkSchemas, type EventSchema, type EventSchemas } from "../../sdk/schemas/schema.ts";
 import { invalidFile, isFolder } from "../files/documents.ts";
 import { type Definition, toDefinition } from "./definition.ts";
+import { checksOf, omittedRulesOf, type ZodPart } from "./zod-rules.ts";
 
 /** The part of https://standardschema.dev/json-schema that is used here. */
 interface StandardJsonSchema {
   readonly vendor?: string;
   readonly jsonSchema?: {
-    input(options: { readonly target: string; readonly libraryOptions: object }): unknown;
+    input(options: { readonly target: string; readonly libraryOptions: object }): object;
   };
 }
 
@@ -19,18 +21,6 @@ interface Unrepresentable {
   readonly zodSchema: { readonly def: { readonly type: string; readonly coerce?: boolean } };
   readonly path: readonly (string | number)[];
   readonly message: string;
-}
-
-/** A part of a schema that zod has converted. A string format is its own first check. */
-interface ZodPart {
-  readonly _zod: {
-    readonly def: {
-      readonly type?: string;
-      readonly check?: string;
-      readonly pattern?: RegExp;
-      readonly checks?: readonly ZodPart[];
-    };
-  };
 }
 
 /** A step of a pipe that Valibot has tried to convert. */
@@ -94,14 +84,20 @@ function toJsonSchema(schema: EventSchema, omitted: Set<string>): unknown {
   const options: Readonly<Record<string, object>> = {
     zod: {
       unrepresentable: convertCoerced,
-      override({ zodSchema }: { readonly zodSchema: ZodPart }): void {
-        for (const {
-          _zod: { def },
-        } of [zodSchema, ...(zodSchema["_zod"].def.checks ?? [])]) {
-          if (hasFlags(def.pattern)) omitPattern(def.pattern);
-          if (def.check === "custom") omitted.add("a refinement");
-          if (def.type === "pipe" || def.check === "overwrite") omitted.add("a transform");
-        }
+      override(part: {
+        readonly zodSchema: ZodPart;
+        readonly jsonSchema: Record<string, unknown>;
+        readonly path: readonly unknown[];
+      }): void {
+        const { zodSchema, jsonSchema: converted } = part;
+        for (const { pattern } of checksOf(zodSchema)) if (hasFlags(pattern)) omitPattern(pattern);
+        const rules = omittedRulesOf(zodSchema);
+        for (const rule of rules) omitted.add(rule);
+        if (rules.includes(COMPUTED_DEFAULT)) delete converted["default"];
+        // zod merges the objects of an intersection only if it knows all their keywords.
+        if (zodSchema["_zod"].def.type === "object" && part.path.includes("allOf")) return;
+        const inherited = (converted[OMITTED_HERE] ?? []) as string[];
+        if (rules.length > 0) converted[OMITTED_HERE] = [...new Set([...inherited, ...rules])].toSorted();
       },
     },
     valibot: {
@@ -126,11 +122,10 @@ function toJsonSchema(schema: EventSchema, omitted: Set<string>): unknown {
     },
   };
   // An event carries the schema's input, before defaults and transforms.
-  if (jsonSchema !== undefined)
-    return disablePatterns(
-      jsonSchema.input({ target: "draft-2020-12", libraryOptions: options[vendor] ?? {} }),
-      flagged,
-    );
+  if (jsonSchema !== undefined) {
+    const converted = jsonSchema.input({ target: "draft-2020-12", libraryOptions: options[vendor] ?? {} });
+    return disablePatterns({ ...converted, [OMITTED]: [...omitted] }, flagged);
+  }
   throw new Error(
     "The schema lacks Standard JSON Schema. Upgrade zod (not zod/mini) or ArkType, or wrap a Valibot schema in toStandardJsonSchema from @valibot/to-json-schema.",
   );

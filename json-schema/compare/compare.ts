@@ -1,6 +1,7 @@
 import { type Schema } from "#core/openapi.ts";
 import { FLAGS } from "../flagged-patterns.ts";
 import { canonicalText } from "../keywords.ts";
+import { OMITTED, OMITTED_HERE } from "../omitted-rules.ts";
 import { FIELDS, VALUES } from "../protobuf-fields.ts";
 import {
   areAlike,
@@ -12,6 +13,7 @@ import {
 } from "./document.ts";
 import { type Compare, compareFields, describeNewDefault, describeNewType } from "./fields.ts";
 import { type Finding, finding } from "./finding.ts";
+import { compareRanges, describeLimit, mergeOpposites, RANGE } from "./limits.ts";
 import { type Path } from "./path.ts";
 
 /** The result of a comparison. A change is safe only if both lists are empty. */
@@ -29,11 +31,9 @@ interface Context {
 
 const MAX_DEPTH = 64;
 const MAX_STEPS = 50_000;
-const NARROWER = "New readers can reject stored events.";
-const WIDER = "Deployed readers can reject new events.";
 /** The keywords that `compareKeyword` leaves to others. */
 const STRUCTURE = new Set(["type", "properties", "required", "additionalProperties", FIELDS, EXCLUSIVE]);
-const LIMIT = /^(min|max)(imum|Length|Items|Properties)$|^exclusiveM/;
+const LIMIT = /^(min|max)(Length|Items|Properties)$/;
 /** The keywords that can only exclude values, whatever stands beside them. */
 const RESTRICTION = /^(enum|pattern|format|multipleOf)$/;
 
@@ -42,13 +42,13 @@ const RESTRICTION = /^(enum|pattern|format|multipleOf)$/;
  * readers with the new one make of stored events. It assumes that producers write only the fields that their schema names.
  */
 export function compareSchemas(oldText: string, newText: string): Comparison {
-  if (oldText === newText) return { findings: [], notes: [] };
-  // Weir 0.7 recorded neither Protobuf's details nor the flags of patterns.
+  // Weir 0.7 did not record Protobuf's details, the flags of patterns or omitted rules.
   const has = (text: string, keyword: string): boolean => text.includes(JSON.stringify(keyword));
   const [wasMessage, isMessage] = [has(oldText, FIELDS), has(newText, FIELDS)];
   const ignored = [
     ...(wasMessage && isMessage ? [] : [FIELDS, VALUES]),
     ...(has(oldText, FLAGS) ? [] : [FLAGS]),
+    ...(has(oldText, OMITTED) ? [] : [OMITTED_HERE]),
   ];
   const [before, after] = [parseDocument(oldText, ignored), parseDocument(newText, ignored)];
 
@@ -61,7 +61,13 @@ export function compareSchemas(oldText: string, newText: string): Comparison {
     findings.push(finding("NOT_COMPARED", [], "It is no longer a Protobuf message."));
   const note =
     "The catalogue lacks Protobuf's field numbers, exact types and presence, so only the JSON was compared. The next push records them.";
-  return { findings, notes: isMessage && !wasMessage ? [note] : [] };
+  const omitted = new Set([before, after].flatMap(({ root }) => rulesIn((root as Schema)[OMITTED])));
+  const notes = [...omitted].map((rule) => `Could not compare ${rule}.`);
+  return { findings, notes: isMessage && !wasMessage ? [note, ...notes] : notes };
+}
+
+function rulesIn(list: unknown): readonly string[] {
+  return [list].flat().filter((rule) => typeof rule === "string");
 }
 
 function withJsonNameAdvice(found: Finding): Finding {
@@ -84,7 +90,7 @@ function compareDocuments(before: Document, after: Document): readonly Finding[]
     skipped.set(was, partners.add(is));
     try {
       if (path.length > MAX_DEPTH) throw new NotComparableError("It is nested too deeply.");
-      const all = [...compareAlternatives({ before, after, compare }, was, is, path)];
+      const all = mergeOpposites([...compareAlternatives({ before, after, compare }, was, is, path)], path);
       steps += all.length;
       if (all.length > 0) partners.delete(is);
       return all;
@@ -124,8 +130,8 @@ function* compareAlternatives(context: Context, was: unknown, is: unknown, path:
   ) as [string, string];
   if (from !== to) {
     const change = `Its type changes from ${from} to ${to}.`;
-    if (covers(after, before)) yield finding("WIDENED", path, `${change} ${WIDER}`);
-    else if (covers(before, after)) yield finding("NARROWED", path, `${change} ${NARROWER}`);
+    if (covers(after, before)) yield describeLimit(path, change, false);
+    else if (covers(before, after)) yield describeLimit(path, change, true);
     else yield describeNewType(path, from, to);
   } else if ((before.has("any") && before.size > 1) || (before.has("integer") && before.has("number"))) {
     throw new NotComparableError("It is a union whose alternatives overlap.");
@@ -193,9 +199,11 @@ function byConstant(
 
 function* compareKeywords(context: Context, was: Schema, is: Schema, path: Path): Generator<Finding> {
   if ((was.type ?? "object") === "object") yield* compareFields(was, is, path, context.compare);
+  yield* compareRanges(was, is, path);
   for (const keyword of keywordsOf(was, is)) {
     const isOneof = keyword === "dependentSchemas" && FIELDS in was && FIELDS in is;
-    if (!STRUCTURE.has(keyword) && !isOneof) yield* compareKeyword(context, keyword, was, is, path);
+    if (!STRUCTURE.has(keyword) && !RANGE.test(keyword) && !isOneof)
+      yield* compareKeyword(context, keyword, was, is, path);
   }
 }
 
@@ -212,6 +220,10 @@ function compareKeyword(
   if (areAlike(context.before, context.after, { [keyword]: a }, { [keyword]: b })) return [];
   if (keyword === "enum" && was.enum && is.enum) return compareValues(was.enum, is.enum, path, VALUES in was);
   if (keyword === "default") return [describeNewDefault(path)];
+  if (keyword === OMITTED_HERE) {
+    const [from, to] = [a, b].map((list) => rulesIn(list).join(" and ") || "none");
+    return [finding("NOT_COMPARED", path, `The rules that only its code has change from ${from} to ${to}.`)];
+  }
   if (keyword === VALUES) {
     const numbers = new Map(Object.entries(b ?? {}));
     const isRenumbered = Object.entries(a ?? {}).some(
@@ -235,11 +247,7 @@ function compareKeyword(
     ];
   const isNarrower = isAddedOrRemoved ? a === undefined : /min/i.test(keyword) === Number(b) > Number(a);
   const change = `Its "${keyword}" ${isAddedOrRemoved ? (isNarrower ? "is new" : "is removed") : `changes from ${Number(a)} to ${Number(b)}`}.`;
-  return [
-    isNarrower
-      ? finding("NARROWED", path, `${change} ${NARROWER}`)
-      : finding("WIDENED", path, `${change} ${WIDER}`),
-  ];
+  return [describeLimit(path, change, isNarrower)];
 }
 
 function* compareValues(

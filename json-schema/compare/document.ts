@@ -2,6 +2,7 @@ import { type Schema } from "#core/openapi.ts";
 import { FLAGS, restorePattern } from "../flagged-patterns.ts";
 import { canonicalText } from "../keywords.ts";
 import { isAssertion } from "../not-a-schema.ts";
+import { OMITTED_HERE } from "../omitted-rules.ts";
 import { FIELDS, VALUES } from "../protobuf-fields.ts";
 import { typeOf } from "../type-of.ts";
 
@@ -34,6 +35,7 @@ const MODIFIERS = new Set([
   FIELDS,
   VALUES,
   FLAGS,
+  OMITTED_HERE,
   EXCLUSIVE,
 ]);
 const DATA = new Set(["const", "enum", "default", FIELDS, VALUES]);

@@ -1,4 +1,5 @@
 import { type Schema } from "#core/openapi.ts";
+import { COMPUTED_DEFAULT, OMITTED_HERE } from "../omitted-rules.ts";
 import { FIELDS, type ProtobufField, protobufFieldsOf, withoutEncoding } from "../protobuf-fields.ts";
 import { keywordsOf } from "./document.ts";
 import { type Finding, finding } from "./finding.ts";
@@ -39,14 +40,7 @@ export function* compareFields(was: Schema, is: Schema, path: Path, compare: Com
     if (next === undefined) yield describeRemoval(old);
     else if (added.delete(next)) yield describeRename(old, next);
     else {
-      const successor = protobufFieldsOf(is).find(({ number }) => number === old.proto?.number);
-      if (successor !== undefined && successor.jsonName !== old.name)
-        yield finding(
-          "FIELD_RENAMED",
-          old.path,
-          `It is renamed to ${successor.jsonName}, and another field takes its name. Readers confuse the two.`,
-        );
-      else yield* compareField(old, next, compare);
+      yield* compareField(old, next, compare);
       if (rivalsOf(old, was) !== rivalsOf(next, is))
         yield finding(
           "ONEOF_CHANGED",
@@ -61,6 +55,13 @@ export function* compareFields(was: Schema, is: Schema, path: Path, compare: Com
         );
     }
   }
+  for (const field of after.values())
+    if (isAmbiguous(field.name, is) && !(before.has(field.name) && isAmbiguous(field.name, was)))
+      yield finding(
+        "NAME_CONFLICT",
+        field.path,
+        "It is the JSON name of one field, and the .proto name of another. New readers reject or misread events.",
+      );
   for (const field of added) {
     if (field.isRequired)
       yield finding(
@@ -98,6 +99,10 @@ export function* compareFields(was: Schema, is: Schema, path: Path, compare: Com
   else yield* compare(others, nextOthers, [...path, "value"]);
 }
 
+function isAmbiguous(member: string, message: Schema): boolean {
+  return protobufFieldsOf(message).some(({ name, jsonName }) => name === member && jsonName !== member);
+}
+
 function fieldsOf(object: Schema, path: Path): ReadonlyMap<string, Field> {
   const properties = new Map(Object.entries(object.properties ?? {}));
   const protos = new Map(protobufFieldsOf(object).map((each) => [each.jsonName, each]));
@@ -122,7 +127,8 @@ function othersOf(object: Schema): Schema | boolean {
 }
 
 function hasDefault({ proto, schema }: Field): boolean {
-  return proto?.presence === "implicit" || (schema as Schema)["default"] !== undefined;
+  const { default: value, [OMITTED_HERE]: rules } = schema as Schema;
+  return proto?.presence === "implicit" || value !== undefined || [rules].flat().includes(COMPUTED_DEFAULT);
 }
 
 /** What readers do with events that lack a field, as the predicate of a sentence. */

@@ -20,6 +20,7 @@ type Code =
   | "DEPRECATED_FIELD_REMOVED"
   | "FIELD_RENAMED"
   | "PROTO_NAME_CHANGED"
+  | "NAME_CONFLICT"
   | "TYPE_CHANGED"
   | "NOW_REQUIRED"
   | "NO_LONGER_REQUIRED"
@@ -46,6 +47,7 @@ const KINDS: Readonly<Record<Code, readonly [Finding["severity"], remedy: string
   DEPRECATED_FIELD_REMOVED: ["warning", "Check that no reader, filter or template still needs it."],
   FIELD_RENAMED: ["breaking", ADD_FIRST],
   PROTO_NAME_CHANGED: ["warning", "Keep the name if any producer writes the names of the .proto file."],
+  NAME_CONFLICT: ["breaking", "Give each field names that no other field has."],
   TYPE_CHANGED: ["breaking", ADD_FIRST],
   NOW_REQUIRED: ["breaking", "Keep it optional until every event that can still be read has it."],
   NO_LONGER_REQUIRED: ["breaking", READERS_FIRST],
@@ -66,7 +68,10 @@ const KINDS: Readonly<Record<Code, readonly [Finding["severity"], remedy: string
   NARROWED: ["breaking", PRODUCERS_FIRST],
   WIDENED: ["breaking", READERS_FIRST],
   BINARY_CHANGED: ["warning", "Undo it if any producer sends binary messages, or enum values as numbers."],
-  NOT_COMPARED: ["unknown", "Review the change, and try it on stored events with `weir types check`."],
+  NOT_COMPARED: [
+    "unknown",
+    "Review the change, and push it to accept it. To try it on stored events, run the subcommand `check` on the same files.",
+  ],
 };
 
 /** Makes a finding with the severity and remedy of its kind. */

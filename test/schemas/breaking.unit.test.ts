@@ -218,13 +218,57 @@ test(
   },
 );
 
-test("two fields that swap their names are both renamed", () => {
-  const { messages } = compileMessages([
-    "message M { int32 net = 1; int32 tax = 2; }",
-    "message M { int32 tax = 1; int32 net = 2; }",
-  ]);
+test.each([
+  ["int64 net = 1; int64 tax = 2;", "int64 tax = 1; int64 net = 2;", []],
+  [
+    "int64 net = 1; int64 tax = 2;",
+    'int64 tax = 1 [json_name = "net"]; int64 net = 2 [json_name = "tax"];',
+    ["NAME_CONFLICT", "NAME_CONFLICT"],
+  ],
+  ["google.protobuf.Timestamp at = 1;", "google.protobuf.Duration at = 1;", ["TYPE_CHANGED"]],
+])("from %s to %s, what breaks is %j", (was, is, expected) => {
+  const { messages } = compileMessages([was, is].map((fields) => `message M { ${fields} }`));
   const { findings } = compareSchemas(textOf(messages[0]!), textOf(messages[1]!));
-  expect(findings.map(({ code }) => code)).toEqual(["FIELD_RENAMED", "FIELD_RENAMED"]);
+  expect(findings).not.toEqual([]);
+  expect(findings.filter(({ severity }) => severity !== "warning").map(({ code }) => code)).toEqual(expected);
+});
+
+test.each([
+  ["z.number().transform((x) => x / 100)", "z.number()", "NOT_COMPARED"],
+  ["z.number().refine(Boolean).optional()", "z.number().optional()", "NOT_COMPARED"],
+  ["z.number().transform((x) => x / 100)", "z.number().transform((x) => x)", "unchecked"],
+  ["z.coerce.number()", "z.number()", "NOT_COMPARED"],
+  ["z.number().catch(0)", "z.number().meta({ default: 0 })", "NOT_COMPARED"],
+  ["z.coerce.bigint()", "z.coerce.bigint().min(1n)", "NOT_COMPARED"],
+  ["z.coerce.date()", "z.coerce.date().min(new Date(0))", "NOT_COMPARED"],
+  ["z.url()", "z.url({ protocol: /^https$/ })", "NOT_COMPARED"],
+  ["z.url().max(99)", "z.string().max(99).url()", "safe"],
+  ["z.string().default(() => crypto.randomUUID()).describe('Id').optional()", undefined, "unchecked"],
+  ["z.coerce.date().default(() => new Date())", undefined, "unchecked"],
+  ["z.number().default(Date.now)", undefined, "unchecked"],
+  ["z.string().prefault(() => new Date().toDateString())", undefined, "unchecked"],
+  ["z.array(z.int()).default(() => [])", "z.array(z.int()).default([1])", "DEFAULT_CHANGED"],
+  ["z.int().positive().lt(10)", "z.int().min(1).max(9)", "safe"],
+  ["z.number().positive()", "z.number().min(1)", "NARROWED"],
+  ["z.number().negative()", "z.number().max(0)", "WIDENED"],
+  ["z.coerce.bigint()", "z.number().int()", "TYPE_CHANGED"],
+])("a pushed %s, compared with %s, is %s", async (was, is, expected) => {
+  const project = projectWith({
+    "schemas.ts": `import { z } from "zod";
+      export const schemas = { was: z.object({ a: ${was} }), is: z.object({ a: ${is ?? was} }) };`,
+  });
+  const [before, after] = await readModule(join(project, "schemas.ts"));
+  const { findings, notes } = compareSchemas(before!.schema, after!.schema);
+  expect(findings.map(({ code }) => code).join() || (notes.length > 0 ? "unchecked" : "safe")).toBe(expected);
+});
+
+test("an intersection with a refined strict object still accepts the members of both sides", async () => {
+  const project = projectWith({
+    "schemas.ts": `import { z } from "zod";
+      export const schemas = { t: z.strictObject({ a: z.int() }).refine(Boolean).and(z.object({ b: z.int() })) };`,
+  });
+  const [type] = await readModule(join(project, "schemas.ts"));
+  expect(compileSchema(type!.schema)({ a: 1, b: 1 })).toEqual([]);
 });
 
 const PAYMENT = `message Payment {

@@ -118,7 +118,7 @@ test("the guide's plain rename fails in CI, and no step of the safe ones bills 0
 
   expect(await run("breaking", last.path)).toMatchObject({
     code: 1,
-    stdout: expect.stringContaining("Filters that use it: billing"),
+    stdout: expect.stringMatching(/Filters that use it: billing\n.*Move the filters/),
   });
   await subscriptions.updateSubscription({
     subscription: { name, filter: `type = "${TYPE}" number(data.amountCents) > 0` },

@@ -14,7 +14,10 @@ export function compileMessages(texts: readonly string[]): {
 } {
   const files = texts.map((text, index) => {
     const syntax = text.startsWith("syntax") ? "" : 'syntax = "proto3";';
-    const imports = text.includes("Timestamp") ? 'import "google/protobuf/timestamp.proto";' : "";
+    const imports = ["Timestamp", "Duration"]
+      .filter((name) => text.includes(name))
+      .map((name) => `import "google/protobuf/${name.toLowerCase()}.proto";`)
+      .join(" ");
     return [`${index}.proto`, `${syntax} ${imports} ${text} package p${index};`] as const;
   });
   const folder = folderWith(Object.fromEntries(files));

@@ -180,3 +180,10 @@ test.each([
     stdout: expect.stringContaining(text),
   });
 });
+
+test("types breaking fails on an invalid filter, even without findings", async () => {
+  const path = join(projectWith({ "plain.json": "{}" }), "plain.json");
+  const args = ["breaking", path, "--type", "filtered", "--filter"];
+  expect(await suite.types(...args, "time > now-1d")).toMatchObject({ code: 0 });
+  expect(await suite.types(...args, "time >")).toMatchObject({ code: 2, stdout: "" });
+});
