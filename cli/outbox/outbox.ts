@@ -2,7 +2,7 @@ import { Option } from "commander";
 
 import { OutboxEntryState } from "../../sdk/admin.ts";
 import { type Context, handle, READ_SCOPE, WRITE_SCOPE } from "../command/admin.ts";
-import { integer } from "../command/arguments.ts";
+import { integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import {
@@ -17,6 +17,7 @@ import {
 import { UsageError } from "../command/usage-error.ts";
 import { plural } from "../output/progress.ts";
 import { describeEntries, describeEntry, describeOutboxes } from "./format.ts";
+import { resend, type ResendOptions } from "./resend.ts";
 import { install, printSql, uninstall } from "./schema.ts";
 import { snapshot, type SnapshotOptions } from "./snapshot.ts";
 
@@ -51,7 +52,7 @@ const OUTBOX_HELP = "the outbox's id or name";
 export function define(command: WeirCommand): void {
   const add = defineGroup(
     command,
-    "Install transactional outboxes, inspect them, publish snapshots of tables, and requeue or discard poisoned entries. See docs/guides/outbox.md.",
+    "Install transactional outboxes, inspect them, publish snapshots of tables, requeue or discard poisoned entries, and resend published ones. See docs/guides/outbox.md.",
   );
 
   handle(
@@ -99,6 +100,20 @@ export function define(command: WeirCommand): void {
       { 1: "not found, not poisoned, or not confirmed" },
     );
   }
+  handle(
+    withPlanOptions(
+      add("resend", "Publish entries again that a restore or failover has lost, after showing the plan")
+        .argument("<outbox>", OUTBOX_HELP)
+        .requiredOption(
+          "--since <time>",
+          "those published since then, such as now-2h or an RFC 3339 time",
+          timestamp,
+        ),
+    ),
+    WRITE_SCOPE,
+    (context: Context<ResendOptions>, outbox: string) => resend(context, outboxName(outbox)),
+    { 1: "not found, or not confirmed" },
+  );
   add("snapshot", "Record an event for every existing row of a watched table")
     .argument("<table>", "the table, as it is written in SQL")
     .argument("[url]", URL_HELP)

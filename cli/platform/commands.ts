@@ -56,7 +56,9 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
       command
         .description(
           "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
-            "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. It is safe to run again. See docs/operating/backup.md. " +
+            "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. Without Kafka, " +
+            "it also has each outbox in $WEIR_OUTBOXES resend the events that the backup lacks, unless a worker is relaying it. " +
+            "It is safe to run again. See docs/operating/backup.md. " +
             SETTINGS,
         )
         .option(

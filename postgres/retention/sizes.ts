@@ -47,3 +47,9 @@ export async function readSizeTrend(db: Database, signal?: AbortSignal): Promise
   // The last day is not complete.
   return { capacity, retention, bytesPerDay: dailyGrowth(days.slice(0, -1), retention) };
 }
+
+/** Reads how long events are kept according to the last worker that recorded it, however long ago that was. */
+export async function readLastRetention(db: Database): Promise<RetentionPlan["age"] | undefined> {
+  const text = "select retention from admin.database_size order by day desc limit 1";
+  return (await read<Pick<Row, "retention">>(db, { text }))[0]?.retention?.age;
+}

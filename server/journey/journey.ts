@@ -39,6 +39,7 @@ import {
 import { recordedStations, unsearchedOutboxes } from "./outbox-stations.ts";
 import { type RecordLookup, type LogLookup, type LogOptions, createLogLookup } from "./log-lookup.ts";
 import { notFound, notStored } from "./not-found.ts";
+import { findPublishedRecords } from "./published-entries.ts";
 import { readTarget } from "./request.ts";
 import { acceptanceOf, type Skipped, stationsOf } from "./stations.ts";
 import { tenantJourney } from "./tenant-journey.ts";
@@ -274,13 +275,16 @@ async function buildResponse(
       !isPassed(passed, topic, candidate) &&
       (!isHere(candidate) || inLog?.record !== undefined || own.replays.has(positionKey(candidate))),
   );
-  // A published outbox entry also proves that its record exists.
-  for (const { position: published } of entries) {
-    if (published?.topic !== topic || isPassed(passed, topic, published)) continue;
-    const posKey = positionKey(published);
-    const hasOutcome = [facts.stored, facts.duplicates, facts.deadLetters].some((rows) => rows.has(posKey));
-    if (!hasOutcome && !waiting.some((each) => positionKey(each) === posKey)) waiting.push(published);
-  }
+  const outcomes = [own.stored, own.duplicates, own.deadLetters];
+  const isAccountedFor = outcomes.some(({ size }) => size > 0) || expired.length > 0 || erased !== undefined;
+  const isUnread = (at: LogPosition): boolean =>
+    !isPassed(passed, topic, at) && !outcomes.some((rows) => rows.has(positionKey(at)));
+  const published = await findPublishedRecords(
+    lookup,
+    entries.filter(({ position: at }) => at?.topic === topic && (!isAccountedFor || isUnread(at))),
+  );
+  for (const at of published.confirmed.filter(isUnread))
+    if (!waiting.some((each) => positionKey(each) === positionKey(at))) waiting.push(at);
   if (stations.length === 0 && waiting.length === 0) return undefined;
   const ranges = waiting.length > 0 ? await lookup.ranges() : undefined;
   const isDeleted = ({ partition, offset }: LogPosition): boolean =>
@@ -306,6 +310,7 @@ async function buildResponse(
     truncated: facts.truncated || others.length > MAX_ROWS || deliveries?.truncated === true,
     unknown: [
       ...unsearchedOutboxes(recorded, stations),
+      ...(isAccountedFor || published.confirmed.length > 0 ? [] : published.explanations),
       ...unknownAt(position, inLog, own),
       ...(waiting.length > 0 && ranges === undefined
         ? [

@@ -63,6 +63,7 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   RestartConsumer: { name: "consumers/GROUP", stored: {} },
   ResolveDeadLetters: { all: true },
   RequeueOutboxEntries: POISONED,
+  ResendOutboxEntries: { parent: "outboxes/ID", since: "2026-01-01T00:00:00Z" },
   DiscardOutboxEntries: POISONED,
   StartErasure: { filter: 'subject = "customer-42"', reason: "The customer asked for it." },
   ApplyErasedItems: {

@@ -13,6 +13,9 @@ export function outboxFeature({
   outboxes,
   config,
   adminLimiter,
+  adminDatabase,
+  storeOn,
+  persist,
   telemetry,
   resources,
 }: ServerContext): FeatureParts {
@@ -37,11 +40,14 @@ export function outboxFeature({
 
   const service = createOutboxAdmin({
     outboxes,
+    database: adminDatabase,
+    retained: (signal) => storeOn(adminDatabase).retained(persist.topic, signal),
+    outboxRetentionMs: config.outbox.retentionMs,
     maxDataBytes: config.limits.eventBytes,
     withPermit: adminLimiter,
   });
   return {
-    // Requeuing and discarding write an audit entry to Weir's own database.
+    // Requeuing, resending and discarding write an audit entry to Weir's own database.
     rpcServices: [rpcService(OutboxAdminService, ["postgresql"], service)],
     tasks: [outboxes],
     note: () =>

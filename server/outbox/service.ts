@@ -3,6 +3,7 @@ import { formatEntryName, formatOutboxName, parseEntryName, parseOutboxName } fr
 import { recordedAttributes } from "#core/outbox/recorded-event.ts";
 import { type Result } from "#core/reason.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
+import { type Retained } from "#core/store/log.ts";
 import { reject } from "#core/violations.ts";
 import {
   type DiscardOutboxEntriesRequest,
@@ -10,6 +11,7 @@ import {
   OutboxEntryState,
   type RequeueOutboxEntriesRequest,
 } from "#gen/weir/admin/v1/outbox_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
 import {
   type EntryState,
@@ -26,10 +28,16 @@ import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/fields/page-size.ts";
 import { toEntryMessage, toOutboxMessage } from "./mappers.ts";
 import { type Outboxes } from "./outboxes.ts";
+import { readResendRequest, toResendToken } from "./resend-request.ts";
+import { resendEntries } from "./resend.ts";
 
 /** Options for {@link createOutboxAdmin}. */
 export interface OutboxAdminOptions {
   readonly outboxes: Outboxes;
+  readonly database: Database;
+  /** Describes what retention has left in the event store. */
+  readonly retained: (signal: AbortSignal) => Promise<Retained>;
+  readonly outboxRetentionMs: number;
   /** The largest payload that GetOutboxEntry returns. */
   readonly maxDataBytes: number;
   readonly withPermit: AdminLimiter;
@@ -40,6 +48,7 @@ type ResolveRequest = RequeueOutboxEntriesRequest | DiscardOutboxEntriesRequest;
 /** The most entries that one call requeues or discards. */
 const MAX_SELECTED = 1_000;
 const MAX_NAMES_IN_ERROR = 3;
+const RESEND_BUDGET_MS = 3_000;
 const RETRY_AFTER_MS = 1_000;
 
 /** Implements weir.admin.v1.OutboxAdminService. */
@@ -124,6 +133,35 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
           dataOmitted: event.data === null && entry.dataSize !== null,
         };
         return { entry: { ...toEntryMessage(entry), recordedEvent } };
+      });
+    },
+
+    resendOutboxEntries(request, context) {
+      const id = valueOf(parseOutboxName(request.parent, "parent"));
+      const selection = readResendRequest(request);
+      return withOutbox(id, context, async (outbox) => {
+        // The store also knows what an earlier, shorter retention has removed.
+        const kept = await options.retained(context.signal);
+        const { resent, erased, expired, warnings, rest } = await resendEntries({
+          ...selection,
+          db: options.database,
+          outbox,
+          outboxRetentionMs: options.outboxRetentionMs,
+          expiredBefore:
+            kept.hasRemovedEvents && kept.since !== undefined ? BigInt(kept.since) * 1_000n : undefined,
+          isRelayed: true,
+          budgetMs: RESEND_BUDGET_MS,
+        });
+        const note = context.values.get(auditKey);
+        if (note !== undefined) note.outcome = { resent, erased, expired };
+        return {
+          resent: BigInt(resent),
+          erased: BigInt(erased),
+          expired: BigInt(expired),
+          warnings: [...warnings],
+          dryRun: selection.dryRun,
+          nextPageToken: rest === undefined ? "" : toResendToken(request, rest),
+        };
       });
     },
 

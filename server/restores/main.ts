@@ -2,6 +2,7 @@ import { parseArgs } from "node:util";
 
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
+import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
@@ -15,18 +16,32 @@ const STATEMENT_TIMEOUT_MS = 300_000;
 
 async function run(): Promise<string> {
   const { values } = parseArgs({ options: { erased: { type: "string" }, release: { type: "boolean" } } });
-  const config = loadConfig(["process", "database", "opensearch"]);
+  const config = loadConfig(["process", "database", "opensearch", "outbox", "maintenance"]);
   const { logLevel: level, logFormat: format } = config.process;
   const erased = values.erased === undefined ? undefined : await readErasedList(values.erased);
+  const log = await createLogger({ name: "restore", level, format });
   await using db = createDatabase({
     ...config.database,
     poolSize: 1,
     statementTimeoutMs: STATEMENT_TIMEOUT_MS,
     applicationName: "weir restore",
     settings: sessionSettingsOf(config.opensearch.cluster),
-    logger: await createLogger({ name: "restore", level, format }),
+    logger: log,
   });
-  return await (values.release === true ? releaseRestored(db) : holdRestored(db, erased));
+  if (values.release === true) return await releaseRestored(db);
+  await using stack = new AsyncDisposableStack();
+  const pool = {
+    applicationName: "weir restore",
+    poolSize: 1,
+    connectTimeoutMs: config.database.connectTimeoutMs,
+    timeoutMs: STATEMENT_TIMEOUT_MS,
+    log,
+  };
+  return await holdRestored(db, erased, {
+    databases: config.outbox.outboxes.map((each) => stack.use(openOutboxDatabase({ ...pool, ...each }))),
+    outboxRetentionMs: config.outbox.retentionMs,
+    eventRetention: config.maintenance.retention,
+  });
 }
 
 try {

@@ -12,6 +12,7 @@ import {
   placeHold,
   releaseHold,
 } from "#postgres/restores/hold.ts";
+import { noteOutboxes } from "#postgres/restores/outboxes.ts";
 import { lastAuditedBefore, listForReview, type Review } from "#postgres/restores/review.ts";
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
 import { weirCommand } from "#runtime/installation.ts";
@@ -19,6 +20,7 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { formatErasureName } from "../erasures/mappers.ts";
 import { describeHold, formatTime } from "./describe.ts";
+import { resendAfterRestore, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
 
 const command = (args: string): string => `\`${weirCommand(args)}\``;
 
@@ -27,15 +29,20 @@ const NO_LIST =
   "from the event log. They can be searched, and are delivered once the hold ends.";
 
 const LOG_RESTORED =
-  "The event log is in this database, so events that were accepted after the backup are lost, unless their producers send them " +
-  "again. Older tail cursors have expired.";
+  "The event log is in this database, so events that were accepted after the backup are lost, unless an outbox or their " +
+  "producer sends them again. Older tail cursors have expired.";
 
 /**
- * Puts a restored database on hold, unless it is, and queues the erasure of the items. Returns the report for the operator.
+ * Puts a restored database on hold, unless it is, queues the erasure of the items, and has the outboxes resend what the
+ * event log has lost. Returns the report for the operator.
  *
  * @throws OperatorError before anything changes, if the hold would not be kept.
  */
-export async function holdRestored(db: Database, erased: readonly ErasedItem[] | undefined): Promise<string> {
+export async function holdRestored(
+  db: Database,
+  erased: readonly ErasedItem[] | undefined,
+  outboxes?: RestoreOutboxes,
+): Promise<string> {
   await requireSchema(db);
   const { hold, hasLog } = await transaction(db, async (tx) => {
     let placed = await placeHold(tx);
@@ -45,7 +52,9 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
         placed,
         erased.length === 0 ? placed.erasure : await queueErasure(tx, erased),
       );
-    return { hold: placed, hasLog: await markLogRestored(tx) };
+    if (!(await markLogRestored(tx))) return { hold: placed, hasLog: false };
+    const ids = outboxes?.databases.map(({ id }) => id) ?? [];
+    return { hold: await noteOutboxes(tx, placed, ids), hasLog: true };
   });
   await fenceSenders(db);
   const since = await lastAuditedBefore(db, hold);
@@ -55,7 +64,7 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
       : `each change since ${formatTime(since)}, and any that was under way then`;
   return [
     `${describeHold(hold)} Ingest and storing go on. The API keys of the backup can only publish.`,
-    ...(hasLog ? [LOG_RESTORED] : []),
+    ...(hasLog ? [LOG_RESTORED, await resendAfterRestore(db, hold, outboxes)] : []),
     describeList(hold, erased),
     "These are as in the backup, even if they were revoked, deleted, changed or made private since:",
     (await listForReview(db)).map(describeReview).join("\n"),
@@ -90,9 +99,8 @@ export async function releaseRestored(db: Database): Promise<string> {
     }
     await releaseHold(tx, hold);
     const released = "The hold has ended. API keys, tenants' access, webhooks, pulls and retention resume.";
-    return hold.hasErasedList
-      ? released
-      : `${released}\n\n${NO_LIST} If you have not done so, run ${command("erasures apply FILE --yes")} now.`;
+    const noList = `${NO_LIST} If you have not done so, run ${command("erasures apply FILE --yes")} now.`;
+    return [released, ...(hold.hasErasedList ? [] : [noList]), ...warnOfOutboxes(hold)].join("\n\n");
   });
 }
 

@@ -1,5 +1,5 @@
 import { int8, timestampMicros } from "../../db/encoding/columns.ts";
-import { boolean, integer, pgSchema, sql } from "../../db/drizzle.ts";
+import { boolean, integer, jsonb, pgSchema, sql } from "../../db/drizzle.ts";
 
 /** One row per hold that `weir restore` has placed. At most one is not released. */
 export const restores = pgSchema("admin").table("restore", {
@@ -11,4 +11,8 @@ export const restores = pgSchema("admin").table("restore", {
   /** The erasure of the last list that was given, unless that was empty. */
   erasure: int8(),
   hasErasedList: boolean("has_erased_list").notNull().default(false),
+  /** The backup may lack the outbox entries that were published since then. Null if the event log is Kafka. */
+  resendSince: timestampMicros("resend_since"),
+  /** For the id of each outbox, whether those entries have been made pending again. */
+  outboxes: jsonb().$type<Readonly<Record<string, boolean>>>().notNull().default({}),
 });

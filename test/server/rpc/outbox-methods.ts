@@ -30,6 +30,7 @@ export const OUTBOX_METHODS: Readonly<Record<string, MethodCase>> = {
     { parent, allPoisoned: true },
     { entries: [{ name }], dryRun: true },
   ],
+  [`${SERVICE}/ResendOutboxEntries`]: [{ parent, since: "2026-01-01T00:00:00Z" }, { dryRun: true }],
   [`${SERVICE}/DiscardOutboxEntries`]: [
     { parent, names: [name] },
     { entries: [{ name }], dryRun: true },

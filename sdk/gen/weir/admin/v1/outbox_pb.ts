@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/outbox.proto.
  */
 export const file_weir_admin_v1_outbox: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL291dGJveC5wcm90bxINd2Vpci5hZG1pbi52MSKwAgoGT3V0Ym94EgwKBG5hbWUYASABKAkSDwoHcGVuZGluZxgCIAEoAxIQCghwb2lzb25lZBgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgtyZWxheV9zdGF0ZRgFIAEoDjIZLndlaXIuYWRtaW4udjEuUmVsYXlTdGF0ZRISCgpsYXN0X2Vycm9yGAYgASgJEg4KBnJlbGF5cxgHIAMoCRIzCg9sYXN0X3JlbGF5X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKDndhdGNoZWRfdGFibGVzGAkgAygLMhsud2Vpci5hZG1pbi52MS5XYXRjaGVkVGFibGUiuQEKDFdhdGNoZWRUYWJsZRINCgV0YWJsZRgBIAEoCRIOCgZzb3VyY2UYAiABKAkSEwoLdHlwZV9wcmVmaXgYAyABKAkSDwoHY29sdW1ucxgEIAMoCRIWCg5leGNlcHRfY29sdW1ucxgFIAMoCRISCgprZXlfY29sdW1uGAYgASgJEhQKDGNoYW5nZXNfb25seRgHIAEoCBIRCgltYXhfYnl0ZXMYCCABKAUSDwoHcHJvYmxlbRgJIAEoCSLuAwoLT3V0Ym94RW50cnkSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRIuCgVzdGF0ZRgDIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIQCghmYWlsdXJlcxgEIAEoBRISCgpsYXN0X2Vycm9yGAUgASgJEgwKBHR5cGUYBiABKAkSDwoHc3ViamVjdBgHIAEoCRIWCglkYXRhX3NpemUYCCABKANIAIgBARIvCgtyZWNvcmRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNQoRbmV4dF9hdHRlbXB0X3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC3BvaXNvbl90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxwdWJsaXNoX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKCHBvc2l0aW9uGA0gASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhI0Cg5yZWNvcmRlZF9ldmVudBgOIAEoCzIcLndlaXIuYWRtaW4udjEuUmVjb3JkZWRFdmVudEIMCgpfZGF0YV9zaXplIrYBCg1SZWNvcmRlZEV2ZW50EkAKCmF0dHJpYnV0ZXMYASADKAsyLC53ZWlyLmFkbWluLnYxLlJlY29yZGVkRXZlbnQuQXR0cmlidXRlc0VudHJ5EhEKBGRhdGEYAiABKAxIAIgBARIUCgxkYXRhX29taXR0ZWQYAyABKAgaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX2RhdGEiFQoTTGlzdE91dGJveGVzUmVxdWVzdCI/ChRMaXN0T3V0Ym94ZXNSZXNwb25zZRInCghvdXRib3hlcxgBIAMoCzIVLndlaXIuYWRtaW4udjEuT3V0Ym94IiAKEEdldE91dGJveFJlcXVlc3QSDAoEbmFtZRgBIAEoCSI6ChFHZXRPdXRib3hSZXNwb25zZRIlCgZvdXRib3gYASABKAsyFS53ZWlyLmFkbWluLnYxLk91dGJveCKBAQoYTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIuCgVzdGF0ZRgCIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSJhChlMaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlEisKB2VudHJpZXMYASADKAsyGi53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIlChVHZXRPdXRib3hFbnRyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJDChZHZXRPdXRib3hFbnRyeVJlc3BvbnNlEikKBWVudHJ5GAEgASgLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeSJ0ChtSZXF1ZXVlT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCJ0ChtEaXNjYXJkT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocRGlzY2FyZE91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCqRAQoKUmVsYXlTdGF0ZRIbChdSRUxBWV9TVEFURV9VTlNQRUNJRklFRBAAEhcKE1JFTEFZX1NUQVRFX1JVTk5JTkcQARIXChNSRUxBWV9TVEFURV9GQUlMSU5HEAISFwoTUkVMQVlfU1RBVEVfU1RPUFBFRBADEhsKF1JFTEFZX1NUQVRFX1VOQVZBSUxBQkxFEAQqmQEKEE91dGJveEVudHJ5U3RhdGUSIgoeT1VUQk9YX0VOVFJZX1NUQVRFX1VOU1BFQ0lGSUVEEAASHgoaT1VUQk9YX0VOVFJZX1NUQVRFX1BFTkRJTkcQARIgChxPVVRCT1hfRU5UUllfU1RBVEVfUFVCTElTSEVEEAISHwobT1VUQk9YX0VOVFJZX1NUQVRFX1BPSVNPTkVEEAMy1gUKEk91dGJveEFkbWluU2VydmljZRJqCgxMaXN0T3V0Ym94ZXMSIi53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJhCglHZXRPdXRib3gSHy53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJ5ChFMaXN0T3V0Ym94RW50cmllcxInLndlaXIuYWRtaW4udjEuTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Gigud2Vpci5hZG1pbi52MS5MaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJwCg5HZXRPdXRib3hFbnRyeRIkLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94RW50cnlSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5HZXRPdXRib3hFbnRyeVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBKAAQoUUmVxdWV1ZU91dGJveEVudHJpZXMSKi53ZWlyLmFkbWluLnYxLlJlcXVldWVPdXRib3hFbnRyaWVzUmVxdWVzdBorLndlaXIuYWRtaW4udjEuUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEoABChREaXNjYXJkT3V0Ym94RW50cmllcxIqLndlaXIuYWRtaW4udjEuRGlzY2FyZE91dGJveEVudHJpZXNSZXF1ZXN0Gisud2Vpci5hZG1pbi52MS5EaXNjYXJkT3V0Ym94RW50cmllc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGViBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL291dGJveC5wcm90bxINd2Vpci5hZG1pbi52MSKwAgoGT3V0Ym94EgwKBG5hbWUYASABKAkSDwoHcGVuZGluZxgCIAEoAxIQCghwb2lzb25lZBgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgtyZWxheV9zdGF0ZRgFIAEoDjIZLndlaXIuYWRtaW4udjEuUmVsYXlTdGF0ZRISCgpsYXN0X2Vycm9yGAYgASgJEg4KBnJlbGF5cxgHIAMoCRIzCg9sYXN0X3JlbGF5X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKDndhdGNoZWRfdGFibGVzGAkgAygLMhsud2Vpci5hZG1pbi52MS5XYXRjaGVkVGFibGUiuQEKDFdhdGNoZWRUYWJsZRINCgV0YWJsZRgBIAEoCRIOCgZzb3VyY2UYAiABKAkSEwoLdHlwZV9wcmVmaXgYAyABKAkSDwoHY29sdW1ucxgEIAMoCRIWCg5leGNlcHRfY29sdW1ucxgFIAMoCRISCgprZXlfY29sdW1uGAYgASgJEhQKDGNoYW5nZXNfb25seRgHIAEoCBIRCgltYXhfYnl0ZXMYCCABKAUSDwoHcHJvYmxlbRgJIAEoCSLuAwoLT3V0Ym94RW50cnkSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRIuCgVzdGF0ZRgDIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIQCghmYWlsdXJlcxgEIAEoBRISCgpsYXN0X2Vycm9yGAUgASgJEgwKBHR5cGUYBiABKAkSDwoHc3ViamVjdBgHIAEoCRIWCglkYXRhX3NpemUYCCABKANIAIgBARIvCgtyZWNvcmRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNQoRbmV4dF9hdHRlbXB0X3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC3BvaXNvbl90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxwdWJsaXNoX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKCHBvc2l0aW9uGA0gASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhI0Cg5yZWNvcmRlZF9ldmVudBgOIAEoCzIcLndlaXIuYWRtaW4udjEuUmVjb3JkZWRFdmVudEIMCgpfZGF0YV9zaXplIrYBCg1SZWNvcmRlZEV2ZW50EkAKCmF0dHJpYnV0ZXMYASADKAsyLC53ZWlyLmFkbWluLnYxLlJlY29yZGVkRXZlbnQuQXR0cmlidXRlc0VudHJ5EhEKBGRhdGEYAiABKAxIAIgBARIUCgxkYXRhX29taXR0ZWQYAyABKAgaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX2RhdGEiFQoTTGlzdE91dGJveGVzUmVxdWVzdCI/ChRMaXN0T3V0Ym94ZXNSZXNwb25zZRInCghvdXRib3hlcxgBIAMoCzIVLndlaXIuYWRtaW4udjEuT3V0Ym94IiAKEEdldE91dGJveFJlcXVlc3QSDAoEbmFtZRgBIAEoCSI6ChFHZXRPdXRib3hSZXNwb25zZRIlCgZvdXRib3gYASABKAsyFS53ZWlyLmFkbWluLnYxLk91dGJveCKBAQoYTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIuCgVzdGF0ZRgCIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSJhChlMaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlEisKB2VudHJpZXMYASADKAsyGi53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIlChVHZXRPdXRib3hFbnRyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJDChZHZXRPdXRib3hFbnRyeVJlc3BvbnNlEikKBWVudHJ5GAEgASgLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeSJ0ChtSZXF1ZXVlT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCJ0ChtEaXNjYXJkT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocRGlzY2FyZE91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCKNAQoaUmVzZW5kT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgdkcnlfcnVuGAMgASgISACIAQESEgoKcGFnZV90b2tlbhgEIAEoCUIKCghfZHJ5X3J1biKKAQobUmVzZW5kT3V0Ym94RW50cmllc1Jlc3BvbnNlEg4KBnJlc2VudBgBIAEoAxIOCgZlcmFzZWQYAiABKAMSDwoHZXhwaXJlZBgDIAEoAxIQCgh3YXJuaW5ncxgEIAMoCRIPCgdkcnlfcnVuGAUgASgIEhcKD25leHRfcGFnZV90b2tlbhgGIAEoCSqRAQoKUmVsYXlTdGF0ZRIbChdSRUxBWV9TVEFURV9VTlNQRUNJRklFRBAAEhcKE1JFTEFZX1NUQVRFX1JVTk5JTkcQARIXChNSRUxBWV9TVEFURV9GQUlMSU5HEAISFwoTUkVMQVlfU1RBVEVfU1RPUFBFRBADEhsKF1JFTEFZX1NUQVRFX1VOQVZBSUxBQkxFEAQqmQEKEE91dGJveEVudHJ5U3RhdGUSIgoeT1VUQk9YX0VOVFJZX1NUQVRFX1VOU1BFQ0lGSUVEEAASHgoaT1VUQk9YX0VOVFJZX1NUQVRFX1BFTkRJTkcQARIgChxPVVRCT1hfRU5UUllfU1RBVEVfUFVCTElTSEVEEAISHwobT1VUQk9YX0VOVFJZX1NUQVRFX1BPSVNPTkVEEAMy1QYKEk91dGJveEFkbWluU2VydmljZRJqCgxMaXN0T3V0Ym94ZXMSIi53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJhCglHZXRPdXRib3gSHy53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJ5ChFMaXN0T3V0Ym94RW50cmllcxInLndlaXIuYWRtaW4udjEuTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Gigud2Vpci5hZG1pbi52MS5MaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJwCg5HZXRPdXRib3hFbnRyeRIkLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94RW50cnlSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5HZXRPdXRib3hFbnRyeVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBKAAQoUUmVxdWV1ZU91dGJveEVudHJpZXMSKi53ZWlyLmFkbWluLnYxLlJlcXVldWVPdXRib3hFbnRyaWVzUmVxdWVzdBorLndlaXIuYWRtaW4udjEuUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEn0KE1Jlc2VuZE91dGJveEVudHJpZXMSKS53ZWlyLmFkbWluLnYxLlJlc2VuZE91dGJveEVudHJpZXNSZXF1ZXN0Gioud2Vpci5hZG1pbi52MS5SZXNlbmRPdXRib3hFbnRyaWVzUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRKAAQoURGlzY2FyZE91dGJveEVudHJpZXMSKi53ZWlyLmFkbWluLnYxLkRpc2NhcmRPdXRib3hFbnRyaWVzUmVxdWVzdBorLndlaXIuYWRtaW4udjEuRGlzY2FyZE91dGJveEVudHJpZXNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * A transactional outbox in an application's database.
@@ -663,6 +663,105 @@ export const DiscardOutboxEntriesResponseSchema: GenMessage<DiscardOutboxEntries
   messageDesc(file_weir_admin_v1_outbox, 15);
 
 /**
+ * The request of ResendOutboxEntries.
+ *
+ * @generated from message weir.admin.v1.ResendOutboxEntriesRequest
+ */
+export type ResendOutboxEntriesRequest = Message<"weir.admin.v1.ResendOutboxEntriesRequest"> & {
+  /**
+   * The outbox, "outboxes/{id}".
+   *
+   * @generated from field: string parent = 1;
+   */
+  parent: string;
+
+  /**
+   * Selects the entries that were published at or after this time, by the clock of the outbox's database. Required.
+   *
+   * @generated from field: google.protobuf.Timestamp since = 2;
+   */
+  since?: Timestamp | undefined;
+
+  /**
+   * Count the entries without changing them. Defaults to true.
+   *
+   * @generated from field: optional bool dry_run = 3;
+   */
+  dryRun?: boolean | undefined;
+
+  /**
+   * The next_page_token of the previous call. The other fields must be the same.
+   *
+   * @generated from field: string page_token = 4;
+   */
+  pageToken: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.ResendOutboxEntriesRequest.
+ * Use `create(ResendOutboxEntriesRequestSchema)` to create a new message.
+ */
+export const ResendOutboxEntriesRequestSchema: GenMessage<ResendOutboxEntriesRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_outbox, 16);
+
+/**
+ * The response of ResendOutboxEntries. The counts are those of this call alone.
+ *
+ * @generated from message weir.admin.v1.ResendOutboxEntriesResponse
+ */
+export type ResendOutboxEntriesResponse = Message<"weir.admin.v1.ResendOutboxEntriesResponse"> & {
+  /**
+   * The number of entries that were made pending, or would be.
+   *
+   * @generated from field: int64 resent = 1;
+   */
+  resent: bigint;
+
+  /**
+   * The number of entries that are deleted instead, because their events were erased. That includes their repeats by
+   * idempotency key, which a dry run counts as resent.
+   *
+   * @generated from field: int64 erased = 2;
+   */
+  erased: bigint;
+
+  /**
+   * The number of entries that are skipped, because retention may have removed their events.
+   *
+   * @generated from field: int64 expired = 3;
+   */
+  expired: bigint;
+
+  /**
+   * Human-readable warnings about order, maximum ages, and entries that the outbox no longer has. Only the first call has them.
+   *
+   * @generated from field: repeated string warnings = 4;
+   */
+  warnings: string[];
+
+  /**
+   * True if this was a dry run.
+   *
+   * @generated from field: bool dry_run = 5;
+   */
+  dryRun: boolean;
+
+  /**
+   * The token with which to continue; empty if nothing is left.
+   *
+   * @generated from field: string next_page_token = 6;
+   */
+  nextPageToken: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.ResendOutboxEntriesResponse.
+ * Use `create(ResendOutboxEntriesResponseSchema)` to create a new message.
+ */
+export const ResendOutboxEntriesResponseSchema: GenMessage<ResendOutboxEntriesResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_outbox, 17);
+
+/**
  * Whether an outbox is being relayed.
  *
  * @generated from enum weir.admin.v1.RelayState
@@ -767,7 +866,7 @@ export const OutboxEntryStateSchema: GenEnum<OutboxEntryState> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_outbox, 1);
 
 /**
- * Inspects transactional outboxes, and requeues or discards their poisoned entries.
+ * Inspects transactional outboxes, requeues or discards their poisoned entries, and resends published ones.
  *
  * An outbox is a table in an application's own database. The application records events there in its own transactions,
  * and workers with the relay role publish them. This service covers the outboxes named in WEIR_OUTBOXES.
@@ -840,6 +939,20 @@ export const OutboxAdminService: GenService<{
     methodKind: "unary";
     input: typeof RequeueOutboxEntriesRequestSchema;
     output: typeof RequeueOutboxEntriesResponseSchema;
+  },
+  /**
+   * Makes published entries pending again, to bring back the events that a restore or a failover has lost. They keep their
+   * numbers, content and age, and an event that Weir has becomes a duplicate. Erased and expired events are left out. By
+   * default this is a dry run, which changes nothing.
+   *
+   * A call works for a few seconds, so continue until next_page_token is empty. It is safe to repeat.
+   *
+   * @generated from rpc weir.admin.v1.OutboxAdminService.ResendOutboxEntries
+   */
+  resendOutboxEntries: {
+    methodKind: "unary";
+    input: typeof ResendOutboxEntriesRequestSchema;
+    output: typeof ResendOutboxEntriesResponseSchema;
   },
   /**
    * Deletes poisoned entries permanently. By default this is a dry run, which changes nothing.

@@ -1,0 +1,122 @@
+import { formatEventName } from "#core/event-name.ts";
+import { type Age, subtractAge } from "#core/store/age.ts";
+import { periodOfSize } from "#core/store/periods.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { findItems } from "#postgres/erasures/list.ts";
+import { type OutboxDatabase } from "#postgres/outbox/database.ts";
+import {
+  makePending,
+  type PublishedRange,
+  readPublishedBatch,
+  readPublishedSpan,
+} from "#postgres/outbox/resend.ts";
+import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
+import { noteResent } from "#postgres/restores/outboxes.ts";
+import { readLastRetention } from "#postgres/retention/sizes.ts";
+import { countTimeSensitive } from "#postgres/subscriptions/time-sensitive.ts";
+
+/** Which entries of an outbox to publish again. Times are in microseconds since 1970. */
+export interface Resend {
+  /** Weir's own database. */
+  readonly db: Database;
+  readonly outbox: OutboxDatabase;
+  readonly since: bigint;
+  /** How long the outbox keeps published entries. */
+  readonly outboxRetentionMs: number;
+  /** Events before this time may have expired, whatever retention the workers last reported. */
+  readonly expiredBefore: bigint | undefined;
+  /** Whether newer entries can have been published already. */
+  readonly isRelayed: boolean;
+  readonly dryRun: boolean;
+  /** The `rest` of the previous call. */
+  readonly rest?: PublishedRange | undefined;
+  /** No further batch begins after this long. */
+  readonly budgetMs?: number;
+}
+
+/** The numbers of entries that were made pending and that were left out. */
+export interface Resent {
+  readonly resent: number;
+  readonly erased: number;
+  readonly expired: number;
+  readonly warnings: readonly string[];
+  /** What is left, if the time ran out. */
+  readonly rest: PublishedRange | undefined;
+}
+
+/**
+ * Makes published entries pending again, oldest first, unless their events were erased or may have expired. Each batch
+ * commits by itself, so it is safe to interrupt and to repeat.
+ *
+ * @throws OutboxError if the outbox's database fails.
+ */
+export async function resendEntries(resend: Resend): Promise<Resent> {
+  const { db, outbox, since, dryRun, budgetMs = Infinity } = resend;
+  const deadline = performance.now() + budgetMs;
+  const span = await readPublishedSpan(outbox);
+  const warnings = resend.rest === undefined ? await warningsOf(resend, span) : [];
+  const cutoffs = [resend.expiredBefore, expiryCutoff(await readLastRetention(db))];
+  const mayHaveExpired = (time: bigint): boolean =>
+    cutoffs.some((cutoff) => cutoff !== undefined && time < cutoff);
+  const counts = { resent: 0, erased: 0, expired: 0 };
+  // The range has a fixed end, because a relay puts the resent entries back with a new time.
+  let rest = resend.rest ?? { publishedAt: since, seq: 0n, until: span.now };
+  do {
+    const batch = await readPublishedBatch(outbox, rest);
+    const last = batch.at(-1);
+    if (last === undefined) {
+      if (!dryRun) await noteResent(db, outbox.id, since);
+      return { ...counts, warnings, rest: undefined };
+    }
+    const listed = await findItems(
+      db,
+      batch.map(({ source, eventId, occurredAt }) => ({
+        name: formatEventName(source, eventId),
+        time: occurredAt,
+        isTimeless: false,
+      })),
+    );
+    const {
+      erased = [],
+      expired = [],
+      wanted = [],
+    } = Object.groupBy(batch, ({ occurredAt }, index) => {
+      if (listed[index] !== undefined) return "erased";
+      return mayHaveExpired(occurredAt) ? "expired" : "wanted";
+    });
+    // Deleting comes first, because it also removes the repeats of an erased event, which are not on the list.
+    if (erased.length > 0)
+      counts.erased += dryRun ? erased.length : await deletePublishedEntries(outbox, erased);
+    counts.resent += dryRun ? wanted.length : await makePending(outbox, wanted);
+    counts.expired += expired.length;
+    rest = { ...rest, publishedAt: last.publishedAt, seq: last.seq };
+  } while (performance.now() < deadline);
+  return { ...counts, warnings, rest };
+}
+
+/** The time before which a retention may have removed events. It removes only whole days. */
+export function expiryCutoff(retention: Age | undefined): bigint | undefined {
+  return retention && BigInt(periodOfSize(subtractAge(new Date(), retention).getTime(), "day").from) * 1_000n;
+}
+
+async function warningsOf(
+  { db, since, outboxRetentionMs, isRelayed }: Resend,
+  { oldest, now }: Awaited<ReturnType<typeof readPublishedSpan>>,
+): Promise<string[]> {
+  const { ordered, withMaxAge } = await countTimeSensitive(db);
+  const warnings: string[] = [];
+  if (since < oldest && since < now - BigInt(outboxRetentionMs) * 1_000n)
+    warnings.push(
+      `The outbox has no entry that was published before ${new Date(Number(oldest / 1_000n)).toISOString()}. ` +
+        "If there were any, they were deleted after WEIR_OUTBOX_RETENTION, and cannot be resent.",
+    );
+  if (isRelayed && ordered > 0)
+    warnings.push(
+      `A lost event arrives after the newer events of its key that Weir already has. Ordered subscriptions: ${ordered}.`,
+    );
+  if (withMaxAge > 0)
+    warnings.push(
+      `Events keep their age, so a delivery can expire without an attempt. Subscriptions with a maximum age: ${withMaxAge}.`,
+    );
+  return warnings;
+}

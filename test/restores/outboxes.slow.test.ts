@@ -1,0 +1,224 @@
+import { tmpdir } from "node:os";
+import { create } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
+
+import { type ErasedItem } from "#core/erasures/erasure.ts";
+import { formatEventName } from "#core/event-name.ts";
+import { ResendOutboxEntriesRequestSchema } from "#gen/weir/admin/v1/outbox_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { EVENT_COLUMNS } from "#postgres/outbox/columns.ts";
+import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
+import { reportRelay } from "#postgres/outbox/status.ts";
+import { recordSize } from "#postgres/retention/sizes.ts";
+
+import { createWeirAdminClient } from "../../sdk/admin.ts";
+import { toResendToken } from "../../server/outbox/resend-request.ts";
+import { resendEntries } from "../../server/outbox/resend.ts";
+import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
+import { runInProcess, startCommand } from "../cli/command.ts";
+import { type Application, begin, createApplication, record } from "../outbox/application.ts";
+import { openDatabase } from "../postgres/fixture.ts";
+import { silentLogger } from "../support/logger.ts";
+import { startWeir, type Weir } from "../support/weir.ts";
+
+// The entries here are marked as published without reaching the log, which is what a restore leaves behind.
+// test/faults/shop.ts restores a real backup.
+
+const DAY_MS = 86_400_000;
+const SLOWLY = { timeout: 30_000 };
+const stack = new AsyncDisposableStack();
+let shop: Application;
+let weir: Weir;
+let db: Database;
+let outbox: OutboxDatabase;
+
+beforeAll(async () => {
+  shop = stack.use(await createApplication());
+  weir = stack.use(await startWeir({ env: { WEIR_OUTBOXES: `shop=${shop.relayUrl}` } }));
+  db = stack.use(openDatabase(weir.databaseUrl));
+  const pool = {
+    applicationName: "test",
+    poolSize: 1,
+    connectTimeoutMs: 10_000,
+    timeoutMs: 10_000,
+    log: silentLogger,
+  };
+  outbox = stack.use(openOutboxDatabase({ id: "shop", url: shop.relayUrl, ...pool }));
+  await cli("publish", "--source", "/other", "--type", "in.backup");
+});
+afterAll(() => stack.disposeAsync());
+beforeEach(async () => {
+  await shop.owner.query("truncate weir.outbox, weir.published, weir.relays");
+  await db.pool.query("delete from admin.restore; delete from admin.database_size");
+});
+
+const cli = async (...args: string[]) =>
+  runInProcess([...args, "--url", weir.baseUrl, "--token", await weir.token()]);
+const resend = (since: string, flag = "--yes") => cli("outbox", "resend", "shop", "--since", since, flag);
+const restore = (erased: readonly ErasedItem[] = []) =>
+  holdRestored(db, erased, { databases: [outbox], outboxRetentionMs: 7 * DAY_MS, eventRetention: undefined });
+const rowsOf = async (table: string) =>
+  (await shop.owner.query(`select * from weir.${table} order by seq`)).rows;
+const idsOf = async (table: string) => (await rowsOf(table)).map(({ id }) => id);
+
+async function markPublished(
+  ago = "0s",
+  { partition, offset } = { partition: 0, offset: 1_000 },
+): Promise<void> {
+  await shop.owner.query(
+    `with moved as (delete from weir.outbox returning *)
+    insert into weir.published (seq, ${EVENT_COLUMNS}, failures, published_at, kafka_topic, kafka_partition, kafka_offset)
+    select seq, ${EVENT_COLUMNS}, 0, now() - $1::interval, $2, $3, $4 from moved`,
+    [ago, weir.topic, partition, offset],
+  );
+}
+
+test("a resend plans first, and then makes the entries pending as they were recorded", async () => {
+  await cli("subscriptions", "create", "strict", "--pull", "--ordered", "--max-age", "1h");
+  await record(shop.app, { id: "early" });
+  await markPublished("2h");
+  await record(shop.app, { id: "lost", subject: "s", extensions: { region: "eu" } });
+  const recorded = await rowsOf("outbox");
+  await markPublished();
+
+  expect((await resend("now-8d", "--dry-run")).stdout).toMatch(
+    /Would resend 2 entries[^]*WEIR_OUTBOX_RETENTION[^]*Ordered subscriptions: 1[^]*maximum age: 1/,
+  );
+  expect(await idsOf("outbox")).toEqual([]);
+  expect((await resend("2999-01-01T00:00:00Z")).stderr).toContain("a time in the past");
+  const run = await resend("now-1h");
+  expect(run.stdout).toContain("Resent 1 entry.");
+  expect(run.stderr).not.toContain("WEIR_OUTBOX_RETENTION");
+  expect((await resend("now-1h")).code).toBe(0);
+  expect(await rowsOf("outbox")).toEqual(recorded);
+  expect(await idsOf("published")).toEqual(["early"]);
+});
+
+test("a long resend goes on where it stopped, beside a producer's open transaction and a relay", async () => {
+  await shop.app.query(
+    "select weir.record_event('t', '/shop', id => n::text) from generate_series(1, 2500) n",
+  );
+  await markPublished();
+  using producer = await begin(shop.app);
+  await record(producer, { id: "uncommitted" });
+  const { resent, rest } = await resendEntries({
+    db,
+    outbox,
+    since: 0n,
+    outboxRetentionMs: DAY_MS,
+    expiredBefore: undefined,
+    isRelayed: true,
+    dryRun: false,
+    budgetMs: 0,
+  });
+  const first = await idsOf("outbox");
+  expect(resent).toBeLessThan(2_500);
+  await markPublished();
+
+  const { outboxes } = createWeirAdminClient({ baseUrl: weir.baseUrl, token: await weir.token() });
+  const request = create(ResendOutboxEntriesRequestSchema, {
+    parent: "outboxes/shop",
+    since: timestampFromMs(0),
+    dryRun: false,
+  });
+  request.pageToken = toResendToken(request, rest!);
+  for (const change of [{ dryRun: true }, { pageToken: "nonsense" }])
+    await expect(outboxes.resendOutboxEntries({ ...request, ...change })).rejects.toThrow(/page.token/);
+  while (request.pageToken !== "")
+    request.pageToken = (await outboxes.resendOutboxEntries(request)).nextPageToken;
+  expect([...first, ...(await idsOf("outbox"))]).toEqual(
+    Array.from({ length: 2_500 }, (_, index) => String(index + 1)),
+  );
+});
+
+test("a rehearsal leaves an outbox that is being relayed alone", async () => {
+  await record(shop.app, { id: "live" });
+  await markPublished();
+  await reportRelay(outbox, "production", undefined);
+  expect(await restore()).toContain("outboxes/shop: WARNING: It was left alone");
+  expect(await idsOf("published")).toEqual(["live"]);
+  expect(await releaseRestored(db)).toMatch(/WARNING: outboxes\/shop .*outbox resend shop --since 2/);
+
+  await restore();
+  await resend("now-1h");
+  expect(await releaseRestored(db)).not.toContain("WARNING");
+});
+
+test("a restore resends from shortly before the backup, and names an outbox that it cannot reach", async () => {
+  for (const ago of ["1h", "5min", "0s"]) {
+    await record(shop.app, { id: ago });
+    await markPublished(ago);
+  }
+  const env = {
+    WEIR_DATABASE_URL: weir.databaseUrl,
+    WEIR_OUTBOXES: `gone=${shop.relayUrl}_gone,shop=${shop.relayUrl}`,
+  };
+  const { stdout } = await startCommand(["restore"], { cwd: tmpdir(), env }).ended;
+  expect(stdout).toMatch(/outboxes\/gone: WARNING: It is unavailable.*\n.*outboxes\/shop: 2 pending again/);
+  expect(await idsOf("outbox")).toEqual(["5min", "0s"]);
+
+  // Events that arrive long after the first run must not move the time from which a second one resends.
+  await markPublished();
+  await db.pool.query("update event_log.batch set appended_at = now() + interval '1h'");
+  onTestFinished(async () => void (await db.pool.query("update event_log.batch set appended_at = now()")));
+  expect(await restore()).toContain("2 pending again");
+  expect((await releaseRestored(db)).match(/outboxes\/\w+/g)).toEqual(["outboxes/gone"]);
+});
+
+test.each(["restore", "resend"])(
+  "a %s brings back nothing that was erased or has expired",
+  async (command) => {
+    const now = Date.now();
+    const extensions = { weiridempotencykey: "k" };
+    await record(shop.app, { id: "erased", time: new Date(now).toISOString(), extensions });
+    await record(shop.app, { id: "repeat", extensions });
+    await record(shop.app, { id: "other-tenant", extensions: { ...extensions, tenant: "acme" } });
+    await record(shop.app, { id: "other-source", source: "/other", extensions });
+    await record(shop.app, { id: "expired", time: new Date(now - 3 * DAY_MS).toISOString() });
+    await markPublished();
+    await recordSize(db, 1n, {
+      capacity: undefined,
+      retention: { age: { months: 0, days: 1 }, drop: true, periods: [] },
+    });
+    const time = BigInt(now) * 1_000n;
+    const list = [
+      {
+        name: formatEventName("/shop", "erased"),
+        time,
+        isTimeless: false,
+        erasedAt: time,
+        erasedBy: "alice",
+      },
+    ];
+
+    if (command === "resend") await holdRestored(db, list);
+    const report = command === "resend" ? (await resend("now-1h")).stdout : await restore(list);
+    expect(report).toContain("Left out: 2 erased, 1 older than the retention.");
+    expect(await idsOf("outbox")).toEqual(["other-tenant", "other-source"]);
+    expect(await idsOf("published")).toEqual(["expired"]);
+  },
+);
+
+test("the journey of a lost event names the command that brings it back, even if its offset was used again", async () => {
+  const { rows } = await db.pool.query(
+    "select partition, 0 as offset from event_log.partition_range where end_offset > 0",
+  );
+  const names = [await record(shop.app, { id: "replaced" })];
+  await markPublished("0s", rows[0]);
+  names.push(await record(shop.app, { id: "beyond-the-end" }));
+  await markPublished();
+  const where = async (name: string) => (await cli("where", name)).stdout;
+  for (const name of names) {
+    expect(await where(name)).toContain("It was lost");
+    expect(await where(name)).not.toMatch(/in ?flight/i);
+  }
+
+  await weir.startWorker();
+  await expect
+    .poll(async () => (await db.pool.query("select from events.event")).rowCount, SLOWLY)
+    .toBeGreaterThan(0);
+  await resend(/outbox resend shop --since (\S+Z)/.exec(await where(names[0]!))![1]!);
+  for (const name of names) await expect.poll(() => where(name), SLOWLY).toMatch(/accepted[^]*stored/);
+  expect(await where(names[0]!)).not.toContain("lost");
+});
