@@ -64,6 +64,8 @@ export interface Platform extends AsyncDisposable {
   /** `host:port` of each broker, with commas between them. Empty if the event log is in PostgreSQL. */
   readonly brokers: string;
   readonly token: string;
+  /** The environment of the servers and workers. */
+  readonly env: NodeJS.ProcessEnv;
   /**
    * Kills a part with SIGKILL, like a machine failure, and restarts it. Of three brokers, it takes each in turn. Resolves once
    * the part is serving, and its replicas are in sync. Throws if the part had exited by itself.
@@ -71,6 +73,8 @@ export interface Platform extends AsyncDisposable {
   killAndRestart(part: Part): Promise<void>;
   /** Stops the worker and starts one with these additional settings. Resolves once it is serving. */
   restartWorker(env: Readonly<Record<string, string>>): Promise<void>;
+  /** Stops every server and worker, and starts them again after `work`. */
+  whileStopped<T>(work: () => Promise<T>): Promise<T>;
   /** Copies the logs of the processes to a folder that outlasts the platform, and returns its path. */
   saveLogs(): string;
   /** The process id of a part. */
@@ -250,6 +254,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     databaseUrl,
     applicationUrl,
     nodeUrls,
+    env,
     brokers: env.WEIR_KAFKA_BROKERS,
     token: await new SignJWT({
       scope: "events.write events.read admin.read subscriptions.read subscriptions.write deliveries.pull",
@@ -291,6 +296,13 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       await running.get("worker")?.stop();
       workerEnv = own;
       await begin("worker");
+    },
+    async whileStopped(work) {
+      const parts = [...running.keys()].filter((part) => /server|worker/.test(part));
+      await Promise.all(parts.map((part) => running.get(part)!.stop()));
+      const result = await work();
+      await Promise.all(parts.map(begin));
+      return result;
     },
     saveLogs() {
       const saved = mkdtempSync(join(tmpdir(), "weir-fault-logs-"));

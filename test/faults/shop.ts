@@ -4,11 +4,13 @@ import { type Child, describeExit, startChild } from "../../dev/process/child.ts
 import { createTables } from "../../examples/shop/database.ts";
 import { createWeirClient, DeliveryState, formatEventName, type WeirClient } from "../../sdk/node.ts";
 import { stopsOf } from "../../sdk/journey/chain.ts";
+import { findPgDump } from "../deploy/programs.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { untilStored } from "./audit.ts";
 import { createKiller, type KillOptions, pause, poll, runTogether, watchProgress } from "./kills.ts";
 import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
 import { openPool, queryOnce } from "./query.ts";
+import { backUpAndRestore, runAsOperator } from "./shop-restore.ts";
 
 const SERVICES = ["billing", "mail", "orders"] as const;
 type Service = (typeof SERVICES)[number];
@@ -23,7 +25,11 @@ export interface ShopResult {
   /** Whether each order has one invoice, one invoice.created and a whole chain, and only one mail has failed. */
   readonly isWell: boolean;
   readonly killed: Partial<Record<Part | Service, number>>;
-  readonly counts: Readonly<Record<"orders" | "invoices" | "billedOrders" | "invoiceEvents", number>>;
+  readonly counts: Readonly<
+    Record<"orders" | "invoices" | "billedOrders" | "invoiceEvents" | "verified", number>
+  >;
+  /** How many events the backup lacked. Undefined without a restore, which needs pg_dump and the log in PostgreSQL. */
+  readonly lostInRestore: number | undefined;
   /** How often billing got an order that it had billed. */
   readonly repeats: number;
   /** How many orders have each shape of chain. */
@@ -35,9 +41,11 @@ const WHOLE = "0 order.placed; 1 invoice.created; 2 mail.sent";
 const STOPPED = "0 order.placed; 1 invoice.created; Stopped at invoice.created, to mail: failed, SMTP 550";
 const READERS = 4;
 
-/** Runs orders through the example shop's services while they and Weir are killed, and then checks every order. */
+/** Runs orders through the example shop's services while they and Weir are killed and Weir is restored, and then checks every order. */
 export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   const { events: orders, eventLog } = options;
+  const hasRestore = eventLog === "postgres" && findPgDump() !== undefined;
+  const duringKills = hasRestore ? Math.ceil(orders * 0.8) : orders;
   await using platform = await startPlatform({ eventLog, outbox: true });
   await using pool = openPool(platform.applicationUrl, 2);
   await createTables(pool);
@@ -53,12 +61,12 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   let billed = 0;
   async function progress(): Promise<number> {
     billed = (await query("select count(*)::int from shop.invoices")).rows[0].count;
-    return billed / orders;
+    return billed / duringKills;
   }
   async function admit(): Promise<void> {
-    for (let admitted = 0; admitted < orders;) {
-      admitted = Math.min(orders, admitted + 10);
-      await killer.admit(admitted / orders);
+    for (let admitted = 0; admitted < duringKills;) {
+      admitted = Math.min(duringKills, admitted + 10);
+      await killer.admit(admitted / duringKills);
       await query(`update run set admitted = ${admitted}`);
     }
     while ((await progress()) < 1) await pause(failed.signal, 200);
@@ -67,6 +75,7 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   const killAndRestart = (part: Part | Service): Promise<void> =>
     isService(part) ? services.killAndRestart(part) : platform.killAndRestart(part);
   const killed = await runTogether(killer.run({ progress, killAndRestart }), admit(), failed);
+  const lostInRestore = hasRestore ? await backUpAndRestore(platform, orders - duringKills) : undefined;
 
   // Each service can finish only after the one before it.
   for (const service of ["billing", "mail"]) {
@@ -79,13 +88,17 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
     await query(`select (select repeats from run), (select count(*)::int from shop.orders) as orders,
     count(*)::int as invoices, count(distinct order_id)::int as "billedOrders" from shop.invoices`);
   const { repeats, ...rowCounts } = rows[0];
-  const counts = { ...rowCounts, invoiceEvents: (await namesOf(platform, "invoice.created")).length };
+  const counts = {
+    ...rowCounts,
+    invoiceEvents: (await namesOf(platform, "invoice.created")).length,
+    verified: await countVerified(platform),
+  };
   const chains = await countChains(weir, await namesOf(platform, "order.placed"));
   const isWell =
     Object.values(counts).every((count) => count === orders) &&
     chains[WHOLE] === orders - 1 &&
     chains[STOPPED] === 1;
-  return { isWell, killed, counts, repeats, chains };
+  return { isWell, killed, counts, lostInRestore, repeats, chains };
 }
 
 function isService(part: string): part is Service {
@@ -146,6 +159,12 @@ async function isIdle(weir: WeirClient, service: string): Promise<true | undefin
     if ((await weir.deliveries.listDeliveries(request)).deliveries.length > 0) return undefined;
   }
   return true;
+}
+
+/** Counts the deliveries to billing that led to an invoice, according to `weir deliveries verify`. */
+async function countVerified(platform: Platform): Promise<number> {
+  const verify = `weir deliveries verify billing --expect 'type = "${PREFIX}invoice.created"' --until now --json`;
+  return JSON.parse(await runAsOperator(platform, verify)).summary.verified;
 }
 
 async function namesOf({ databaseUrl }: Platform, type: string): Promise<string[]> {
