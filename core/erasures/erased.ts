@@ -1,4 +1,5 @@
 import { type EventSummary, type StoredEvent } from "../event.ts";
+import { type Field } from "../filter/tree.ts";
 
 /**
  * Returns what remains of an event once it is erased: its source, id, type, time and tenant, who sent it and when, and its
@@ -28,4 +29,11 @@ export function toErased(stored: StoredEvent | EventSummary, eraseTime: number):
     position,
     eraseTime,
   };
+}
+
+/** Whether {@link toErased} keeps a field. An erased event has none of the others. */
+export function survivesErasure(field: Field): boolean {
+  if (field.kind === "string") return ["id", "source", "type", "principal"].includes(field.name);
+  if (field.kind === "extension") return field.name === "tenant";
+  return field.kind === "time" || field.kind === "position";
 }

@@ -172,6 +172,7 @@ export function mayFindTooMuch(filter: Filter | undefined): boolean {
     case "text":
       return hashedWords(filter).length > 0;
     case "visible":
+    case "erased":
     case "compare":
     case "glob":
     case "numeric":
@@ -191,6 +192,7 @@ function hashedWords(filter: Filter): readonly FullText[] {
     case "text":
       return [fullTextOf(filter.text)].filter(({ isPlainWord }) => isPlainWord);
     case "visible":
+    case "erased":
     case "compare":
     case "glob":
     case "numeric":

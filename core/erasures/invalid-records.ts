@@ -62,6 +62,8 @@ export function judgeInvalidRecord(filter: Filter, record: InvalidRecord, now: n
         const result = judge(node.of);
         return result === undefined ? undefined : !result;
       }
+      case "erased":
+        return false;
       case "visible":
       case "compare":
       case "glob":

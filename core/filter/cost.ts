@@ -24,6 +24,7 @@ export function costOf(filter: Filter): Cost {
     case "not":
       return costOf(filter.of);
     case "visible":
+    case "erased":
       return 0;
     case "text":
       return 2;
@@ -49,6 +50,7 @@ export function countConditions(filter: Filter, test: (condition: Condition) => 
     case "not":
       return countConditions(filter.of, test);
     case "visible":
+    case "erased":
       return 0;
     default:
       return Number(test(filter));

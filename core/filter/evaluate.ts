@@ -42,6 +42,8 @@ export function createEvaluator(filter: Filter | undefined): Evaluator {
       const matches = createEvaluator(filter.of);
       return (event, now) => !matches(event, now);
     }
+    case "erased":
+      return ({ stored }) => stored.eraseTime !== undefined;
     case "visible":
       return ({ stored }) => isVisible(stored.event, filter.to);
     default:

@@ -100,6 +100,7 @@ function depthOf(filter: Filter): number {
     case "not":
       return 1 + depthOf(filter.of);
     case "visible":
+    case "erased":
     case "compare":
     case "glob":
     case "numeric":

@@ -28,6 +28,7 @@ function printed(filter: Filter): string {
       return `NOT ${printedInside(of)}`;
     }
     case "visible":
+    case "erased":
       throw new Error("A restricted filter has no text.");
     default:
       return printedCondition(filter);
@@ -42,6 +43,7 @@ function printedInside(filter: Filter): string {
       return `(${printed(filter)})`;
     case "not":
     case "visible":
+    case "erased":
     case "compare":
     case "glob":
     case "numeric":

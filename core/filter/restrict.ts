@@ -1,3 +1,4 @@
+import { survivesErasure } from "../erasures/erased.ts";
 import { isLimited, type Visibility } from "../tenants/visibility.ts";
 import { conjunctsOf } from "./conjuncts.ts";
 import { type Filter } from "./tree.ts";
@@ -28,7 +29,30 @@ export function isRestricted(filter: Filter | undefined): boolean {
 function restrictionsOf(visibility: Visibility): readonly Filter[] {
   if (!isLimited(visibility))
     return visibility.tenant === undefined ? [] : [{ kind: "visible", to: visibility }];
+  const conditions = conjunctsOf(visibility.only);
+  // A filter that requires something erasable, such as `ext.user = "u-7"`, already matches no erased event.
+  const guarded = conditions.some(testsErasable)
+    ? conditions
+    : conditions.map((each) => guardNegations(each, false));
   // They are marked rather than wrapped, so that indexes and rollups serve them like any other condition.
-  const marked = conjunctsOf(visibility.only).map((each) => ({ ...each, isRestriction: true }));
+  const marked = guarded.map((each) => ({ ...each, isRestriction: true }));
   return [...restrictionsOf(visibility.within), ...marked];
+}
+
+/**
+ * Keeps an erasure from turning an event into a match. `NOT ext.user = "u-2"` would be true of every erased event, so it
+ * becomes `NOT (ext.user = "u-2" OR erased)`.
+ */
+function guardNegations(filter: Filter, isNegated: boolean): Filter {
+  if (filter.kind === "not") return { kind: "not", of: guardNegations(filter.of, !isNegated) };
+  if (filter.kind === "and" || filter.kind === "or") {
+    const { kind } = filter;
+    const of = filter.of.map((each) => guardNegations(each, isNegated));
+    return { kind, of: of.flatMap((each) => (each.kind === kind ? each.of : [each])) };
+  }
+  return isNegated && testsErasable(filter) ? { kind: "or", of: [filter, { kind: "erased" }] } : filter;
+}
+
+function testsErasable(filter: Filter): boolean {
+  return "field" in filter && !survivesErasure(filter.field);
 }

@@ -51,6 +51,7 @@ export function timeBounds(filter: Filter, now: number, name: TimeField["name"] 
     // falls through
     case "not":
     case "visible":
+    case "erased":
     case "glob":
     case "numeric":
     case "present":

@@ -12,12 +12,18 @@ export type Filter =
     }
   | { readonly kind: "not"; /** Never another `not`. */ readonly of: Filter }
   | Visible
+  | Erased
   | Condition;
 
 /** The events that a tenant sees. It has no syntax: only `restrictFilter` adds it. */
 export interface Visible {
   readonly kind: "visible";
   readonly to: { readonly tenant: string; readonly publicTypes: ReadonlySet<string> };
+}
+
+/** The events that are erased. It has no syntax: only `restrictFilter` adds it. */
+interface Erased {
+  readonly kind: "erased";
 }
 
 /** A leaf of the filter tree. */

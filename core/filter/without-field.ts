@@ -23,6 +23,7 @@ function testsOnly(filter: Filter, field: Field): boolean {
     case "not":
       return testsOnly(filter.of, field);
     case "visible":
+    case "erased":
     case "text":
       return false;
     case "compare":

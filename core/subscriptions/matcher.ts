@@ -73,6 +73,7 @@ function requiredPrefixes(filter: Filter): readonly Prefix[] | undefined {
         .toSorted((a, b) => Number(isByType(a)) - Number(isByType(b)))[0];
     case "not":
     case "visible":
+    case "erased":
     case "numeric":
     case "present":
     case "text":

@@ -34,6 +34,7 @@ function unmetOf(
       return failed.length === unmet.length ? failed.flat() : undefined;
     }
     case "visible":
+    case "erased":
       throw new Error("A subscription's filter is never restricted.");
     default:
       return createEvaluator(filter)(event, 0) === isNegated ? [{ condition: filter, isNegated }] : undefined;

@@ -78,6 +78,7 @@ export function describePayloadMismatch(filter: Filter, payloads: readonly JsonN
       case "not":
         return { ...node, of: correct(node.of) };
       case "visible":
+      case "erased":
         return node;
       default:
         return isOnData(node) ? correctCondition(node) : node;

@@ -51,6 +51,8 @@ export function compileFilter(filter: Filter, options: CompileOptions): string {
         .join(" or ")})`;
     case "not":
       return `(${compileFilter(filter.of, options)}) is not true`;
+    case "erased":
+      return "erased_at is not null";
     case "visible": {
       const { bind } = options.parameters;
       return `(${isVisibleSql(bind(filter.to.tenant, "text"), bind([...filter.to.publicTypes], "text[]"))})`;

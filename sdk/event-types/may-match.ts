@@ -21,6 +21,7 @@ export function mayMatchType(
       case "not":
         return canBe(!result, node.of, source);
       case "visible":
+      case "erased":
       case "compare":
       case "glob":
       case "numeric":

@@ -55,6 +55,7 @@ export function namedIn(filter: Filter, field: "type" | "source"): NamedType[] {
       return [{ text, part, matches: (type) => type === part }];
     }
     case "visible":
+    case "erased":
     case "numeric":
     case "present":
     case "text":

@@ -41,6 +41,7 @@ function sourcesNamedIn(filter: Filter): string[] {
     }
     case "not":
     case "visible":
+    case "erased":
     case "glob":
     case "numeric":
     case "present":

@@ -149,6 +149,7 @@ function hasRelativeTime(filter: Filter): boolean {
     case "compare":
       return filter.value.kind === "now";
     case "visible":
+    case "erased":
     case "glob":
     case "numeric":
     case "present":

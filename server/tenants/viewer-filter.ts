@@ -77,6 +77,7 @@ function isAllowedForViewers(filter: Filter): boolean {
     case "numeric":
     case "text":
     case "visible":
+    case "erased":
       // With FIELDS, the parser produces none of these.
       return false;
   }

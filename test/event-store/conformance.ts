@@ -1,7 +1,7 @@
 import { describe } from "vitest";
 
 import { testChains } from "./chains.ts";
-import { testErasing } from "./erasing.ts";
+import { testErasedVisibility, testErasing } from "./erasing.ts";
 import { type StoreUnderTest } from "./fixture.ts";
 import { testIdempotency } from "./idempotency.ts";
 import { testLog } from "./log.ts";
@@ -26,6 +26,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     log: testLog,
     types: testTypes,
     erasing: testErasing,
+    "who sees an erased event": testErasedVisibility,
     tenants: testTenants,
     chains: testChains,
     retention: testRetention,

@@ -4,7 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, limitedToTypes, type Visibility } from "#core/tenants/visibility.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { sketchEvent } from "../postgres/fixture.ts";
@@ -142,4 +142,98 @@ export function testErasing(subject: StoreUnderTest): void {
     await write(subject, [erased]);
     expect(await get(erased)).toEqual(erased);
   });
+}
+
+const ACME = { tenant: "acme", publicTypes: new Set(["paid"]) };
+const viewer = (text: string): Visibility => ({ within: ACME, only: filterOf(text)! });
+
+/** Tests that erasing an event never shows it to a reader who could not see it. */
+export function testErasedVisibility(subject: StoreUnderTest): void {
+  const [topic, now] = [`events-${randomUUID()}`, Date.now()];
+  const hiding = [
+    "NOT ext.user:*",
+    'subject != "a*"',
+    "NOT tags:ann",
+    "NOT severity >= ERROR",
+    "NOT dataschema:*",
+    "NOT datacontenttype:*",
+    "NOT (type = paid AND ext.user = ann)",
+    "NOT (id = other OR subject = ann)",
+    "ext.user = bob OR NOT ext.user:*",
+    "NOT (ext.user:* AND NOT subject = bob)",
+  ];
+  const readers: readonly (readonly [string, Visibility])[] = [
+    ["a viewer of the tenant", viewer("ext.user != ann")],
+    ["a viewer without a tenant", { within: ALL_EVENTS, only: filterOf("NOT severity >= ERROR")! }],
+    ["another tenant", { tenant: "other", publicTypes: new Set(["paid", "sent"]) }],
+    ["a narrow scope", limitedToTypes(["sent"])],
+  ];
+  const before = new Map<Visibility | string, unknown>();
+  let events: readonly StoredEvent[];
+
+  const everything = { filter: undefined, now, order: "time", after: undefined } as const;
+  const idsFor = async (visibility: Visibility): Promise<string[]> =>
+    (await subject.store.page({ ...everything, visibility, size: 9 })).events.map(({ event }) => event.id);
+
+  async function readAll(visibility: Visibility) {
+    const { store } = subject;
+    const query = { ...everything, visibility };
+    const newest = { ...query, count: 9, to: new Map([[0, 4n]]), lookBack: 9n };
+    return {
+      got: await Promise.all(events.map(({ event }) => store.get({ ...event, time: undefined }, visibility))),
+      ids: await idsFor(visibility),
+      exported: (await Array.fromAsync(store.export(query))).flatMap((batch) => batch.events),
+      count: await store.count({ ...query, limit: 9 }),
+      histogram: await store.histogram(query),
+      facets: await store.facets({ ...query, fields: FACET_FIELDS, values: 20 }),
+      newest: await store.offsetsOfNewest(topic, newest),
+    };
+  }
+
+  beforeAll(async () => {
+    await subject.clear();
+    const extensions = (others = {}) => new Map(Object.entries({ tenant: "acme", ...others }));
+    const bare = { topic, type: "paid", subject: undefined, datacontenttype: undefined, data: undefined };
+    const sketches = [
+      {
+        id: "ann",
+        subject: "ann",
+        dataschema: "urn:ann",
+        datacontenttype: "text/plain",
+        extensions: extensions({ user: "ann", tags: "ann", severitytext: "ERROR" }),
+      },
+      { id: "bob", subject: "bob", extensions: extensions({ user: "bob" }) },
+      // It has no more than an erased event has, and must stay visible.
+      { id: "bare", extensions: extensions() },
+      { id: "other", type: "sent", extensions: extensions({ tenant: "other" }) },
+    ];
+    events = await commit(
+      subject,
+      sketches.map((each, at) => ({ ...bare, ...each, offset: BigInt(at) })),
+    );
+    await subject.optimize();
+    for (const [, visibility] of readers) before.set(visibility, await readAll(visibility));
+    for (const text of hiding) before.set(text, await idsFor(viewer(text)));
+    await erase(subject, [events[0]!], ERASE_TIME);
+  });
+
+  test.each(readers)(
+    "no read changes for a reader who could not see the event: %s",
+    async (_, visibility) => {
+      expect(await readAll(visibility)).toEqual(before.get(visibility));
+    },
+  );
+
+  test.each(hiding)("a viewer with the filter %s finds the same events as before", async (text) => {
+    expect(await idsFor(viewer(text))).toEqual(before.get(text));
+  });
+
+  test("a negation still shows an event that never had the attribute", async () => {
+    expect(await idsFor(viewer("NOT ext.user:*"))).toEqual(["bare"]);
+  });
+
+  test.each(["type != sent", "ext.tenant != other", "id = ann OR ext.user != ann"])(
+    "a viewer still sees the event if what remains is enough: %s",
+    async (text) => expect(await idsFor(viewer(text))).toContain("ann"),
+  );
 }

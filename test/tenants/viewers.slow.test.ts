@@ -5,6 +5,7 @@ import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { hideIssuedTokens } from "#runtime/log.ts";
 import { createWeirClient, quoteFilterValue, Summary } from "../../sdk/index.ts";
 import { runWithEnv } from "../cli/command.ts";
+import { erase } from "../erasures/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { sketch } from "../server/events.ts";
@@ -215,6 +216,23 @@ describe.each([
       expect(batches.flatMap(idsOf)).toEqual([cat, end]);
       expect(textOf(batches)).not.toMatch(/"position"|"principal":"[^"]/);
     }
+  });
+
+  test("is not shown a hidden event once that is erased", async () => {
+    const source = `erased-${kind}`;
+    const viewer = clientsOf(await create({ ...ofKind, filter: `source = "${source}" NOT ext.user = fay` }));
+    using earlier = await openTail(viewer);
+    await site.publish(...["fay", "gus"].map((user) => eventOf(user, user, { source, subject: "one" })));
+
+    await erase(site.operator, "ext.user = fay");
+
+    const name = `events/${source}:fay`;
+    expect((await rejectionOf(viewer.search.getEvent({ name }))).reason).toBe("EVENT_NOT_FOUND");
+    const response = await viewer.search.searchEvents({});
+    expect([idsOf(response), response.total!.count]).toEqual([["gus"], 1n]);
+    using resumed = await openTail(viewer, { start: { case: "cursor", value: earlier.cursor } });
+    using last = await openTail(viewer, { start: { case: "last", value: 5 } });
+    for (const tail of [resumed, last]) expect((await tail.take(1)).flatMap(idsOf)).toEqual(["gus"]);
   });
 
   test("cannot change its token, or use what a log would show of it", async () => {

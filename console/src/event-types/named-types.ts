@@ -20,6 +20,7 @@ function asksFor(filter: Filter, type: string): boolean {
       return filter.op === "=" && filter.value.kind === "string" && filter.value.text === type;
     case "not":
     case "visible":
+    case "erased":
     case "numeric":
     case "present":
     case "text":

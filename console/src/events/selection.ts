@@ -47,6 +47,7 @@ function at(now: number, filter: Filter): Filter {
       if (filter.value.kind !== "now") return filter;
       return { ...filter, value: { kind: "time", micros: microsOf(filter.value, now) } } as Comparison;
     case "visible":
+    case "erased":
     case "glob":
     case "numeric":
     case "present":

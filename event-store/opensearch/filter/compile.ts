@@ -11,6 +11,7 @@ import {
   type SeverityValue,
 } from "#core/filter/tree.ts";
 import { wordsOf } from "#core/search/words.ts";
+import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 import { type Visibility } from "#core/tenants/visibility.ts";
 
 import { ALL, and, anyOf, compareLong, MAX_PATTERN, NONE, not, or, patternOf, type Query } from "./query.ts";
@@ -48,6 +49,8 @@ export function compileFilter(filter: Filter | undefined, now: number): Matches 
       const { certain, possible, doubtful } = compileFilter(filter.of, now);
       return { certain: not(possible), possible: not(certain), doubtful };
     }
+    case "erased":
+      return atMost(withoutContent());
     case "visible":
       return exactly(and({ term: { tenant: filter.to.tenant } }, anyOf("type", [...filter.to.publicTypes])));
     case "text":
@@ -76,6 +79,17 @@ const orPerhaps = ({ certain, possible, doubtful }: Matches, unknown: Query): Ma
 const hasLeaf = (leaves: string): Query => ({ term: { leaves } });
 const hasPrefix = (leaves: string): Query => ({ prefix: { leaves } });
 const hasWord = (words: string): Query => ({ term: { words } });
+
+/** The index does not say which events are erased. This selects those with no payload, subject or extension except the tenant. */
+function withoutContent(): Query {
+  const tenant = pathOf("ext", [TENANT_EXTENSION]);
+  // ">" is the character after "=", and "/" is the one after ".".
+  const hasOtherExtension = or(
+    { range: { leaves: { gte: "ext.", lt: `${tenant}=` } } },
+    { range: { leaves: { gte: `${tenant}>`, lt: "ext/" } } },
+  );
+  return and({ term: { data_size: 0 } }, not({ exists: { field: "subject" } }), not(hasOtherExtension));
+}
 
 function compileText(text: string): Matches {
   const { folded, isPlainWord, integer } = fullTextOf(text);

@@ -42,6 +42,7 @@ function isDecidedByRollups(filter: Filter, columns: Set<"type" | "source">): bo
     case "not":
       return isDecidedByRollups(filter.of, columns);
     case "visible":
+    case "erased":
     case "text":
       return false;
     case "compare":

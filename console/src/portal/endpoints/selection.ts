@@ -113,6 +113,7 @@ function patternsOf(filter: Filter): Pattern[] | undefined {
     case "and":
     case "not":
     case "visible":
+    case "erased":
     case "numeric":
     case "present":
     case "text":

@@ -79,6 +79,7 @@ function isDecidedByTerms(filter: Filter): boolean {
       );
     case "not":
     case "visible":
+    case "erased":
     case "glob":
     case "numeric":
     case "present":
@@ -105,6 +106,7 @@ function approximate(filter: Filter, side: "above" | "below", rules: KeyRules): 
       return of && { kind: "not", of };
     }
     case "visible":
+    case "erased":
       return undefined;
     case "compare":
     case "glob":

@@ -55,6 +55,7 @@ export function requiredTerms(filter: Filter): RequiredTerms | undefined {
       return required.length < filter.of.length ? undefined : { kind: "or", of: required };
     }
     case "not":
+    case "erased":
       return undefined;
     case "visible":
       return requireAll(extensionTerms(TENANT_EXTENSION, filter.to.tenant));

@@ -59,6 +59,8 @@ export function createGroupFilter(filter: Filter | undefined, now: number): Grou
       const inner = createGroupFilter(filter.of, now);
       return inner && not(inner);
     }
+    case "erased":
+      return undefined;
     case "visible": {
       const { tenant, publicTypes } = filter.to;
       return allOf([
