@@ -22,6 +22,8 @@ const ENDED = "The lease has ended.";
 export interface Lease {
   /** Aborted if the lease is abandoned, or has ended by Weir's word or by the local clock. */
   readonly signal: AbortSignal;
+  /** Whether Weir granted or extended it so recently that its time cannot be up. If not, an extension is under way. */
+  isConfirmed(): boolean;
   ack(): Promise<void>;
   /** Nacks, rejects, postpones or releases the delivery, depending on what its handler threw. */
   fail(thrown: unknown): Promise<void>;
@@ -36,9 +38,9 @@ export interface LeaseOptions extends Omit<ResultQueueOptions, "send">, Pick<Eve
   readonly subscription: string;
 }
 
-/** How long a call took, and for how much of that time the event loop was blocked. */
+/** When a call was sent, by `performance.now()`, and how long the event loop was blocked during it. */
 export interface CallTimes {
-  readonly durationMs: number;
+  readonly sentAt: number;
   readonly blockedMs: number;
 }
 
@@ -69,7 +71,9 @@ type Response = { readonly expiredAckIds: readonly string[] } | undefined;
 
 /** The start or the latest extension of a lease. */
 interface Term {
-  /** By `performance.now()`. */
+  /** When its request was sent, by `performance.now()`. Weir cannot have begun the term earlier. */
+  readonly sentAt: number;
+  /** When the consumer gives the lease up. */
   readonly endsAt: number;
   /** The event loop's total blocked time when the term began. */
   readonly blockedMs: number;
@@ -198,10 +202,10 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
         if (signal.aborted) return;
         try {
           const sentAt = performance.now();
-          const next = { endsAt: sentAt + leaseMs, blockedMs: blockedMs() };
+          const next = { sentAt, endsAt: sentAt + leaseMs, blockedMs: blockedMs() };
           const request = { subscription, ackIds: [...held.keys()], lease: durationFromMs(leaseMs) };
           const { expiredAckIds } = await service.extendLeases(request, { signal });
-          for (const ackId of expiredAckIds) lose(ackId, performance.now() >= term.endsAt);
+          for (const ackId of expiredAckIds) lose(ackId, performance.now() >= term.sentAt + leaseMs);
           beginTerm(next);
           [delayMs, failures] = [Math.max(0, sentAt + intervalMs - performance.now()), 0];
         } catch (error) {
@@ -219,7 +223,7 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
       const [wasHeld, last] = [drop(ackId), term];
       const receipt = await sendResult(performance.now() + leaseMs);
       if (!wasHeld || receipt === "recorded") return;
-      const hasRunOut = performance.now() >= last.endsAt;
+      const hasRunOut = performance.now() >= last.sentAt + leaseMs;
       if (receipt === "expired" || hasRunOut) report(ackId, last, hasRunOut);
     }
 
@@ -240,12 +244,19 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
     }
 
     // Estimates how much of the leases has passed. Weir began them just before it responded, so allow a tenth
-    // of a lease for the response to arrive, plus any time that the event loop was blocked.
-    const elapsedMs = Math.min(pull.durationMs, pull.blockedMs + leaseMs / 10);
-    beginTerm({ endsAt: performance.now() - elapsedMs + leaseMs, blockedMs: blockedMs() - pull.blockedMs });
-    void extendWhileHeld(Math.max(0, intervalMs - elapsedMs));
+    // of a lease for the response to arrive, plus any time that the event loop was blocked. The time of a slow
+    // call may instead have gone into its response, so only an extension shows whether those leases still hold.
+    const durationMs = performance.now() - pull.sentAt;
+    const elapsedMs = Math.min(durationMs, pull.blockedMs + leaseMs / 10);
+    beginTerm({
+      sentAt: pull.sentAt,
+      endsAt: performance.now() - elapsedMs + leaseMs,
+      blockedMs: blockedMs() - pull.blockedMs,
+    });
+    void extendWhileHeld(Math.max(0, intervalMs - durationMs));
     return Array.from(held, ([ackId, { signal }]) => ({
       signal,
+      isConfirmed: () => performance.now() < term.sentAt + leaseMs,
       ack: () => end(ackId, (deadline) => acks.add(ackId, deadline)),
       fail: (thrown) => end(ackId, (deadline) => fail(ackId, thrown, deadline)),
       release: () => end(ackId, (deadline) => releases.add(ackId, deadline)),

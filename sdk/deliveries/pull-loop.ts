@@ -72,11 +72,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     const count = response.deliveries.length;
     isCurrentServer = sendsName = response.acceptsAcks;
     isMoreDue = isCurrentServer ? response.moreDue : count >= request.maxCount;
-    if (count > 0)
-      options.onDeliveries(response, {
-        durationMs: performance.now() - sentAt,
-        blockedMs: options.blockedMs() - blockedBefore,
-      });
+    if (count > 0) options.onDeliveries(response, { sentAt, blockedMs: options.blockedMs() - blockedBefore });
     return response;
   }
 

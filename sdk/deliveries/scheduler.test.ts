@@ -33,6 +33,7 @@ function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0) {
         const { signal } = new AbortController();
         const lease = {
           signal,
+          isConfirmed: () => true,
           ack: take("ack"),
           fail: take("fail"),
           release: take("release"),

@@ -77,6 +77,8 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   const slots = concurrency ?? DEFAULT_CONCURRENCY;
   /** The tasks that have not begun, each with the one before it in its run. */
   const waiting = new Map<Task, Task | undefined>();
+  /** When a task last waited for Weir to confirm its lease. That wait does not count, or a slow network would let none begin. */
+  const unconfirmedAt = new WeakMap<Task, number>();
   const succeeded = new WeakSet<Task>();
   /** The tasks that have a slot. */
   const active = new Set<Task>();
@@ -105,14 +107,16 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     let now = performance.now();
     checkEventLoop(unsent.size > 0);
     for (const [task, previous] of waiting) {
-      const waitedMs = now - task.receivedAt - (task.isIsolated ? ISOLATION_MS : 0);
+      const waitedMs =
+        now - (unconfirmedAt.get(task) ?? task.receivedAt) - (task.isIsolated ? ISOLATION_MS : 0);
       const isAlone = waiting.size + active.size + unsent.size === 1;
       // A lease that has run out is released too. Unless Weir has already recorded the expiry, the delivery
       // then loses no attempt.
       if (task.lease.signal.aborted || (task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS))) {
         prefetch = 0;
         void settle(task, task.lease.release());
-      } else if (previous !== undefined && !succeeded.has(previous)) {
+      } else if (!task.lease.isConfirmed()) unconfirmedAt.set(task, now);
+      else if (previous !== undefined && !succeeded.has(previous)) {
         if (!waiting.has(previous) && !active.has(previous)) void settle(task, task.lease.release());
       } else if (abandoned.has(task.name)) {
         const error = new Error("The handler of an earlier attempt is still running.");

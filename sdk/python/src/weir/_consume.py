@@ -247,6 +247,10 @@ class Consumer:
         elif lease.pull.may_release and (self.should_stop() or now >= due + RELEASE_AFTER):
             self.ahead = 0
             self.results.add(lease, RELEASE)
+        elif not lease.is_confirmed():
+            # An extension is under way. Waiting for it does not count, or a slow network would let none begin.
+            lease.pull.received = now
+            return False
         elif lease.previous is not None and not lease.previous.has_succeeded:
             if lease.previous.is_held():
                 return False
@@ -287,6 +291,13 @@ class Consumer:
         self.notify(error, lease)
 
     async def handle(self, lease: Lease) -> None:
+        # Another task may have blocked the event loop since `dispatch`.
+        if not (lease.is_held() and lease.is_confirmed()):
+            del self.running[lease.pulled.name]
+            self.in_slots.discard(lease)
+            lease.began = None
+            self.waiting.appendleft(lease)
+            return
         result = ACK
         try:
             self.spans.start(lease)

@@ -32,7 +32,10 @@ class Calls(NamedTuple):
 class Term(NamedTuple):
     """The start or the latest extension of a lease."""
 
+    sent: float
+    """When its request was sent. Weir cannot have begun the term earlier."""
     expiry: float
+    """When the consumer gives the lease up."""
     blocked: float
     """The event loop's total blocked time when the term began."""
 
@@ -46,6 +49,7 @@ class Pull:
 
     seconds: float
     received: float
+    """When they arrived, or last waited for Weir to confirm them."""
     may_release: bool
     may_postpone: bool
     """False for a server of Weir 0.6, which would hand a postponed delivery out again at once."""
@@ -73,6 +77,10 @@ class Lease:
         """Whether it neither is lost nor has a result."""
         return self.pulled.ack_id in self.pull.extended
 
+    def is_confirmed(self) -> bool:
+        """Whether Weir granted or extended it so recently that its time cannot be up."""
+        return time.monotonic() < self.term.sent + self.pull.seconds
+
     def stop_extending(self) -> None:
         if self.pull.extended.pop(self.pulled.ack_id, None) and not self.pull.extended:
             self.pull.extending.cancel()
@@ -93,8 +101,9 @@ class Leases:
         """Extends each lease until it is lost or has a result. `sent` and `blocked` are from the start of the pull."""
         now, seconds = time.monotonic(), (response.lease or Duration()).to_seconds()
         # Estimates how much of the leases has passed. Weir began them just before it responded, so allow a tenth of a
-        # lease for the response to arrive, plus any time that the event loop was blocked.
-        term = Term(now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
+        # lease for the response to arrive, plus any time that the event loop was blocked. The time of a slow call may
+        # instead have gone into its response, so only an extension shows whether those leases still hold.
+        term = Term(sent, now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
         pull, last = Pull(seconds, now, response.may_prefetch, response.accepts_acks), None
         for each in response.deliveries:
             delivery = (AsyncDelivery if self.is_async else Delivery)(each.name, each.attempt)
@@ -107,7 +116,7 @@ class Leases:
             while pull.extended and term is not None:
                 # The local clock ends the leases too, because a consumer that is cut off gets no answer.
                 async with asyncio.timeout(term.expiry - time.monotonic()):
-                    await asyncio.sleep(term.expiry - pull.seconds * (1 - 1 / EXTENSIONS_PER_LEASE) - time.monotonic())
+                    await asyncio.sleep(term.sent + pull.seconds / EXTENSIONS_PER_LEASE - time.monotonic())
                     term = await self.extend(pull)
         except TimeoutError:
             for lease in list(pull.extended.values()):
@@ -120,7 +129,8 @@ class Leases:
         duration, failures = Duration.from_seconds(pull.seconds), 0
         request = pb.ExtendLeasesRequest(subscription=self.calls.subscription, lease=duration)
         while True:
-            term, request.ack_ids = Term(time.monotonic() + pull.seconds, self.watch.blocked()), list(pull.extended)
+            sent = time.monotonic()
+            term, request.ack_ids = Term(sent, sent + pull.seconds, self.watch.blocked()), list(pull.extended)
             try:
                 with decoded_errors():
                     response = await self.calls.service.extend_leases(request)
@@ -143,7 +153,7 @@ class Leases:
         lease.lose()
         expired = f"The lease of {lease.pull.seconds:g} s expired, so the event may be handled again."
         lengthen = "or lengthen the lease with `weir subscriptions update ID --lease`."
-        if not (has_run_out or lease.term.has_run_out()):
+        if lease.is_confirmed() and not has_run_out:
             cause = "Weir ended the lease early, probably because the delivery was cancelled or its event was erased."
             remedy = "`weir deliveries get` shows what became of it."
         elif (blocked := self.watch.blocked() - lease.term.blocked) < lease.pull.seconds / EXTENSIONS_PER_LEASE:
