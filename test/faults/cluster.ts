@@ -105,7 +105,7 @@ async function run(
   const ledger = createLedger(events);
   const senders = createSenders(platform, options);
   const poison = createPoison(options.poison, platform);
-  const all = await startPullReceiver(platform, events, failed);
+  const all = await startPullReceiver(platform, events, senders, failed);
   await using ordered = await startCheckingReceiver(
     {
       events,
