@@ -136,6 +136,7 @@ export function finish(
 
 const IS_VISIBLE = `subscription = $1 and not ${IS_PRIVATE}`;
 const REQUEUE = CHANGE.requeue("$2::int8[]", IS_VISIBLE);
+const STOP_CANCELLING = CHANGE.stopCancelling("$2::int8[]", IS_VISIBLE);
 const REINSTATE = CHANGE.reinstate("$2::int8[]", IS_VISIBLE);
 
 /**
@@ -150,6 +151,15 @@ export async function requeue({ tx, subscription }: QueueLock, ids: readonly big
 /** Like {@link requeue}, but each delivery keeps its age, and its place among those of its order key. */
 export async function reinstate({ tx, subscription }: QueueLock, ids: readonly bigint[]): Promise<number> {
   const { rowCount } = await tx.query({ text: REINSTATE, values: [subscription.key, ids] });
+  return rowCount ?? 0;
+}
+
+/** Undoes the cancellation of those of these deliveries that are still leased. Returns how many. */
+export async function stopCancelling(
+  { tx, subscription }: QueueLock,
+  ids: readonly bigint[],
+): Promise<number> {
+  const { rowCount } = await tx.query({ text: STOP_CANCELLING, values: [subscription.key, ids] });
   return rowCount ?? 0;
 }
 

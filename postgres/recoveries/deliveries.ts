@@ -5,6 +5,7 @@ import { type EventRef, withinStep } from "#core/store/steps.ts";
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
+import { IS, unindexed } from "../schema/delivery-states.ts";
 import { contains } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
@@ -34,27 +35,35 @@ interface Row {
   readonly stored: string;
   readonly queued: string;
   readonly occurred: string;
-  readonly finished: string | null;
+  readonly finished: string;
+  readonly cancelled: string | null;
   readonly source: string;
   readonly event_id: string;
   readonly data_size: number;
   readonly is_eligible: boolean;
 }
 
-// The states share one cursor, so a delivery that changes from pending to retrying between two pages is read once. An
-// unfinished delivery with a failure_reason is not eligible: it is cancelled already, and only waits for its lease to end.
+// The states share one cursor, so a delivery that changes from pending to retrying between two pages is read once. A
+// delivery that was cancelled during its lease counts as CANCELLED, although its row says so only once the lease has ended.
 const PAGE = `
-select id, state, ${microsSql("created_at")} as created, ${microsSql("stored_at")} as stored, ${microsSql("queued_at")} as queued,
-  ${microsSql("occurred_at")} as occurred, ${microsSql("finished_at")} as finished, source, event_id, data_size,
-  not is_erased and not ${IS_PRIVATE} and (finished_at is not null or failure_reason is null) as is_eligible
+select id, listed_state as state, ${microsSql("created_at")} as created, ${microsSql("stored_at")} as stored, ${microsSql("queued_at")} as queued,
+  ${microsSql("occurred_at")} as occurred, ${microsSql("coalesce(finished_at, cancelled_at, now())")} as finished,
+  ${microsSql("cancelled_at")} as cancelled, source, event_id, data_size,
+  not is_erased and not ${IS_PRIVATE} and listed_state = any($2::text[]) as is_eligible
 from (
   select found.* from unnest($2::text[]) as wanted (state), lateral (
     select * from delivery.delivery
     where subscription = $1 and state = wanted.state and (created_at, id) > ($3::timestamptz, $4::int8)
       and created_at <= $5::timestamptz
     order by created_at, id limit $6
-  ) as found order by created_at, id limit $6
-) as delivery order by created_at, id`;
+  ) as found
+  union all
+  select * from delivery.delivery
+  where 'CANCELLED' = any($2::text[]) and subscription = $1 and ${IS.cancelling}
+    and ${unindexed("(created_at, id) > ($3::timestamptz, $4::int8)")}
+  order by created_at, id limit $6
+) as delivery, lateral (select case when ${IS.cancelling} then 'CANCELLED' else state end as listed_state) as listed
+order by created_at, id`;
 
 /** Whether a recovery must read a delivery's event to know if it applies. */
 export function needsEvent(
@@ -88,9 +97,10 @@ export async function listDeliveries(
     values: [key, STATES_OF_MODE[range.mode], after, id, latest, limit],
   });
   // The range is applied here, because in SQL one page could read any number of rows outside it.
-  const inRange = rows.filter(
-    (row) => row.is_eligible && contains(range, BigInt(range.byFailureTime ? row.finished! : row.occurred)),
-  );
+  const inRange = rows.filter((row) => {
+    const rowTimes = range.byFailureTime ? [row.finished, row.cancelled] : [row.occurred];
+    return row.is_eligible && rowTimes.some((each) => each !== null && contains(range, BigInt(each)));
+  });
   const listed = inRange.map(toListed);
   const found = listed.some(({ queuedAt }) => needsEvent(range, queuedAt)) ? withinStep(listed) : listed;
   const last = found.length < listed.length ? inRange[found.length - 1] : rows[limit - 1];

@@ -12,7 +12,7 @@ import { createDeliveries } from "../deliveries/create.ts";
 import { readCutoff } from "../subscriptions/cancellations.ts";
 import { type LockedQueue, lockQueue, type SubscriptionRow } from "../subscriptions/queue.ts";
 import { cancelUnlessRetried } from "../deliveries/repair.ts";
-import { reinstate, requeue } from "../deliveries/transitions.ts";
+import { reinstate, requeue, stopCancelling } from "../deliveries/transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
@@ -262,7 +262,8 @@ async function retry(
     locked,
     ids.filter((id) => unchanged.has(id)),
   );
-  return { retried: retried + BigInt(count) };
+  const leased = mode === "UNDO_CANCEL" ? await stopCancelling(locked, ids) : 0;
+  return { retried: retried + BigInt(count + leased) };
 }
 
 async function send(

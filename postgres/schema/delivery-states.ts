@@ -46,7 +46,8 @@ const notEarly = (time: string): string => `greatest(${time}, not_before)`;
 
 const RELEASE = `leased_at = null, due_at = ${notEarly("queued_at")}`;
 const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
-const REOPEN = `state = 'PENDING', failure_reason = null, schedule_start = attempt_count, due_at = ${notEarly("now()")}, finished_at = null`;
+const UNCANCEL = "failure_reason = null, cancelled_at = null";
+const REOPEN = `state = 'PENDING', ${UNCANCEL}, schedule_start = attempt_count, due_at = ${notEarly("now()")}, finished_at = null`;
 const MAY_REOPEN = `${IS.finished} and not is_erased`;
 
 /**
@@ -111,7 +112,11 @@ export const CHANGE = {
     where delivery.id = waited.id and ${unindexed("greatest(created_at, not_before) < waited.time")}`,
 
   beginCancelling: (ids: string): string =>
-    update(ids, IS.leased, `failure_reason = '${CANCELLED.failureReason}'`),
+    update(ids, IS.leased, `failure_reason = '${CANCELLED.failureReason}', cancelled_at = clock_timestamp()`),
+
+  /** The leases go on as if they had never been cancelled. */
+  stopCancelling: (ids: string, condition: string): string =>
+    update(ids, `${IS.cancelling} and ${condition}`, UNCANCEL),
 
   /**
    * Finishes deliveries, or makes them wait for a retry. Each of `rows` has a delivery as it was read, and its `Transition`.

@@ -109,6 +109,7 @@ export const deliveries = schema.table("delivery", {
   ageFrom: timestampMicros("age_from"),
   notBefore: timestampMicros("not_before"),
   suspicion: text().$type<Suspicion>(),
+  cancelledAt: timestampMicros("cancelled_at"),
 });
 
 const outcome = customType<{ data: Outcome }>({ dataType: () => "delivery.outcome" });

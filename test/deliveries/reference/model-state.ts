@@ -13,7 +13,7 @@ const FAILED = ["REJECTED", "RETRIES_EXHAUSTED", "EXPIRED"] as const;
 
 export const CHANGED_BY: Readonly<Record<Job["mode"], readonly Status[]>> = {
   CANCEL: ["PENDING", "RETRYING"],
-  UNDO_CANCEL: ["CANCELLED"],
+  UNDO_CANCEL: ["CANCELLED", "CANCELLING"],
   FAILED,
   ALL: [...FAILED, "DELIVERED", "MISSING"],
   MISSING: ["MISSING"],

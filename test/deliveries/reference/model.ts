@@ -339,6 +339,10 @@ export class Model {
   }
 
   private undo(delivery: Delivery): void {
+    if (delivery.status === "CANCELLING") {
+      delivery.status = delivery.failures > 0 ? "RETRYING" : "PENDING";
+      return;
+    }
     if (delivery.attempt !== undefined && delivery.failures > 0) delivery.attempt.isOfOldSchedule = true;
     Object.assign(delivery, this.freshSchedule());
   }
