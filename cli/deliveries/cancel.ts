@@ -26,6 +26,7 @@ import {
   filterOption,
   howTo,
   PLAN_CALL,
+  printPlanWarnings,
   printRecovery,
   type RecoveryResponse,
   type Selection,
@@ -120,6 +121,7 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
   process.stderr.write(`Deliveries to cancel: ${plan.truncated ? "at least " : ""}${planned}${more}.\n`);
   const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
   await printRecovery(context, started);
+  if (options.yes) printPlanWarnings(plan, started);
   process.stderr.write(describeUndo(started.recovery!));
   if (pauses || state !== SubscriptionState.ACTIVE)
     process.stderr.write(

@@ -72,8 +72,10 @@ export function define(command: WeirCommand): void {
       add(name, description).argument("<delivery>", "its name (subscriptions/{id}/deliveries/{id})"),
       scopes,
       async ({ client, print }, deliveryName: string) => {
-        const { delivery } = await client.deliveries[method]({ name: deliveryName });
-        await print([delivery!], describeDelivery(delivery!));
+        const response = await client.deliveries[method]({ name: deliveryName });
+        await print([response.delivery!], describeDelivery(response.delivery!));
+        if ("warnings" in response)
+          for (const warning of response.warnings) process.stderr.write(`${warning}\n`);
       },
     );
   }

@@ -105,6 +105,12 @@ export function printWarnings({ recovery }: Pick<RecoveryResponse, "recovery">):
   for (const warning of recovery!.warnings) process.stderr.write(`${warning}\n`);
 }
 
+/** Prints the warnings of a plan that the recovery did not repeat when it started. */
+export function printPlanWarnings(plan: RecoveryResponse, started: RecoveryResponse): void {
+  for (const warning of plan.recovery!.warnings)
+    if (!started.recovery!.warnings.includes(warning)) process.stderr.write(`${warning}\n`);
+}
+
 /** Says which options turn a plan into the action. */
 export function howTo(action: string, { dryRun }: PlanOptions): string {
   return `${dryRun ? "Use --yes without --dry-run" : "Add --yes"} to ${action}.`;
@@ -134,16 +140,14 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
       : client.deliveries
           .recoverDeliveries({ ...request, dryRun: isPlan, filter: filter ?? "" }, PLAN_CALL)
           .catch(explainOlderServer);
-  // Only a plan finds the deliveries that will arrive out of order, or expire.
+  // Only a plan warns of events that will arrive out of order, expire, or be missing.
   const mayWarn = async (): Promise<boolean> =>
-    mode === "undo-cancel" ||
-    (mode !== "failed" &&
-      (await client.subscriptions.getSubscription({ name: request.subscription })).subscription!.ordered);
+    mode !== "failed" ||
+    (await client.subscriptions.getSubscription({ name: request.subscription })).subscription!.ordered;
   const plan = !dryRun && (await mayWarn()) ? await call(true) : undefined;
   const response = await call(dryRun);
   await printRecovery(context, response);
-  for (const warning of plan?.recovery!.warnings ?? [])
-    if (!response.recovery!.warnings.includes(warning)) process.stderr.write(`${warning}\n`);
+  if (plan) printPlanWarnings(plan, response);
   if (mode === "undo-cancel") process.stderr.write(`${UNDO_SKIPS}\n`);
   if (mode === "all")
     process.stderr.write(

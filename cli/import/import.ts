@@ -131,7 +131,7 @@ async function apply({ client, print }: Context, { applications }: ImportPlan): 
       }
       for (const endpoint of endpoints) {
         if (endpoint.action !== "create") continue;
-        const created = await create(client, endpoint.creation);
+        const { after: created } = await create(client, endpoint.creation);
         if (!isAsRequested(created, endpoint.creation)) {
           // The next run would leave it as it is.
           await remove(client, created);

@@ -200,7 +200,7 @@ async function planEndpoint(
   for (;;) {
     const wanted = { parent, id, ...convert(application, endpoint, settings, rejected) };
     try {
-      const after = await create(weir, wanted, true);
+      const { after } = await create(weir, wanted, true);
       if (!isAsRequested(after, wanted)) throw olderServer();
       return { endpoint: endpoint.id, action: "create", creation: { ...wanted, after } };
     } catch (error) {

@@ -7,7 +7,7 @@ import {
 } from "../../sdk/deliveries/backlog.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { formatDuration } from "../command/duration.ts";
-import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
+import { excerpt, fields, nameOf, table, time, toText } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeDestination, describeRetriedStatuses } from "./options.ts";
 
@@ -197,4 +197,9 @@ function delaysOf({ retry }: Subscription): string {
     runs.at(-1)!.count += 1;
   }
   return runs.map(({ delay, count }) => (count > 1 ? `${delay} × ${count}` : delay)).join(", ");
+}
+
+/** The server's warnings about the creation or update of a subscription. */
+export function describeWarnings(name: string, warnings: readonly string[]): string {
+  return toText(warnings.map((warning) => `Warning: ${name}: ${warning}`));
 }

@@ -34,6 +34,7 @@ import {
   describeSubscription,
   describeSubscriptions,
   describeUnsentFailures,
+  describeWarnings,
   unfinishedOf,
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
@@ -209,6 +210,7 @@ async function create(
   const response = await call(dryRun);
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
+  process.stderr.write(describeWarnings(shown.subscription!.name, shown.warnings));
   await warnOfFilter(options, shown.subscription!.name, shown.subscription!.filter);
   await warnOfUnorderedSources(options, shown.subscription!);
   if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
@@ -225,10 +227,11 @@ async function update(
     throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
   const paths = pathsOf(options, destination.case);
   const changes = await toSubscription(keepSource(options, filter), destination.case, destination);
-  const { subscription } = await client.subscriptions
+  const { subscription, warnings } = await client.subscriptions
     .updateSubscription({ subscription: { ...changes, name, etag }, updateMask: { paths } }, ENDPOINT_CALL)
     .catch(explainUnknownSetting);
   await print([subscription!], describeSubscription(subscription!));
+  process.stderr.write(describeWarnings(name, warnings));
   if (paths.includes("filter")) {
     await warnOfFilter(options, name, subscription!.filter);
     await warnOfUnorderedSources(options, subscription!);

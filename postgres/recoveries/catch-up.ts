@@ -34,16 +34,18 @@ export async function startCatchUp(
   return { recovery: String(started.recovery.id), readTime: String(since), queued: "0" };
 }
 
-/** Whether a subscription has a running catch-up that covers an event time. */
+/** Whether a subscription has a running catch-up. Given an event time, the catch-up must cover it. */
 export async function isCatchingUpOn(
   reader: Pick<Orm, "select">,
   key: number,
-  time: bigint,
+  time?: bigint,
 ): Promise<boolean> {
   const { id, subscription, isCatchUp, since } = recoveries;
   const found = await reader
     .select({ id })
     .from(recoveries)
-    .where(and(eq(subscription, key), IS_RUNNING, isCatchUp, lte(since, time)));
+    .where(
+      and(eq(subscription, key), IS_RUNNING, isCatchUp, time === undefined ? undefined : lte(since, time)),
+    );
   return found.length > 0;
 }

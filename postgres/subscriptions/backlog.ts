@@ -60,6 +60,10 @@ const started = (limit: number): string => startedBy(NOW, limit);
 /** Delivery 1 of the example. */
 const notStarted = (limit: number): string => byOwnStart(`> ${NOW}`, limit);
 
+/** SQL: when the last scheduled delivery is due. Null if there is none. */
+export const LAST_SCHEDULED: string = `(
+  select ${OWN_START} from ${ITS_DELIVERIES} and ${IS_UNFINISHED} and ${OWN_START} > ${NOW} order by ${OWN_START} desc limit 1)`;
+
 /** SQL: whether deliveries may be waiting behind scheduled ones. Counts then stop at {@link MAX_EXAMINED}. */
 const MAY_WAIT_BEHIND = `(subscription.ordered and exists (select from ${notStarted(1)}))`;
 

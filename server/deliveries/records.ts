@@ -26,6 +26,7 @@ import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
 import { fetchKeptEvents } from "#postgres/retention/kept-events.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
+import { warnOfRetry } from "../recoveries/warnings.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
@@ -154,7 +155,14 @@ export function createRecordMethods(
       });
     },
 
-    retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retry) }),
+    async retryDelivery({ name }, context) {
+      let warnings: string[] = [];
+      const delivery = await repair(name, context, async (locked, view) => {
+        await retry(locked, view);
+        warnings = await warnOfRetry(locked, view.id);
+      });
+      return { delivery, warnings };
+    },
 
     retryWaitingDeliveries({ subscription }, context) {
       const ref = valueOf(readSubscriptionName(context, subscription, "subscription"));

@@ -13,8 +13,6 @@ import {
   RecoveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
-import { type PlanCursor } from "#postgres/recoveries/listing.ts";
-import { addToCounts, planPage, type PlanPage, searchPage } from "#postgres/recoveries/plan.ts";
 import {
   cancelRecovery,
   getRecovery,
@@ -23,7 +21,6 @@ import {
   type RecoveryView,
   startRecovery,
 } from "#postgres/recoveries/store.ts";
-import { findUndoEffects } from "#postgres/recoveries/undo-effects.ts";
 import { type LogEnds } from "#postgres/schema/tables/recoveries.ts";
 import { readCutoff } from "#postgres/subscriptions/cancellations.ts";
 import { hasWaitingRetries } from "#postgres/subscriptions/queue.ts";
@@ -44,14 +41,9 @@ import { createFilterGate } from "../rpc/version-gate.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
+import { planRecovery } from "./dry-run.ts";
 import { EARLIEST, readCancel, readRecover, type RecoveryRequest } from "./requests.ts";
-import {
-  BACKFILL_OUT_OF_ORDER,
-  CATCH_UP_GAP,
-  warnOfCancellation,
-  warnOfUndo,
-  warnOfWaitingRetries,
-} from "./warnings.ts";
+import { CATCH_UP_GAP, warnOfCancellation, warnOfWaitingRetries } from "./warnings.ts";
 
 type Methods =
   | "recoverDeliveries"
@@ -103,25 +95,10 @@ export function createRecoveryMethods(
     const limitMs = isOperator ? MAX_DRY_RUN_MS : MAX_TENANT_DRY_RUN_MS;
     const endsAt = performance.now() + Math.min(limitMs, (context.timeoutMs() ?? Infinity) / 2);
     const subscription = found(await findSubscription(database, ref, signal), ref);
-    let counts = { retried: 0n, replayed: 0n, created: 0n, mayRepeat: 0n, cancelled: 0n };
-    let cursor: PlanCursor | undefined = null;
-    const undone: bigint[] = [];
-    do {
-      signal.throwIfAborted();
-      const from: PlanCursor = cursor;
-      const searched = await searchPage(database, store, subscription, range, from);
-      const page: PlanPage = await transaction(database, (tx) =>
-        planPage(tx, store, subscription, range, from, searched),
-      );
-      counts = addToCounts(counts, page.items);
-      if (range.mode === "UNDO_CANCEL") undone.push(...page.items.map(({ sequence }) => sequence));
-      cursor = page.next;
-    } while (cursor !== undefined && performance.now() < endsAt);
-    const warnings =
-      undone.length === 0 ? [] : warnOfUndo(await findUndoEffects(database.pool, subscription, undone));
-    const mayQueue = cursor !== undefined || counts.created + counts.mayRepeat + counts.retried > 0n;
-    if (subscription.ordered && (range.mode === "MISSING" || range.mode === "ALL") && mayQueue)
-      warnings.push(BACKFILL_OUT_OF_ORDER);
+    const { counts, warnings, truncated } = await planRecovery(database, store, subscription, range, {
+      endsAt,
+      signal,
+    });
     const startedBy = isOperator ? callerOf(context).principal : "";
     return {
       recovery: create(RecoverySchema, {
@@ -132,7 +109,7 @@ export function createRecoveryMethods(
         startedBy,
         warnings,
       }),
-      truncated: cursor !== undefined,
+      truncated,
     };
   }
 
@@ -185,7 +162,10 @@ export function createRecoveryMethods(
       // Before counting, so that an event that is stored meanwhile is in one of the two.
       const { unstored } = await readCutoff(database.pool, cancellation);
       const response = await planOrStart(cancellation);
-      const warnings = warnOfCancellation(cancellation, unstored, ref.restriction.tenant === undefined);
+      const warnings = [
+        ...response.recovery.warnings,
+        ...warnOfCancellation(cancellation, unstored, ref.restriction.tenant === undefined),
+      ];
       return { ...response, recovery: { ...response.recovery, warnings, hasUnstoredEvents: unstored > 0n } };
     });
   }

@@ -1,6 +1,56 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
-import { type UndoEffects } from "#postgres/recoveries/undo-effects.ts";
+import { findUndoEffects } from "#postgres/recoveries/undo-effects.ts";
+import { readRetentionCutoff } from "#postgres/retention/sizes.ts";
+import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
+
+const DAY_MS = 86_400_000;
+
+/** What a dry run has found. */
+export interface Planned {
+  /** It has found something, or has stopped early. */
+  readonly mayChange: boolean;
+  /** The earliest event time among its deliveries. */
+  readonly oldest: bigint;
+  /** For an undo, the ids of its deliveries. */
+  readonly undone: readonly bigint[];
+}
+
+/** Says which events a recovery or cancellation would send out of order, let expire, or put out of reach. */
+export async function warnOfPlan(
+  db: Database,
+  subscription: SubscriptionRow,
+  { mode, since }: RecoveryRange,
+  { mayChange, oldest, undone }: Planned,
+): Promise<string[]> {
+  if (mode === "UNDO_CANCEL") return undone.length === 0 ? [] : warnOfUndo(db, subscription, undone);
+  if (mode === "CANCEL")
+    return oldest < (await readRetentionCutoff(db, Date.now() + DAY_MS)) ? [CANNOT_UNDO] : [];
+  const warnings = mode === "FAILED" ? [] : await warnOfShortHistory(db, since);
+  if (!subscription.ordered || !mayChange) return warnings;
+  warnings.push(mode === "FAILED" ? OUT_OF_ORDER : BACKFILL_OUT_OF_ORDER);
+  // Even if nothing is scheduled yet, an event can be stored before the recovery has queued its deliveries.
+  const isDelayLonger = (subscription.delayMs ?? 0) > (subscription.retry.maxAgeMs ?? Infinity);
+  if (isDelayLonger || (await mayExpireBehindDelay(db.pool, subscription, { newDelayMs: 0 })))
+    warnings.push(EXPIRES_BEHIND_DELAY);
+  return warnings;
+}
+
+/** Says if retention may have removed some of the events from an event time on. */
+export async function warnOfShortHistory(db: Database, since: bigint): Promise<string[]> {
+  // Retention removes whole UTC days.
+  const cutoff = await readRetentionCutoff(db, Math.floor(Date.now() / DAY_MS) * DAY_MS);
+  if (since >= cutoff) return [];
+  const day = new Date(Number(cutoff / 1_000n)).toISOString().slice(0, 10);
+  return [`This starts further back than events are kept, so events from before ${day} may be missing.`];
+}
+
+/** Says if a delivery that was just retried, or another of its key, will expire while it waits for its turn. */
+export async function warnOfRetry({ tx, subscription }: LockedQueue, id: bigint): Promise<string[]> {
+  return (await mayExpireBehindDelay(tx, subscription, { queued: id })) ? [EXPIRES_BEHIND_DELAY] : [];
+}
 
 /** Says what a cancellation leaves out. A tenant learns nothing about the log, which holds everyone's events. */
 export function warnOfCancellation(
@@ -19,15 +69,22 @@ export function warnOfCancellation(
 }
 
 /** Says what an undo cannot put right. */
-export function warnOfUndo({ tooOld, overtaken, isTruncated }: UndoEffects): string[] {
+async function warnOfUndo(
+  db: Database,
+  subscription: SubscriptionRow,
+  undone: readonly bigint[],
+): Promise<string[]> {
+  const { tooOld, overtaken, isTruncated, isRacing } = await findUndoEffects(db.pool, subscription, undone);
+  const behind = { newDelayMs: subscription.delayMs ?? 0, queued: "all", undone } as const;
   return [
     overtaken > 0 &&
       `${isTruncated ? "At least " : ""}${count(overtaken)} of these will arrive out of order, because a later event with the same key has already been sent.`,
     overtaken === 0 &&
-      isTruncated &&
-      "Some of these may arrive out of order, because many later events have already been sent.",
+      (isTruncated || (isRacing && subscription.state === "ACTIVE")) &&
+      "Some of these may arrive out of order, because a later event with the same key may have been sent by the time the undo starts.",
     tooOld > 0 &&
       `${count(tooOld)} of these will fail as EXPIRED because of the maximum age. To send them anyway, retry the failed deliveries afterwards.`,
+    (await mayExpireBehindDelay(db.pool, subscription, behind)) && EXPIRES_BEHIND_DELAY,
   ].filter((warning) => warning !== false);
 }
 
@@ -36,9 +93,17 @@ export function warnOfWaitingRetries(id: string): string {
   return `Some deliveries still wait for a retry, and a recovery leaves those alone. To make them due, press "Retry now" on the subscription's page, or run: weir subscriptions retry-now ${formatSubscriptionName(id)}`;
 }
 
-/** What a plan says if it queues past events of an ordered subscription. */
-export const BACKFILL_OUT_OF_ORDER =
-  "These join the end of the queue, so they arrive after any later event of their key that is queued or was sent. To get past events in order, create a new subscription with a start time (weir subscriptions create --ordered --since).";
+const OUT_OF_ORDER =
+  "These join the end of the queue, so they arrive after any later event of their key that is queued or was sent.";
+
+const BACKFILL_OUT_OF_ORDER = `${OUT_OF_ORDER} To get past events in order, create a new subscription with a start time (weir subscriptions create --ordered --since).`;
+
+const CANNOT_UNDO =
+  "Some of these events are past their retention, or will be within a day. Once their deliveries are cancelled, nothing keeps them, so an undo may not bring them back.";
+
+/** What a command says if it lets a delivery wait behind a scheduled one for longer than the maximum age. */
+export const EXPIRES_BEHIND_DELAY =
+  "Some deliveries can fail as EXPIRED without an attempt, because they wait for a scheduled delivery of their key for longer than the maximum age. To avoid that, raise or remove the maximum age until the scheduled deliveries have been sent.";
 
 /** What a catch-up says once it was stopped. */
 export const CATCH_UP_GAP =

@@ -41,6 +41,7 @@ import { fromMillis } from "../rpc/mappers.ts";
 import { type FilterGate } from "../rpc/version-gate.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { metered, workOf } from "../tenants/work.ts";
+import { checkCreation, checkUpdate } from "./conflicts.ts";
 import { type DestinationSetup, type Prepared, type PrepareRequest } from "./destination-setup.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
@@ -103,13 +104,17 @@ export function createSubscriptionService(
       };
     });
 
-  /** Checks an update. Returns the subscription after it, and the destination before it. */
+  /** Checks an update. Returns the subscription after it, the destination before it, and any warnings. */
   async function readUpdate(
     current: SubscriptionRow,
     changes: Subscription,
     mask: readonly string[] | undefined,
     context: HandlerContext,
-  ): Promise<{ readonly read: ReadSubscription; readonly before: Plain | undefined }> {
+  ): Promise<{
+    readonly read: ReadSubscription;
+    readonly before: Plain | undefined;
+    readonly warnings: string[];
+  }> {
     const { id, filter } = current;
     const violations = createViolationCollector();
     const merged = applyUpdateMask(toSpecMessage(id, current), changes, mask ?? [], violations);
@@ -118,8 +123,10 @@ export function createSubscriptionService(
       readSubscription(merged, outboundFor(id), violations, { filter, plain: before }),
     );
     const spec = valueOf(violations.result(() => read.spec));
-    if (spec.filter !== filter) await withPermit(context, () => gateFilter(spec.filter, context));
-    return { read, before };
+    return withPermit(context, async () => {
+      if (spec.filter !== filter) await gateFilter(spec.filter, context);
+      return { read, before, warnings: await checkUpdate(database, current, spec) };
+    });
   }
 
   async function prepare(
@@ -155,15 +162,16 @@ export function createSubscriptionService(
       checkDisabledReason(disabledReason, violations);
       const since = readStartTime(request.startTime, violations);
       valueOf(violations.result(() => spec));
-      await withPermit(context, async () => {
+      const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
         await gateFilter(spec.filter, context);
+        return checkCreation(database, spec, since);
       });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) {
         const health =
           request.startTime && create(SubscriptionHealthSchema, { catchUp: { readTime: request.startTime } });
-        return { subscription: { ...toSpecMessage(id, spec), disabledReason, health } };
+        return { subscription: { ...toSpecMessage(id, spec), disabledReason, health }, warnings };
       }
       return withPermit(context, async () => {
         const { subscriptions: limit, recoveries } =
@@ -184,7 +192,7 @@ export function createSubscriptionService(
         if (created === "limit")
           throw owner === undefined ? limitReached() : tenantLimitReached("subscriptions", limit);
         recordWrite(context, { ...spec, ...stored });
-        return { subscription: toSubscriptionMessage(created, context), secret };
+        return { subscription: toSubscriptionMessage(created, context), secret, warnings };
       });
     },
 
@@ -199,7 +207,7 @@ export function createSubscriptionService(
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const current = await find(ref, context);
         if (isOutdated(changes.etag, current)) break;
-        const { read, before } = await readUpdate(current, changes, updateMask?.paths, context);
+        const { read, before, warnings } = await readUpdate(current, changes, updateMask?.paths, context);
         const { spec } = read;
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
@@ -208,7 +216,7 @@ export function createSubscriptionService(
           recordWrite(context, { ...spec, destination, secrets });
           return true;
         });
-        if (isUpdated) return { subscription };
+        if (isUpdated) return { subscription, warnings };
       }
       throw etagMismatch(changes.name, "update");
     },
@@ -221,8 +229,8 @@ export function createSubscriptionService(
       const ref = valueOf(readSubscriptionName(context, changes.name, "subscription.name"));
       const current = await find(ref, context);
       if (isOutdated(changes.etag, current)) throw etagMismatch(changes.name, "update");
-      const { read } = await readUpdate(current, changes, updateMask?.paths, context);
-      return { subscription: toSpecMessage(ref.id, read.spec) };
+      const { read, warnings } = await readUpdate(current, changes, updateMask?.paths, context);
+      return { subscription: toSpecMessage(ref.id, read.spec), warnings };
     },
 
     async deleteSubscription({ name, validateOnly, etag }, context) {

@@ -294,6 +294,9 @@ it("starts one in the past with a delay and late_after, which an edit keeps, and
   await page.getByLabel("Delay", { exact: true }).fill("48h");
   await page.getByLabel("Late after").fill("2h");
   await button(page, "Pull").click();
+  await page.getByLabel("Maximum age").fill("1h");
+  await button(page, "Create subscription").click();
+  await expectText(page, "New events wait behind past ones");
   await screenshot(page, "subscription-form-later");
   await button(page, "Create subscription").click();
   await button(page, "Edit").click();

@@ -1,5 +1,8 @@
 /** @module-tag both-logs */
 import { randomUUID } from "node:crypto";
+import { mkdtempDisposable, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
@@ -26,7 +29,7 @@ const PULL = { case: "pull", value: {} } as const;
 let fixture: DeliveryFixture;
 let weir: WeirClient;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ env: { WEIR_RETENTION: "7d" } });
   weir = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
@@ -107,7 +110,7 @@ describe("a start time", () => {
     const request = {
       subscription: (await subscribe(feed.source)).name,
       mode: RecoveryMode.MISSING,
-      since: { seconds: 1n },
+      since: timestampFromMs(Date.now() - DAY),
     };
     expect((await weir.deliveries.recoverDeliveries(request)).recovery!.warnings).toEqual([
       expect.stringContaining("with a start time"),
@@ -285,4 +288,59 @@ it("the CLI shows scheduled deliveries, and counts them as unfinished", async ()
   expect((await run("deliveries recover reminders --mode missing --since now-1h --yes")).stderr).toContain(
     "--ordered --since",
   );
+});
+
+describe("settings that conflict", () => {
+  const stderrOf = async (words: string): Promise<string> => {
+    const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
+    return (await runWithEnv(env, words.split(" "))).stderr;
+  };
+
+  it("warn of a maximum age during a catch-up, and keep an ordered one's filter", async () => {
+    await using _ = await failRecoveries();
+    const settings = "--pull --filter source=/history --since now-1h";
+    expect(await stderrOf(`subscriptions create sorted ${settings} --ordered --max-age 1m`)).toContain(
+      "EXPIRED",
+    );
+    expect(await stderrOf("subscriptions update sorted --filter source=/other")).toContain(
+      "cannot change during its catch-up",
+    );
+    expect(await stderrOf(`subscriptions create unsorted ${settings}`)).not.toContain("EXPIRED");
+    expect(await stderrOf("subscriptions update unsorted --filter source=/other")).toContain(
+      "run a backfill",
+    );
+  });
+
+  it("warn of expiry behind a delay, but only if it can happen", async () => {
+    const queue = await fixture.pull({}, { ordered: true, delay: millis(DAY) });
+    await queue.publish("1", "2");
+    const update = (flags: string) => stderrOf(`subscriptions update ${queue.name} ${flags}`);
+    expect(await update("--max-age 2h")).toBe("");
+    expect(await update("--delay 23h")).not.toContain("EXPIRED");
+
+    await using folder = await mkdtempDisposable(join(tmpdir(), "weir-"));
+    const file = join(folder.path, "subscriptions.yaml");
+    await writeFile(
+      file,
+      `subscriptions: { ${queue.source.slice(1)}: { ordered: true, pull: {}, retry: { max_age: 2h } } }`,
+    );
+    expect(await stderrOf(`subscriptions apply ${file} --dry-run`)).toContain("EXPIRED");
+    expect(await update("--delay 0")).toContain("EXPIRED");
+    expect(await stderrOf(`deliveries retry ${(await queue.delivery("2")).name}`)).toContain("EXPIRED");
+  });
+
+  it("warn of what retention removes", async () => {
+    const thin = "subscriptions create thin --dry-run --webhook http://127.0.0.1/hook --format thin --delay";
+    await expect.poll(() => stderrOf(`${thin} 30d`)).toContain("unable to fetch the payload");
+    expect(await stderrOf(`${thin} 6d`)).not.toContain("Warning");
+    const past = "subscriptions create past --dry-run --pull --since";
+    expect(await stderrOf(`${past} now-60d`)).toContain("may be missing");
+    expect(await stderrOf(`${past} now-6d`)).not.toContain("Warning");
+
+    const queue = await fixture.pull({}, { delay: millis(30 * DAY) });
+    await queue.publish("new", { id: "old", time: new Date(Date.now() - 6.5 * DAY).toISOString() });
+    const cancel = (flags: string) => stderrOf(`deliveries cancel ${queue.name} ${flags}`);
+    expect(await cancel("--filter id=new")).not.toContain("retention");
+    expect(await cancel("--all --yes")).toContain("an undo may not bring them back");
+  });
 });

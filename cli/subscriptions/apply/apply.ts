@@ -5,7 +5,7 @@ import { Code, hasCode } from "../../command/failure.ts";
 import { toText } from "../../command/layout.ts";
 import { type PlanOptions, runPlan } from "../../command/subcommand.ts";
 import { type Context } from "../../deliveries/subcommand.ts";
-import { describeKeptBacklog, unfinishedOf } from "../format.ts";
+import { describeKeptBacklog, describeWarnings, unfinishedOf } from "../format.ts";
 import { create, remove, update } from "./calls.ts";
 import { concealed, describePlan } from "./describe.ts";
 import { hasSigningSecret, includesPath } from "./fields.ts";
@@ -65,20 +65,26 @@ async function make(
     ];
   }
   const { wanted } = change;
+  const describeNew = (warnings: readonly string[]): string =>
+    describeWarnings(
+      name,
+      warnings.filter((warning) => !change.warnings.includes(warning)),
+    );
   if (change.action === "update") {
-    const updated = await update(client, wanted.subscription, change.before);
+    const { after: updated, warnings } = await update(client, wanted.subscription, change.before);
     const filter = includesPath(wanted.hidden ?? [], ["filter"]) ? "THE NEW FILTER" : updated.filter;
     return [
       concealed(updated, wanted.hidden),
       [`Changed ${name}`],
-      describeKeptBacklog(change.before, updated, filter),
+      describeNew(warnings) + describeKeptBacklog(change.before, updated, filter),
     ];
   }
-  const created = await create(client, wanted);
+  const { after: created, warnings } = await create(client, wanted);
   const advice = `  Its signing secret is not shown. To get one, run: weir subscriptions rotate-secret ${name} --overlap 0`;
   return [
     concealed(created, wanted.hidden),
     [`Created ${name}`, ...(hasSigningSecret(created) && !wanted.secret ? [advice] : [])],
+    describeNew(warnings),
   ];
 }
 

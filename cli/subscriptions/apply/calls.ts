@@ -1,7 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
-import { type DeleteSubscriptionResponse } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
+import {
+  type DeleteSubscriptionResponse,
+  type UpdateSubscriptionResponse,
+} from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
 import { type Timestamp } from "../../command/time.ts";
@@ -14,6 +17,12 @@ import { maskFor } from "./fields.ts";
 // The calls of `export`, `apply` and `weir import`. Each waits at a tenant's rate limit, which a file of twenty subscriptions can reach.
 
 const MAX_WAIT_MS = 60_000;
+
+/** A subscription after a creation or update, and the server's warnings about that. */
+export interface Outcome {
+  readonly after: Subscription;
+  readonly warnings: readonly string[];
+}
 
 /** An owner's subscriptions, without those of `weir listen`. */
 export function listOwned(client: WeirDeliveryClient, parent: string): Promise<Subscription[]> {
@@ -35,7 +44,7 @@ export async function create(
     readonly startTime?: Timestamp | undefined;
   },
   validateOnly = false,
-): Promise<Subscription> {
+): Promise<Outcome> {
   const { parent, id, subscription, secret = "", disabledReason = "", startTime } = wanted;
   const request = {
     parent,
@@ -46,7 +55,7 @@ export async function create(
     startTime,
     validateOnly,
   };
-  return (await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL))).subscription!;
+  return toOutcome(await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL)));
 }
 
 /** Returns what {@link update} would make of a subscription. */
@@ -54,11 +63,11 @@ export async function validateUpdate(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
   before: Subscription,
-): Promise<Subscription> {
+): Promise<Outcome> {
   const request = { subscription, updateMask: { paths: maskFor(subscription, before) } };
-  return (
-    await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)).catch(explainUnknownSetting)
-  ).subscription!;
+  return toOutcome(
+    await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)).catch(explainUnknownSetting),
+  );
 }
 
 /** Replaces all settings of a subscription, if it still has its etag. */
@@ -66,9 +75,9 @@ export async function update(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
   before: Subscription,
-): Promise<Subscription> {
+): Promise<Outcome> {
   const request = { subscription, updateMask: { paths: maskFor(subscription, before) } };
-  return (await withinLimit(() => subscriptions.updateSubscription(request, ENDPOINT_CALL))).subscription!;
+  return toOutcome(await withinLimit(() => subscriptions.updateSubscription(request, ENDPOINT_CALL)));
 }
 
 /** Deletes a subscription, if it still has its etag. */
@@ -78,6 +87,13 @@ export function remove(
   validateOnly = false,
 ): Promise<DeleteSubscriptionResponse> {
   return withinLimit(() => subscriptions.deleteSubscription({ name, etag, validateOnly }));
+}
+
+function toOutcome({
+  subscription,
+  warnings,
+}: Pick<UpdateSubscriptionResponse, "subscription" | "warnings">): Outcome {
+  return { after: subscription!, warnings };
 }
 
 async function withinLimit<T>(call: () => Promise<T>): Promise<T> {

@@ -4,6 +4,7 @@ import { toText } from "../../command/layout.ts";
 import { type PlanOptions, withPlanOptions } from "../../command/subcommand.ts";
 import { addTenantOption, type Context, handle, READ_SCOPE } from "../../deliveries/subcommand.ts";
 import { warnOfFilter } from "../filter-warnings.ts";
+import { describeWarnings } from "../format.ts";
 import { warnOfUnorderedSources } from "../../sources/ordering.ts";
 import { applyPlan } from "./apply.ts";
 import { exportSubscriptions } from "./export.ts";
@@ -82,11 +83,9 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
   );
   process.stderr.write(toText(locate(warnings).map((warning) => `Warning: ${path}: ${warning}`)));
   for (const change of plan.changes) {
-    if (
-      change.action === "delete" ||
-      (change.action === "update" && change.before.filter === change.after.filter)
-    )
-      continue;
+    if (change.action === "delete") continue;
+    process.stderr.write(describeWarnings(change.name, change.warnings));
+    if (change.action === "update" && change.before.filter === change.after.filter) continue;
     if (includesPath(change.wanted.hidden ?? [], ["filter"])) continue;
     await warnOfFilter(options, change.name, change.after.filter);
     await warnOfUnorderedSources(options, change.after);

@@ -8,7 +8,7 @@ import { Code, hasCode } from "../../command/failure.ts";
 import { type Timestamp } from "../../command/time.ts";
 import { missingCredentialsIn } from "../format.ts";
 import { checkSettingsAccepted } from "../older-server.ts";
-import { create, listOwned, remove, validateUpdate } from "./calls.ts";
+import { create, listOwned, type Outcome, remove, validateUpdate } from "./calls.ts";
 import {
   choicesIn,
   formatPath,
@@ -40,14 +40,13 @@ export interface Wanted {
 
 /** One call that changes a subscription. `after` is its result as Weir has validated it, with the defaults. */
 export type Change = { readonly name: string } & (
-  | { readonly action: "create"; readonly wanted: Wanted; readonly after: Subscription }
-  | {
+  | (Outcome & { readonly action: "create"; readonly wanted: Wanted })
+  | (Outcome & {
       readonly action: "update";
       /** Its subscription is ready to send, with the name and the etag. */
       readonly wanted: Wanted;
       readonly before: Subscription;
-      readonly after: Subscription;
-    }
+    })
   | { readonly action: "delete"; readonly before: Subscription }
 );
 
@@ -123,9 +122,9 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
 }
 
 async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise<Change> {
-  const after = await create(client, wanted, true);
+  const { after, warnings } = await create(client, wanted, true);
   checkSettingsAccepted(wanted, after);
-  return { action: "create", name: after.name, wanted, after };
+  return { action: "create", name: after.name, wanted, after, warnings };
 }
 
 async function planUpdate(
@@ -145,7 +144,7 @@ async function planUpdate(
   });
   const settings = withValues(withStoredDefaults(wanted.subscription, before), kept);
   const subscription = { ...settings, name, etag };
-  const after = await validateUpdate(client, subscription, before);
+  const { after, warnings } = await validateUpdate(client, subscription, before);
   const is = settingsOf(after);
 
   const [wasMissing, isMissing] = [missingPathsOf(before), missingPathsOf(after)];
@@ -167,7 +166,9 @@ async function planUpdate(
     [...was].every(([key, { value }]) => isDeepStrictEqual(value, is.get(key)?.value)) &&
     wasMissing.length === isMissing.length &&
     !(updateSecrets && secretsOf(after).length > 0);
-  return isSame ? undefined : { action: "update", name, wanted: { ...wanted, subscription }, before, after };
+  return isSame
+    ? undefined
+    : { action: "update", name, wanted: { ...wanted, subscription }, before, after, warnings };
 }
 
 /** What a tenant's webhook got from the operator's defaults stays as it is, unless another value is wanted. */

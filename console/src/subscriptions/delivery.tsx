@@ -20,7 +20,7 @@ import { toast } from "../ui/toast.tsx";
 import { AttemptList } from "./attempt.tsx";
 import { DeliveryBadge } from "./deliveries.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
-import { RetryButton } from "./retry-button.tsx";
+import { describeQueued, RetryButton } from "./retry-button.tsx";
 
 const WRITE = "subscriptions.write";
 
@@ -111,7 +111,7 @@ function Actions({ delivery }: { readonly delivery: Delivery }) {
           plan={() => api.deliveries.getDelivery({ name })}
           phrase="send"
           action="Send again"
-          run={() => api.deliveries.retryDelivery({ name }).then(() => toast("The delivery is queued."))}
+          run={() => api.deliveries.retryDelivery({ name }).then(describeQueued).then(toast)}
           onClose={() => setResending(false)}
         >
           {({ delivery: latest }) =>

@@ -1,7 +1,7 @@
 import { RotateCcw } from "lucide-react";
 import { type ComponentProps } from "react";
 
-import { type Delivery } from "#gen/weir/v1/delivery_pb.ts";
+import { type Delivery, type RetryDeliveryResponse } from "#gen/weir/v1/delivery_pb.ts";
 import { notesOn } from "#sdk/deliveries/notes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
@@ -21,9 +21,14 @@ export function RetryButton({ delivery, ...look }: RetryButtonProps) {
       scope="subscriptions.write"
       warning={cancelledScheduleTime && notesOn(delivery).join(" ")}
       run={() => api.deliveries.retryDelivery({ name })}
-      done="The delivery is queued."
+      done={describeQueued}
     >
       {(scheduleTime ?? cancelledScheduleTime) ? "Send now" : "Retry now"}
     </ActionButton>
   );
+}
+
+/** What to tell the user after a retry. */
+export function describeQueued({ warnings }: RetryDeliveryResponse): string {
+  return ["The delivery is queued.", ...warnings].join(" ");
 }

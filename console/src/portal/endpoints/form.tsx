@@ -14,6 +14,7 @@ import { STARTERS, TemplateField, UrlField } from "../../subscriptions/destinati
 import { CredentialFields } from "../../subscriptions/destinations/webhook-credentials.tsx";
 import { type Draft, draftOf } from "../../subscriptions/destinations/draft.ts";
 import { useDebounced } from "../../lib/use-debounced.ts";
+import { SaveWarnings } from "../../subscriptions/form/save-warnings.tsx";
 import { useSubscriptionForm } from "../../subscriptions/form/use-form.ts";
 import { SecretDialog } from "../../subscriptions/secret.tsx";
 import { Button } from "../../ui/button.tsx";
@@ -201,6 +202,7 @@ function Form({ types, type, back, ...props }: FormProps) {
           </Notice>
         ))}
         <ErrorNotice error={messages.length > 0 ? messages.join(" ") : form.error} />
+        <SaveWarnings warnings={form.warnings} />
         <div className="row">
           <Button type="submit" variant="primary" busy={form.isSaving}>
             {original ? "Save changes" : "Add endpoint"}

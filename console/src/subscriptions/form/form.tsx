@@ -22,6 +22,7 @@ import { BacklogStays } from "./backlog-stays.tsx";
 import { DroppedSource } from "./dropped-source.tsx";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
+import { SaveWarnings } from "./save-warnings.tsx";
 import { FilterWarnings } from "./filter-warnings.tsx";
 import { UnorderedSources } from "./unordered-sources.tsx";
 import { useSubscriptionForm, type WritableField } from "./use-form.ts";
@@ -68,7 +69,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
     delay: draft.delay || original?.delay ? "delay" : undefined,
     lateAfter: draft.lateAfter || original?.lateAfter ? "late_after" : undefined,
   };
-  const { fields, problems, violations, error, isSaving, saved, onSubmit } = useSubscriptionForm({
+  const { fields, problems, violations, error, warnings, isSaving, saved, onSubmit } = useSubscriptionForm({
     original,
     draft,
     setDraft,
@@ -103,6 +104,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
           problems.length > 0 ? "Correct the marked fields below." : (error ?? (violations.join(" ") || null))
         }
       />
+      <SaveWarnings warnings={warnings} />
       <div className="admin-split">
         <form id={formId} className="stack" onSubmit={onSubmit}>
           <EventFields {...fields} original={original} tenant={tenant} />

@@ -52,35 +52,44 @@ export function useSubscriptionForm(options: FormOptions) {
   const [isChecked, setChecked] = useState(false);
   const { subscription, secret, startTime, problems: unreadable } = readDraft(draft);
   const problems = new Map([...unreadable, ...(options.problems ?? [])]);
+  const [warnings, setWarnings] = useState<readonly string[]>([]);
+  /** Shows the server's warnings, and returns whether the user has yet to see any of them. */
+  function showWarnings(found: readonly string[]): boolean {
+    setWarnings(found);
+    return found.some((warning) => !warnings.includes(warning));
+  }
   const save = useMutation({
     gcTime: 0,
-    async mutationFn(): Promise<{ name: string; newSecret: string }> {
+    async mutationFn(): Promise<{ name: string; newSecret: string } | undefined> {
       if (original === undefined) {
         const request = { subscriptionId: draft.id, subscription, secret, startTime };
         if (hasNewerSettings(request)) {
           const validated = await api.subscriptions.createSubscription({ ...request, validateOnly: true });
           const ignored = describeIgnoredSetting(request, validated.subscription!);
           if (ignored !== undefined) throw new Error(ignored);
+          if (showWarnings(validated.warnings)) return undefined;
         }
         const created = await api.subscriptions.createSubscription(request);
         const newSecret = needsSecret && secret === "" ? created.secret : "";
         return { name: created.subscription?.name ?? "", newSecret };
       }
-      await api.subscriptions
-        .updateSubscription({
-          subscription: { ...subscription, name: original.name, etag: original.etag },
-          updateMask: { paths },
-        })
-        .catch((error: unknown) => {
-          const rejected = describeRejectedSetting(error);
-          throw rejected === undefined ? error : new Error(rejected);
-        });
+      const update = {
+        subscription: { ...subscription, name: original.name, etag: original.etag },
+        updateMask: { paths },
+      };
+      // The update itself reports any error.
+      const validated = await api.subscriptions.validateSubscriptionUpdate(update).catch(() => undefined);
+      if (showWarnings(validated?.warnings ?? [])) return undefined;
+      await api.subscriptions.updateSubscription(update).catch((error: unknown) => {
+        const rejected = describeRejectedSetting(error);
+        throw rejected === undefined ? error : new Error(rejected);
+      });
       return { name: original.name, newSecret: "" };
     },
-    onSuccess({ name, newSecret }) {
-      if (newSecret !== "") return;
+    onSuccess(saved) {
+      if (saved?.newSecret !== "") return;
       toast(options.done);
-      options.onSaved(name);
+      options.onSaved(saved.name);
     },
   });
 
@@ -107,6 +116,8 @@ export function useSubscriptionForm(options: FormOptions) {
     violations: violations.map(({ description }) => description),
     /** Why saving failed, until any field is edited. */
     error: isUnedited() ? save.error : null,
+    /** What the server warns of. Submitting again saves the subscription anyway. */
+    warnings: save.data === undefined ? warnings : [],
     isSaving: save.isPending,
     saved: save.data,
     onSubmit: (event: SyntheticEvent): void => {

@@ -1,0 +1,71 @@
+import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { orm } from "#postgres/db/orm.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
+import { isCatchingUpOn } from "#postgres/recoveries/catch-up.ts";
+import { readRetentionCutoff } from "#postgres/retention/sizes.ts";
+import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
+
+import { EXPIRES_BEHIND_DELAY, warnOfShortHistory } from "../recoveries/warnings.ts";
+import { failedPrecondition } from "./errors.ts";
+
+// Settings that are each valid, but together can keep an event from its receiver.
+
+const EXPIRES_BEHIND_CATCH_UP =
+  "New events wait behind past ones, and any event that waits longer than the maximum age fails as EXPIRED without an attempt. To avoid that, set the maximum age only after the past events have been delivered.";
+
+const FILTER_SPLITS_CATCH_UP =
+  "The catch-up is still running, and the new filter applies only to the past events that it has not read yet. To get the others, run a backfill afterwards (weir deliveries recover --mode missing).";
+
+const THIN_OUTLASTS_RETENTION =
+  "The delay is at least as long as events are kept, so the receiver of a thin webhook may be unable to fetch the payload. Use a format that includes the payload, shorten the delay, or raise WEIR_RETENTION.";
+
+/** Returns the warnings for a new subscription. `since` is its start time. */
+export async function checkCreation(
+  db: Database,
+  spec: SubscriptionSpec,
+  since: bigint | undefined,
+): Promise<string[]> {
+  const warnings = await warnOfThinDelay(db, spec);
+  if (since === undefined) return warnings;
+  if (spec.retry.maxAgeMs !== undefined) warnings.push(EXPIRES_BEHIND_CATCH_UP);
+  return [...warnings, ...(await warnOfShortHistory(db, since))];
+}
+
+/** Returns the warnings for what an update changes. It throws if the update would break the order of a catch-up. */
+export async function checkUpdate(
+  db: Database,
+  current: SubscriptionRow,
+  spec: SubscriptionSpec,
+): Promise<string[]> {
+  const { key } = current;
+  const warnings = thinDelayOf(spec) > thinDelayOf(current) ? await warnOfThinDelay(db, spec) : [];
+  // No lock is needed, because a catch-up starts only with its subscription.
+  if (spec.filter !== current.filter && (await isCatchingUpOn(orm(db.pool), key))) {
+    if (current.ordered)
+      throw failedPrecondition(
+        "RECOVERY_OPEN",
+        "The filter of an ordered subscription cannot change during its catch-up, because past events would be skipped or arrive out of order. Wait until the catch-up has ended, or delete the subscription and create it with the new filter.",
+      );
+    warnings.push(FILTER_SPLITS_CATCH_UP);
+  }
+  const isAgeLowered = (spec.retry.maxAgeMs ?? Infinity) < (current.retry.maxAgeMs ?? Infinity);
+  if (isAgeLowered && (await isCatchingUpOn(orm(db.pool), key))) warnings.push(EXPIRES_BEHIND_CATCH_UP);
+  const newDelayMs = spec.delayMs ?? 0;
+  if (isAgeLowered || newDelayMs < (current.delayMs ?? 0)) {
+    const queued = isAgeLowered ? "all" : undefined;
+    if (await mayExpireBehindDelay(db.pool, { ...spec, key }, { newDelayMs, queued }))
+      warnings.push(EXPIRES_BEHIND_DELAY);
+  }
+  return warnings;
+}
+
+function thinDelayOf({ destination, delayMs }: SubscriptionSpec): number {
+  return destination.kind === "webhook" && destination.format === "thin" ? (delayMs ?? 0) : 0;
+}
+
+async function warnOfThinDelay(db: Database, spec: SubscriptionSpec): Promise<string[]> {
+  const [now, delayMs] = [Date.now(), thinDelayOf(spec)];
+  const isGone = delayMs > 0 && (await readRetentionCutoff(db, now + delayMs)) >= BigInt(now) * 1_000n;
+  return isGone ? [THIN_OUTLASTS_RETENTION] : [];
+}
