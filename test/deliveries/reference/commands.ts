@@ -32,6 +32,8 @@ export interface Event {
 export interface Job {
   readonly mode: "CANCEL" | "UNDO_CANCEL" | "FAILED" | "ALL" | "MISSING" | "CATCH_UP";
   readonly type: Event["type"] | undefined;
+  /** Limits an undo to what was cancelled between these times of the clock. */
+  readonly cancelled?: { readonly since: number; readonly until: number };
 }
 
 export type Outcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED";

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 
 import { type StoredEvent } from "#core/event.ts";
 import { fullKeyOf } from "#core/store/writer.ts";
-import { type Destination } from "#core/subscriptions/subscription.ts";
+import { type Destination, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
@@ -16,9 +16,9 @@ import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
 import { startCatchUp } from "#postgres/recoveries/catch-up.ts";
 import { listRunning, takeStep } from "#postgres/recoveries/steps.ts";
-import { cancelRecovery, startRecovery } from "#postgres/recoveries/store.ts";
+import { cancelRecovery, type RecoveryRange, startRecovery } from "#postgres/recoveries/store.ts";
 import { withQueue } from "#postgres/subscriptions/queue.ts";
-import { getSubscription } from "#postgres/subscriptions/read.ts";
+import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
 import {
   createSubscription,
   deleteSubscription,
@@ -27,6 +27,9 @@ import {
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
 
+import { planRecovery } from "../../../server/recoveries/dry-run.ts";
+import { warnOfRetry } from "../../../server/recoveries/warnings.ts";
+import { checkCreation, checkUpdate } from "../../../server/subscriptions/conflicts.ts";
 import { sketchEvent } from "../../postgres/fixture.ts";
 import { type Clock } from "./clock.ts";
 import { type Event, type Job, KEYS, LEASE, type Settings } from "./commands.ts";
@@ -56,6 +59,13 @@ export interface RealSubscription extends AsyncDisposable {
   readonly id: string;
   readonly key: number;
   readonly receiver: Receiver;
+  /** What its creation warned of. */
+  readonly warnings: readonly string[];
+  /** Returns the warnings of an update without making it, or rejects if it is refused. */
+  checkUpdate(changes: Partial<SubscriptionSpec>): Promise<readonly string[]>;
+  update(changes: Partial<SubscriptionSpec>): Promise<unknown>;
+  /** Returns the warnings of a job's dry run. */
+  plan(job: Job): Promise<readonly string[]>;
   /** By event id. */
   statuses(): Promise<ReadonlyMap<string, Status>>;
   wait(hours: number): Promise<void>;
@@ -68,7 +78,8 @@ export interface RealSubscription extends AsyncDisposable {
   startJob(job: Job): Promise<void>;
   takeStep(): Promise<"running" | "waiting" | "completed">;
   stopJob(): Promise<void>;
-  retry(event: Event): Promise<void>;
+  /** Returns its warnings. */
+  retry(event: Event): Promise<readonly string[] | undefined>;
   erase(event: Event): Promise<void>;
   /** Runs a worker's tasks for expired leases and for the maximum age. */
   expire(): Promise<void>;
@@ -159,15 +170,35 @@ export async function createRealSubscription(
       ? createWebhook(db, store, key, clock)
       : createPullClient(db, store, { key, uid, ordered, isolatedTurnAt: 0 });
   let job = BigInt(created.catchUp?.recovery ?? 0);
+  const current = async () => (await findSubscription(db, ref))!;
+  const update: RealSubscription["update"] = (changes) =>
+    withQueue(db, key, (locked) => updateSubscription(locked, changes));
+
+  function rangeOf({ mode, type, cancelled }: Job): RecoveryRange {
+    assert(mode !== "CATCH_UP");
+    const offsets = Object.fromEntries(
+      log.map(({ records }, partition) => [partition, String(records.length)]),
+    );
+    return {
+      mode,
+      filter: type === undefined ? "" : `type = "${type}"`,
+      since: cancelled ? BigInt(cancelled.since) * 1_000n : since,
+      until: cancelled ? BigInt(cancelled.until) * 1_000n : null,
+      byFailureTime: cancelled !== undefined,
+      ...(mode === "CANCEL" && { logEnds: { group: GROUP, topic, offsets } }),
+    };
+  }
 
   return {
     id: topic,
     key,
     receiver,
+    warnings: await checkCreation(db, values, history.length === 0 ? undefined : since),
+    checkUpdate: (changes) => current().then((before) => checkUpdate(db, before, { ...before, ...changes })),
+    update,
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
     wait: (hours) => clock.advance(hours * HOUR),
-    setDelay: (hours) =>
-      withQueue(db, key, (locked) => updateSubscription(locked, { delayMs: Math.round(hours * HOUR) })),
+    setDelay: (hours) => update({ delayMs: Math.round(hours * HOUR) }),
     async count() {
       const { backlog, scheduled } = (await getSubscription(db, ref))!;
       return { backlog, scheduled };
@@ -176,19 +207,12 @@ export async function createRealSubscription(
     resume: () => withQueue(db, key, resumeSubscription),
     accept,
     store: (partition, count) => storeEvents(partition, count, receiver),
-    async startJob({ mode, type }) {
-      assert(mode !== "CATCH_UP");
-      const offsets = Object.fromEntries(
-        log.map(({ records }, partition) => [partition, String(records.length)]),
-      );
-      const range = {
-        mode,
-        filter: type === undefined ? "" : `type = "${type}"`,
-        since,
-        until: null,
-        byFailureTime: false,
-        ...(mode === "CANCEL" && { logEnds: { group: GROUP, topic, offsets } }),
-      };
+    async plan(planned) {
+      return (await planRecovery(db, store, await current(), rangeOf(planned), { endsAt: Infinity }))
+        .warnings;
+    },
+    async startJob(next) {
+      const range = rangeOf(next);
       const started = await withQueue(db, key, (locked) => startRecovery(locked, range, "alice", 1));
       assert(typeof started === "object" && started.isNew);
       job = started.recovery.id;
@@ -203,7 +227,11 @@ export async function createRealSubscription(
     stopJob: () => cancelRecovery(db, job),
     async retry({ id }) {
       const delivery = (await rows()).find((row) => row.event_id === id);
-      if (delivery) await withQueue(db, key, (locked) => retryDelivery(locked, BigInt(delivery.id)));
+      if (delivery === undefined) return undefined;
+      return withQueue(db, key, async (locked) => {
+        await retryDelivery(locked, BigInt(delivery.id));
+        return warnOfRetry(locked, BigInt(delivery.id));
+      });
     },
     async erase({ id, key: partition }) {
       const stored = log[partition]!.records.find(({ event }) => event.id === id)!;
