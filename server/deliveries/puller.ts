@@ -1,5 +1,6 @@
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
+import { isQueryTimeout } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { type Demand } from "#postgres/deliveries/pull/choose.ts";
@@ -75,6 +76,14 @@ export function pullCapacityReached(): ConnectError {
   return toConnectError({ code: Code.Unavailable, reason: "PULL_CAPACITY", message, retryAfterMs: 1_000 });
 }
 
+/** The statements of pull clients are short, so one that times out has almost always waited for the queue lock. */
+function explainTimeout(error: unknown): never {
+  if (!isQueryTimeout(error)) throw error;
+  const message =
+    "Timed out waiting for the subscription's queue, which is busy with other work. Retry later.";
+  throw toConnectError({ code: Code.Unavailable, reason: "QUEUE_BUSY", message, retryAfterMs: 1_000 }, error);
+}
+
 export function createPuller({
   database,
   store,
@@ -91,7 +100,7 @@ export function createPuller({
     context: HandlerContext,
     work: (queue: PullQueue) => Promise<T>,
   ): Promise<T> {
-    return withPermit(context, () => usePullQueue(ref, work));
+    return withPermit(context, () => usePullQueue(ref, work).catch(explainTimeout));
   }
 
   function wake({ key }: PullQueue): void {

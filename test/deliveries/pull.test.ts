@@ -1,12 +1,16 @@
 import { getOption } from "@bufbuild/protobuf";
+import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
 import { scope } from "#gen/weir/v1/options_pb.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { lockNamedQueue } from "#postgres/subscriptions/queue.ts";
 
 import { AttemptOutcome } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { queryOnce } from "../faults/query.ts";
+import { openDatabase } from "../postgres/fixture.ts";
 import { startConsuming } from "../sdk/consuming.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { createCaller } from "../telemetry/caller.ts";
@@ -15,7 +19,8 @@ import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscripti
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  // One test waits for this timeout.
+  fixture = await startDeliveryFixture({ env: { WEIR_ADMIN_STATEMENT_TIMEOUT: "5s" } });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 
@@ -79,6 +84,23 @@ describe("a pull subscription", () => {
     const answer = await fixture.clients.deliveries.pullDeliveries(request).catch(weirErrorOf);
     expect(answer).toMatchObject(state === "paused" ? { expiredAckIds: [] } : { reason: "RESTORE_HOLD" });
     expect((await queue.delivery("a")).state).toBe(DeliveryState.DELIVERED);
+  });
+
+  it("tells clients to retry a pull or an acknowledgement that cannot get its queue in time", async () => {
+    const { deliveries } = fixture.clients;
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    const request = leases(queue, await pull(queue));
+    await using db = openDatabase(fixture.weir.databaseUrl, { statementTimeoutMs: 30_000 });
+    const errors = await transaction(db, async (tx) => {
+      await lockNamedQueue(tx, { id: queue.name.split("/")[1]!, restriction: { tenant: undefined } });
+      const calls = [pull(queue), deliveries.ackDeliveries(request), deliveries.extendLeases(request)];
+      return Promise.all(calls.map((call) => call.catch(weirErrorOf)));
+    });
+    // Every release of the SDKs retries an error that names a delay.
+    for (const error of errors)
+      expect(error).toMatchObject({ code: Code.Unavailable, reason: "QUEUE_BUSY", retryAfterMs: 1_000 });
+    expect((await deliveries.ackDeliveries(request)).expiredAckIds).toEqual([]);
   });
 
   it("tells a client that only waits of a due delivery, and leases nothing", async () => {

@@ -2327,6 +2327,8 @@ export const DeliveryService: GenService<{
    * For this method and the five that follow, the scope deliveries.pull:ID is enough for the operator's subscriptions/ID.
    *
    * Errors: FAILED_PRECONDITION (WRONG_DESTINATION) for a webhook; UNAVAILABLE (PULL_CAPACITY) if too many calls wait.
+   * This method and the five that follow fail with UNAVAILABLE (QUEUE_BUSY) and RetryInfo if they cannot get the
+   * subscription's queue in time.
    *
    * @generated from rpc weir.v1.DeliveryService.PullDeliveries
    */
