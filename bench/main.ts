@@ -4,6 +4,7 @@
 /** Each benchmark's `run` receives the arguments that follow its name. */
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
   cancel: () => import("./deliveries/cancel.ts"),
+  "catch-up": () => import("./deliveries/catch-up.ts"),
   chain: () => import("./search/chain.ts"),
   consume: () => import("./deliveries/consume.ts"),
   deliver: () => import("./deliveries/run.ts"),

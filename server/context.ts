@@ -18,6 +18,7 @@ import { loadSources } from "#postgres/sources/sources.ts";
 import { findOwnLimits } from "#postgres/tenants/tenants.ts";
 import { findTokens } from "#postgres/tenants/tokens.ts";
 import { findViewerKeys } from "#postgres/tenants/viewer-keys.ts";
+import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { type Config } from "#runtime/config.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
@@ -87,6 +88,8 @@ export interface ServerContext extends ServerProcess {
   readonly progressDatabase: Database;
   /** The pool of the admin services, on the primary. */
   readonly adminDatabase: Database;
+  /** The same connections, with the planner settings that statements on deliveries need. */
+  readonly queueDatabase: Database;
   /** Undefined if PostgreSQL keeps the events. */
   readonly clusterHealth: StoreProvider["clusterHealth"];
   readonly findIndexProblem: StoreProvider["findIndexProblem"];
@@ -135,7 +138,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     eventLog.createProducer({ ...config.producer, topics: [eventsTopic], telemetry }),
   );
 
-  // The planner counts every branch of a subscription's condition for every row, and would compile a query that is cheap.
+  // Compiling a statement would take longer than running it.
   const adminDatabase = openPool(pooled, "admin", { settings: { jit: "off" } });
   const readDatabase = openPool(pooled, "read", READING);
   const progressDatabase = openPool(pooled, "progress", READING);
@@ -167,6 +170,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     readDatabase,
     progressDatabase,
     adminDatabase,
+    queueDatabase: budget.open("admin", { settings: QUEUE_SETTINGS }),
     clusterHealth,
     findIndexProblem,
     storeOn,

@@ -29,7 +29,7 @@ import {
 } from "../schema/tables/deliveries.ts";
 import { extendByHolds, findHold } from "../restores/hold.ts";
 import { IS, IS_LEASE_EXPIRED } from "../schema/delivery-states.ts";
-import { isInBacklogSince } from "../subscriptions/backlog.ts";
+import { IS_UNFINISHED, isInBacklogSince, OWN_START } from "../subscriptions/backlog.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { expire } from "./expiry.ts";
@@ -52,26 +52,37 @@ export interface DeliveryRetention {
 const BATCH = 1_000;
 const RETENTION_PAGE = 5_000;
 
-/** SQL: an unfinished delivery, in the form that delivery_state_idx serves. */
-export const IS_UNFINISHED: SQL = inArray(deliveries.state, ["PENDING", "RETRYING"]);
+/** Some of a subscription's deliveries, and the order of the index that finds them. */
+interface Search {
+  readonly condition?: SQL | undefined;
+  readonly order: SQL;
+}
+
+const inBacklogIndex = (condition: string): Search => ({
+  condition: sql.raw(condition),
+  order: sql.raw(OWN_START),
+});
+const UNFINISHED = inBacklogIndex(IS_UNFINISHED);
+const ALL: Search = { order: sql`${deliveries.state}, ${deliveries.createdAt}` };
 
 /** Records expired pull leases, even if nobody pulls any more. */
 export async function expirePullLeases(db: Database, store: EventSource, signal: AbortSignal): Promise<void> {
   const found = await orm(db.pool)
-    .selectDistinct({ key: deliveries.subscription })
+    .selectDistinctOn([deliveries.subscription], { key: deliveries.subscription })
     .from(deliveries)
-    .where(sql.raw(IS_LEASE_EXPIRED));
+    .where(sql.raw(IS_LEASE_EXPIRED))
+    .orderBy(deliveries.subscription, deliveries.dueAt);
   await drain(db, found, (locked) => expireLeases(locked, store), signal);
 }
 
 /** Cancels the unfinished deliveries of deleted subscriptions. */
 export async function cancelDeleted(db: Database, signal: AbortSignal): Promise<void> {
-  const found = await subscriptionsWith(db, IS_UNFINISHED, isNotNull(subscriptions.deletedAt));
+  const found = await subscriptionsWith(db, UNFINISHED, isNotNull(subscriptions.deletedAt));
   await drain(db, found, cancelBatch, signal);
 }
 
 async function cancelBatch(locked: LockedQueue): Promise<number> {
-  const unfinished = await selectBatch(locked, IS_UNFINISHED);
+  const unfinished = await selectBatch(locked, UNFINISHED);
   return finish(locked, unfinished, { state: "CANCELLED", failureReason: "SUBSCRIPTION_DELETED" });
 }
 
@@ -89,16 +100,16 @@ async function removeBatch(locked: LockedQueue): Promise<number> {
     .set({ epoch: locked.queue.epoch + 1n })
     .where(eq(queues.id, subscription.key));
   // Cancelling comes first, because the delivery topics report it.
-  if ((await cancelBatch(locked)) === BATCH || (await purge(locked)) === BATCH) return BATCH;
+  if ((await cancelBatch(locked)) === BATCH || (await purge(locked, ALL)) === BATCH) return BATCH;
   await orm(tx).delete(attemptCounts).where(eq(attemptCounts.subscription, subscription.key));
   return removeSubscription(locked);
 }
 
 /** Cancels tenants' unfinished deliveries of event types that are no longer public. */
 export async function cancelPrivate(db: Database, signal: AbortSignal): Promise<void> {
-  const isHidden = and(IS_UNFINISHED, sql.raw(IS_PRIVATE))!;
+  const hidden = inBacklogIndex(`${IS_UNFINISHED} and ${IS_PRIVATE}`);
   const cancel = async (locked: LockedQueue): Promise<number> =>
-    finish(locked, await selectBatch(locked, isHidden), TYPE_NOT_PUBLIC);
+    finish(locked, await selectBatch(locked, hidden), TYPE_NOT_PUBLIC);
   await drain(db, await queuesWithPrivateTypes(db), cancel, signal);
 }
 
@@ -126,21 +137,25 @@ export async function applyRetention(
     .limit(1);
   const inPage = and(gt(subscriptions.key, after), last && lte(subscriptions.key, last.key));
   const cutoff = `now() - ${await extendByHolds(db, retention.expiryMs)} * interval '1 ms'`;
-  const isExpired = sql.raw(`${isInBacklogSince(cutoff)} and queued_at < ${cutoff} and not ${IS.leased}`);
+  const expired = inBacklogIndex(
+    `${isInBacklogSince(cutoff)} and queued_at < ${cutoff} and not ${IS.leased}`,
+  );
   const expireBatch = async (locked: LockedQueue): Promise<number> =>
-    expire(locked, store, await selectBatch(locked, isExpired));
-  await drain(db, await subscriptionsWith(db, isExpired, inPage), expireBatch, signal);
+    expire(locked, store, await selectBatch(locked, expired));
+  await drain(db, await subscriptionsWith(db, expired, inPage), expireBatch, signal);
 
-  for (const isOld of [
-    olderThan(["DELIVERED", "COALESCED"], retention.deliveredMs),
-    olderThan(["FAILED", "CANCELLED"], retention.failedMs),
+  for (const old of [
+    olderThan("DELIVERED", retention.deliveredMs),
+    olderThan("COALESCED", retention.deliveredMs),
+    olderThan("FAILED", retention.failedMs),
+    olderThan("CANCELLED", retention.failedMs),
   ])
-    await drain(db, await subscriptionsWith(db, isOld, inPage), (locked) => purge(locked, isOld), signal);
+    await drain(db, await subscriptionsWith(db, old, inPage), (locked) => purge(locked, old), signal);
 
   const unused = await orm(db.pool)
     .select({ key: subscriptions.key })
     .from(subscriptions)
-    .where(and(isNotNull(subscriptions.deletedAt), notExists(deliveriesOfSubscription(db))));
+    .where(and(isNotNull(subscriptions.deletedAt), notExists(deliveriesOfSubscription(db, ALL))));
   await drain(db, unused, removeSubscription, signal);
   await orm(db.pool)
     .delete(deliveryWorkers)
@@ -149,35 +164,38 @@ export async function applyRetention(
 }
 
 /** No delivery ends before its creation, so the condition on created_at changes nothing but lets the index serve. */
-function olderThan(states: DeliveryState[], ms: number): SQL {
+function olderThan(state: DeliveryState, ms: number): Search {
   const cutoff = sql`now() - ${ms} * interval '1 ms'`;
-  return and(
-    inArray(deliveries.state, states),
+  const condition = and(
+    eq(deliveries.state, state),
     lt(deliveries.createdAt, cutoff),
     lt(deliveries.finishedAt, cutoff),
-  )!;
+  );
+  return { ...ALL, condition };
 }
 
-function deliveriesOfSubscription(db: Database, condition?: SQL) {
+function deliveriesOfSubscription(db: Database, { condition, order }: Search) {
   // OFFSET keeps the planner from turning the lookup for each subscription into a join that reads every delivery.
   return sql`(${orm(db.pool)
     .select({ id: deliveries.id })
     .from(deliveries)
-    .where(and(eq(deliveries.subscription, subscriptions.key), condition))} offset 0)`;
+    .where(and(eq(deliveries.subscription, subscriptions.key), condition))
+    .orderBy(order)} offset 0)`;
 }
 
-function subscriptionsWith(db: Database, delivery: SQL, subscription?: SQL) {
+function subscriptionsWith(db: Database, search: Search, subscription?: SQL) {
   return orm(db.pool)
     .select({ key: subscriptions.key })
     .from(subscriptions)
-    .where(and(subscription, exists(deliveriesOfSubscription(db, delivery))));
+    .where(and(subscription, exists(deliveriesOfSubscription(db, search))));
 }
 
-function selectBatch({ tx, subscription }: LockedQueue, condition?: SQL) {
+function selectBatch({ tx, subscription }: LockedQueue, { condition, order }: Search) {
   return orm(tx)
     .select({ ...QUEUED_DELIVERY, storedAt: deliveries.storedAt })
     .from(deliveries)
     .where(and(eq(deliveries.subscription, subscription.key), condition))
+    .orderBy(order)
     .limit(BATCH);
 }
 
@@ -196,8 +214,8 @@ async function drain(
 }
 
 /** A trigger records those that did not succeed in delivery.unsuccessful. */
-async function purge(locked: LockedQueue, isOld?: SQL): Promise<number> {
-  const old = await selectBatch(locked, isOld);
+async function purge(locked: LockedQueue, search: Search): Promise<number> {
+  const old = await selectBatch(locked, search);
   if (old.length === 0) return 0;
   const ids = old.map(({ id }) => id);
   const newest = old.reduce((latest, { storedAt }) => (storedAt > latest ? storedAt : latest), 0n);

@@ -50,13 +50,14 @@ select old.id from (
   (select id from delivery.delivery
     where subscription = key and finished_at is null and age_from < cutoff and not ${IS.leased} order by age_from)
   union all
-  (select id from delivery.delivery
-    where subscription = key and state in ('PENDING', 'RETRYING') and age_from is null and not ${IS.leased}
-      and created_at >= case when has_changed then '-infinity' else cutoff - span end and created_at < cutoff)
+  (select id from unnest(array['PENDING', 'RETRYING']) as wanted, lateral (
+    select id from delivery.delivery where subscription = key and state = wanted and age_from is null and not ${IS.leased}
+      and created_at >= case when has_changed then '-infinity' else cutoff - span end and created_at < cutoff
+    order by created_at) as in_state)
   union all
   (select id from delivery.delivery
     where ordered and has_changed and subscription = key and ${IS.waiting} and due_at > statement_timestamp()
-      and ${AGE_START} between cutoff and due_at - max_age)
+      and ${AGE_START} between cutoff and due_at - max_age order by due_at)
   limit ${BATCH}
 ) as old`;
 

@@ -1,5 +1,6 @@
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
+import { leasesOf } from "../schema/delivery-lookups.ts";
 import { CHANGE, IS, IS_DUE } from "../schema/delivery-states.ts";
 import { FIRST_OF_KEY } from "../subscriptions/backlog.ts";
 import { type QueuePosition } from "./position.ts";
@@ -19,8 +20,7 @@ export const IS_BLOCKED = `(delivery.order_key is not null and (
     where other.subscription = delivery.subscription and other.order_key = delivery.order_key and other.finished_at is null
     order by other.position limit 1)
   or (delivery.subscription, delivery.order_key) in (
-    select subscription, order_key from delivery.delivery
-    where subscription = any((select $1::int4[])::int4[]) and ${IS.leased} and order_key is not null)))`;
+    select subscription, order_key from ${leasesOf("any((select $1::int4[])::int4[])")} where order_key is not null)))`;
 
 /** SQL: the id of the first unfinished delivery of the same order key, if the row `delivery` waits behind it. Otherwise null. */
 export const FIRST_AHEAD: string = `case when delivery.order_key is not null and delivery.finished_at is null then (

@@ -9,6 +9,7 @@ import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { readVisibility } from "../event-types/public-types.ts";
+import { ITS_SUBSCRIPTION } from "../schema/delivery-lookups.ts";
 import { attempts, deliveries, purged, subscriptions } from "../schema/tables/deliveries.ts";
 import { keptEvents } from "../schema/tables/retention.ts";
 import {
@@ -177,7 +178,7 @@ export async function findDeliveryOf(
   const condition = and(
     eq(deliveries.occurredAt, event.time),
     eq(deliveries.eventHash, eventHash(event)),
-    eq(deliveries.subscription, subscription),
+    eq(subscriptions.key, subscription),
     allowedBy(restriction),
     shownBy(restriction),
   );
@@ -224,7 +225,7 @@ async function selectViews(
   const rows = await ormRead(db, signal)
     .select(VIEW_FIELDS)
     .from(deliveries)
-    .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
+    .innerJoin(subscriptions, sql.raw(ITS_SUBSCRIPTION))
     .where(condition)
     .orderBy(...order)
     .limit(limit);

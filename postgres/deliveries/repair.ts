@@ -2,13 +2,13 @@ import { CANCELLED } from "#core/deliveries/delivery.ts";
 
 import { and, eq, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
-import { CHANGE, IS } from "../schema/delivery-states.ts";
+import { CHANGE, IS, unindexed } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY, requeue } from "./transitions.ts";
 
-const NAMED = "array(select id from delivery.delivery where id = $1 and subscription = $2)";
+const NAMED = `array(select id from delivery.delivery where id = $1 and ${unindexed("subscription = $2")})`;
 
 /** Queues a finished delivery again, or makes a waiting one due now, even if it is scheduled. Returns false if it is a tenant's, of a private type. */
 export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<boolean> {
@@ -26,7 +26,7 @@ export async function cancelDelivery(locked: LockedQueue, id: bigint): Promise<v
   const found = await orm(locked.tx)
     .select(QUEUED_DELIVERY)
     .from(deliveries)
-    .where(and(eq(deliveries.id, id), eq(deliveries.subscription, locked.subscription.key)));
+    .where(and(eq(deliveries.id, id), sql.raw(unindexed(`subscription = ${locked.subscription.key}`))));
   await finish(locked, found, CANCELLED);
 }
 

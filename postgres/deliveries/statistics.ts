@@ -9,6 +9,7 @@ import { RECENT_FAILURES_SINCE } from "../subscriptions/condition.ts";
 import { countLate } from "../subscriptions/lateness.ts";
 import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
 import { WORKERS } from "./workers.ts";
+import { firstDueOf } from "../schema/delivery-lookups.ts";
 
 /** Totals over the operator's own subscriptions in one state. */
 export interface StateStatistics {
@@ -38,7 +39,7 @@ export interface SubscriptionStatistics {
 const OWN_SUBSCRIPTIONS = `
 own as materialized (
   select key, state, ordered,
-    (select true from delivery.delivery where subscription = key and due_at is not null limit 1) as is_busy,
+    ${firstDueOf("key")} is not null as is_busy,
     (select circuit ->> 'state' <> 'CLOSED' from delivery.queue where subscription = key) as is_open,
     (select true from delivery.failure_summary where subscription = key) as has_failed
   from delivery.subscription where tenant is null and deleted_at is null
@@ -61,7 +62,7 @@ select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coale
     select count(*)::int4 from (
       select from own, lateral (
         select from delivery.delivery
-        where subscription = key and state = 'FAILED' and finished_at > ${RECENT_FAILURES_SINCE} offset 0
+        where subscription = key and state = 'FAILED' and finished_at > ${RECENT_FAILURES_SINCE} order by finished_at
       ) as recent
       where has_failed and own.state = wanted limit ${MAX_COUNTED_DELIVERIES}
     ) as counted

@@ -2,13 +2,13 @@ import { EVENT_ERASED } from "#core/deliveries/delivery.ts";
 import { type FullKey } from "#core/store/writer.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
-import { and, inArray, isNull } from "../db/drizzle.ts";
+import { and, inArray, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { eventHash } from "../schema/keys.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY } from "../deliveries/transitions.ts";
-import { CHANGE } from "../schema/delivery-states.ts";
+import { CHANGE, unindexed } from "../schema/delivery-states.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 
@@ -27,7 +27,7 @@ with marked as (${CHANGE.erase("$1::int8[]")}), attempts as (
   update delivery.failure_summary set last_error = null
   where subscription = $2 and $3 and last_error_at in (select time from attempts)
 )
-select count(*)::int as failed from delivery.delivery where id = any($1::int8[]) and state = 'FAILED'`;
+select count(*)::int as failed from delivery.delivery where id = any($1::int8[]) and ${unindexed("state = 'FAILED'")}`;
 
 /**
  * Cancels the waiting and failed deliveries of these events, and removes from all their deliveries what was derived from the
@@ -57,7 +57,7 @@ async function clear(locked: LockedQueue, ids: readonly bigint[]): Promise<numbe
   const unfinished = await orm(tx)
     .select(QUEUED_DELIVERY)
     .from(deliveries)
-    .where(and(inArray(deliveries.id, ids), isNull(deliveries.finishedAt)));
+    .where(and(inArray(deliveries.id, ids), sql.raw(unindexed("finished_at is null"))));
   const cancelled = await finish(locked, unfinished, EVENT_ERASED);
   const isPull = subscription.destination.kind === "pull";
   const { rows } = await tx.query<{ failed: number }>({

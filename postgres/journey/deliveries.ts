@@ -4,6 +4,7 @@ import { type EventIdentity } from "#core/event-name.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { ITS_SUBSCRIPTION } from "../schema/delivery-lookups.ts";
 import { eventHash } from "../schema/keys.ts";
 import { type DeliveryView, readAttempts, toView, VIEW_FIELDS } from "../deliveries/read.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
@@ -41,7 +42,7 @@ export async function deliveriesOf(
   const rows = await ormRead(db, signal)
     .select({ ...VIEW_FIELDS, fannedOut })
     .from(deliveries)
-    .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
+    .innerJoin(subscriptions, sql.raw(ITS_SUBSCRIPTION))
     .where(
       and(
         eq(deliveries.occurredAt, event.time),

@@ -6,6 +6,7 @@ import { isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
+import { isDeliveryOf } from "../schema/delivery-lookups.ts";
 import { eventHash } from "../schema/keys.ts";
 import { type RecoveryRow } from "./store.ts";
 
@@ -29,7 +30,7 @@ export interface Recoverable {
 const DELIVERIES = `
 select nth::int, id, state from unnest($2::timestamptz[], $3::uuid[]) with ordinality as wanted (time, hash, nth)
 left join lateral (
-  select id, state from delivery.delivery where occurred_at = wanted.time and event_hash = hash and subscription = $1 limit 1
+  select id, state from delivery.delivery where ${isDeliveryOf("wanted.time", "hash", "$1")} limit 1
 ) as found on true
 where id is null or $4 and state in ('DELIVERED', 'FAILED') order by nth`;
 

@@ -9,6 +9,7 @@ import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { ITS_SUBSCRIPTION } from "../schema/delivery-lookups.ts";
 import { eventHash } from "../schema/keys.ts";
 
 // A kept event is a copy of an expired event that a delivery still needs. Only deliveries and journeys read it.
@@ -153,7 +154,7 @@ with page as materialized (
 ), released as (
   delete from delivery.held_event as kept using page
   where (kept.event_hash, kept.occurred_at) = (page.event_hash, page.occurred_at) and not exists (
-    select from delivery.delivery join delivery.subscription on key = subscription
+    select from delivery.delivery join delivery.subscription on ${ITS_SUBSCRIPTION}
     where (delivery.occurred_at, delivery.event_hash) = (page.occurred_at, page.event_hash) and deleted_at is null offset 0)
 )
 select event_hash, ${microsSql("occurred_at")} as micros from page order by event_hash desc, occurred_at desc limit 1`;

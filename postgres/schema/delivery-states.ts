@@ -1,4 +1,5 @@
 import { CANCELLED, EVENT_ERASED } from "#core/deliveries/delivery.ts";
+import { isListedIn } from "./delivery-lookups.ts";
 
 // The states of a row of delivery.delivery, and every statement that changes one. docs/internals/decisions/delivery.md
 // draws them. Users see the column `state`, which says how a delivery has fared. These say where it is in its queue.
@@ -22,15 +23,12 @@ export const IS = {
 export const IS_DUE: string = `(${IS.waiting} and due_at <= statement_timestamp())`;
 
 /** SQL: a leased delivery whose lease has run out. */
-export const IS_LEASE_EXPIRED: string = `(${IS.leased} and due_at <= statement_timestamp())`;
+export const IS_LEASE_EXPIRED: string = `(${IS.leased} and ${unindexed("due_at <= statement_timestamp()")})`;
 
 /** SQL: when a delivery's age starts. Weir 0.6 and earlier wrote `age_from` only if there was a maximum age. */
 export const AGE_START = "coalesce(age_from, created_at)";
 
-/**
- * Hides a condition from the planner, which then finds the rows by their ids. Statistics from a quiet moment say that
- * hardly any delivery is unfinished, and it would otherwise prefer to read an index of all the unfinished ones.
- */
+/** Hides a condition from the planner, so that it cannot choose an index for it. */
 export function unindexed(condition: string): string {
   return `case when ${condition} then true else false end`;
 }
@@ -108,8 +106,9 @@ export const CHANGE = {
 
   /** Notes until when deliveries waited behind scheduled ones. Each of `rows` has an id and a past time. */
   inheritSchedule: (rows: string): string => `
-    update delivery.delivery set not_before = waited.time from ${rows} as waited (id, time)
-    where delivery.id = waited.id and ${unindexed("greatest(created_at, not_before) < waited.time")}`,
+    with waited (id, time) as materialized (select * from ${rows} as given)
+    update delivery.delivery set not_before = waited.time from waited
+    where ${isListedIn("waited")} and ${unindexed("greatest(created_at, not_before) < waited.time")}`,
 
   beginCancelling: (ids: string): string =>
     update(ids, IS.leased, `failure_reason = '${CANCELLED.failureReason}', cancelled_at = clock_timestamp()`),
@@ -124,14 +123,14 @@ export const CHANGE = {
    * cancellation, an expiry or an undo, because the receiver has the event.
    */
   applyTransitions: (rows: string): string => `
+    with new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start, suspicion)
+      as materialized (select * from ${rows} as given)
     update delivery.delivery
     set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
       suspicion = case when new.delay_ms is not null then new.suspicion end,
       due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
       finished_at = case when new.delay_ms is null then clock_timestamp() end
-    from ${rows}
-      as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start, suspicion)
-    where delivery.id = new.id and ${unindexed(`
+    from new where ${isListedIn("new")} and ${unindexed(`
       delivery.position = new.position and delivery.attempt_count = new.old_attempt_count
       and (delivery.queued_at = new.queued_at) is not false
       and (delivery.schedule_start = new.schedule_start or new.state = 'DELIVERED')
@@ -141,7 +140,7 @@ export const CHANGE = {
   requeue: (ids: string, condition: string): string => `
     with new as materialized (select id, nextval('delivery.position') as position from unnest(${ids}) as id)
     update delivery.delivery set ${REOPEN}, position = new.position, queued_at = now(), age_from = ${notEarly("now()")}
-    from new where delivery.id = new.id and ${MAY_REOPEN} and ${condition}`,
+    from new where ${isListedIn("new")} and ${unindexed(`${MAY_REOPEN} and ${condition}`)}`,
 
   /** Like `requeue`, but each keeps its age, and its place among those of its order key. */
   reinstate: (ids: string, condition: string): string =>

@@ -25,10 +25,10 @@ const KEY_NOT_BEFORE = `case when delivery.order_key is not null then (select fi
 export const SCHEDULED_UNTIL: string = `case when delivery.finished_at is null
   then nullif(greatest(delivery.not_before, ${KEY_NOT_BEFORE}, statement_timestamp()), statement_timestamp()) end`;
 
-// These two have the form that delivery_backlog_idx serves. A delivery's own start is when it joins the backlog, unless its key
-// holds it back.
-const IS_UNFINISHED = "num_nulls(delivery.finished_at) = 1";
-const OWN_START = "greatest(delivery.created_at, delivery.not_before)";
+/** SQL: a delivery is unfinished, in the form that delivery_backlog_idx serves. */
+export const IS_UNFINISHED = "num_nulls(delivery.finished_at) = 1";
+/** SQL: when a delivery joins the backlog, unless its key holds it back. It is the order of delivery_backlog_idx. */
+export const OWN_START = "greatest(delivery.created_at, delivery.not_before)";
 
 /** SQL: the first unfinished delivery of this one's order key is not scheduled beyond `time`. True if it has no order key. */
 export function isKeyFreeSince(time: string): string {

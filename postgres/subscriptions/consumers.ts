@@ -3,7 +3,7 @@ import { CLI_CONSUMER, CONSUMER_TIMEOUT_MS, MAX_CONSUMERS } from "#core/subscrip
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction } from "../db/tx.ts";
-import { IS } from "../schema/delivery-states.ts";
+import { firstDueOf, leasesOf } from "../schema/delivery-lookups.ts";
 
 // The programs that pull a subscription. A consumer is live until it says that it stops, or goes silent. A silent one that has a
 // name has vanished, and is remembered until another takes its place.
@@ -74,10 +74,10 @@ export const HAS_CONSUMER: string = `(exists (select from ${CONSUMERS} and not $
 /** SQL: when a vanished consumer of the row `subscription` was last seen. */
 export const VANISHED_AT: string = `(select max(last_seen_at) from ${CONSUMERS} and has_vanished)`;
 
-const LIVE_LEASES = `delivery.delivery where delivery.subscription = subscription.key and ${IS.leased} and due_at > now()`;
+const LIVE_LEASES = `${leasesOf("subscription.key")} where due_at > now()`;
 
 /** SQL: a delivery of the row `subscription` has a lease that has not expired. */
-export const HAS_LIVE_LEASE: string = `(select max(due_at) from ${LIVE_LEASES}) is not null`;
+export const HAS_LIVE_LEASE: string = `exists (select from ${LIVE_LEASES})`;
 
 /**
  * SQL: a vanished consumer of the row `subscription` may only be busy, because a lease from before it vanished is still live.
@@ -124,8 +124,7 @@ const MAY_BE_MANUAL = `${nameOf("other")} in ('', '${CLI_CONSUMER}') and not ${H
 /** If a new version crashes during a deployment, and the old one stops ten seconds later, that is no replacement. */
 const HAS_CARRIED_ON = `other.last_seen_at > greatest(consumer.last_seen_at, other.first_seen_at) + ${TIMEOUT}`;
 
-const HAS_LEFT_WORK = `(
-  select min(due_at) < other.first_seen_at from delivery.delivery where delivery.subscription = other.subscription) is true`;
+const HAS_LEFT_WORK = `(${firstDueOf("other.subscription")} < other.first_seen_at) is true`;
 
 /** The next run of a short job has taken all that was due, unlike a look at a few events. Or it has vanished in its turn. */
 const WAS_NEXT_RUN = `other.first_seen_at > consumer.last_seen_at

@@ -1,6 +1,7 @@
 import { and, type SQL, sql } from "../db/drizzle.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
+import { firstDueOf } from "../schema/delivery-lookups.ts";
 
 // Workers announce the ids of their WEIR_SECRET_KEYS, and encrypted secrets start with the id of their key. So who cannot
 // sign what follows from the tables, and no state has to be cleared when a setting is corrected.
@@ -30,8 +31,7 @@ const LAST_SUCCESS =
   "(select last_success_at from delivery.queue where queue.subscription = subscription.key)";
 
 // An idle webhook is left out, or one wrong setting would make every webhook a failing one.
-const HAD_WORK = `(${LAST_SUCCESS} > started_at
-  or (select true from delivery.delivery where delivery.subscription = subscription.key and due_at is not null limit 1))`;
+const HAD_WORK = `(${LAST_SUCCESS} > started_at or ${firstDueOf("subscription.key")} is not null)`;
 
 /** SQL: the active row `subscription` has had deliveries to send since the worker of a row of {@link MISSING_KEYS} started. */
 const IS_UNSIGNABLE = `${KEY_ID} = key_id and ${HAS_SECRETS} and subscription.state = 'ACTIVE' and ${HAD_WORK}`;

@@ -7,13 +7,14 @@ import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { isNamed, type SubscriptionRef } from "./restriction.ts";
 
 /**
- * Planner settings for pools that work on queues. A backlog grows faster than statistics are refreshed, and a plan that
- * sorts or scans it to find its first rows would slow down with every waiting delivery.
+ * Planner settings for pools that work on queues. With them, a statement's ORDER BY decides which index it takes, whatever the
+ * statistics say. See docs/internals/decisions/delivery-plans.md.
  */
 export const QUEUE_SETTINGS: Readonly<Record<string, string>> = {
   enable_seqscan: "off",
   enable_bitmapscan: "off",
   enable_sort: "off",
+  enable_incremental_sort: "off",
   jit: "off",
 };
 
@@ -122,5 +123,5 @@ export async function retryAllNow(
 
 /** Whether the subscription with this key has a delivery that waits for the time of its retry. */
 export async function hasWaitingRetries(db: Database, key: number): Promise<boolean> {
-  return (await db.pool.query(`${retriesAfter("now()")} limit 1`, [key])).rowCount === 1;
+  return (await db.pool.query(`${retriesAfter("now()")} order by due_at limit 1`, [key])).rowCount === 1;
 }

@@ -277,8 +277,9 @@ async function selectViews(
   if (size === 0) return [];
   const countLimit = Math.floor(maxCounted / size);
   const lateLimit = Math.max(100, Math.floor(countLimit / LATE_COUNT_COST));
-  const countIn = (states: SQL) => sql<number>`(select count(*)::int4 from (
-    select from delivery.delivery where subscription = ${subscriptions.key} and ${states} limit ${countLimit}) as counted)`;
+  const failed = sql<number>`(select count(*)::int4 from (
+    select from delivery.delivery where subscription = ${subscriptions.key} and ${isFailed(restriction)}
+    order by finished_at limit ${countLimit}) as counted)`;
   const rows = await ormRead(db, signal)
     .select({
       subscription: subscriptions,
@@ -293,7 +294,7 @@ async function selectViews(
       vanishedAt: sql.raw(VANISHED_AT).mapWith(deliveries.createdAt),
       lateness: sql<Lateness | null>`judged.lateness`,
       oldestPending: sql.raw(BACKLOG_SINCE).mapWith(deliveries.createdAt),
-      failed: countIn(isFailed(restriction)),
+      failed,
       lastFailure: lastFailure(restriction).mapWith(deliveries.createdAt),
     })
     .from(subscriptions)

@@ -45,7 +45,7 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
   return { rpcServices: [rpcService(DeliveryService, ["postgresql"], service)], tasks: [task] };
 }
 
-function trackConsumers({ adminDatabase: database, config, log }: ServerContext): {
+function trackConsumers({ queueDatabase: database, config, log }: ServerContext): {
   consumers: ConsumerTracker;
   task: Service;
 } {

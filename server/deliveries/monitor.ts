@@ -3,8 +3,9 @@ import { type Database } from "#postgres/db/pool.ts";
 import { probeWrites } from "#postgres/db/probe.ts";
 import { type DeliveryOverview, readOverview } from "#postgres/deliveries/statistics.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { repeat } from "#runtime/periodic.ts";
-import { type ServerContext } from "../context.ts";
+import { READING, type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
 import { type Finding } from "../status/finding.ts";
 
@@ -15,7 +16,11 @@ const NO_WORKER = `Subscriptions exist, but no worker has the deliver role, so n
 
 /** Reports the state of delivery in gauges and /readyz. It runs in the server, because it must work with no worker. */
 export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
-  const { resources, telemetry, readDatabase: database } = context;
+  const { resources, telemetry, budget } = context;
+  const database = budget.open("read", {
+    readOnly: true,
+    settings: { ...READING.settings, ...QUEUE_SETTINGS },
+  });
   const log = context.log.scope("deliveries");
   // Unknown values are left out rather than reported stale.
   let workers: readonly DeliveryWorker[] | undefined;

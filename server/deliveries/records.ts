@@ -50,7 +50,7 @@ const OVER_BUDGET = "The tenant has used up its allowance, so retries wait until
 
 /** The methods of DeliveryService that show, explain and repair deliveries without a recovery. */
 export function createRecordMethods(
-  { adminDatabase: database, adminLimiter: withPermit, viewerOf }: ServerContext,
+  { queueDatabase: database, adminLimiter: withPermit, viewerOf }: ServerContext,
   store: EventLookup,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   async function find(name: ChildRef, signal?: AbortSignal): Promise<DeliveryView> {

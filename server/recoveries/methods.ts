@@ -65,7 +65,7 @@ export function createRecoveryMethods(
   server: ServerContext,
   store: EventStore<Tx>,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
-  const { adminDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf, persist } = server;
+  const { queueDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf, persist } = server;
   const gateFilter = createFilterGate(server);
 
   /** A cancellation is urgent, so without these it goes ahead for what is stored, and says so. */

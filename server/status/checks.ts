@@ -40,7 +40,7 @@ export function listChecks(
   checkpointAges: CheckpointAges,
   maxListed?: number,
 ): Check[] {
-  const { adminDatabase: database, eventLog, persist } = context;
+  const { adminDatabase: database, queueDatabase, eventLog, persist } = context;
   const storing = {
     ...persist,
     database,
@@ -53,14 +53,14 @@ export function listChecks(
     { name: "restore", isProgress: true, run: () => checkHold(database) },
     { name: "storing", isProgress: true, run: (signal) => checkStoring(storing, signal) },
     { name: "indices", isProgress: true, run: () => checkIndices(database, context.findIndexProblem) },
-    { name: "webhooks", isProgress: true, run: (signal) => checkWebhooks(database, signal) },
+    { name: "webhooks", isProgress: true, run: (signal) => checkWebhooks(queueDatabase, signal) },
     { name: "workers", isProgress: true, run: (signal) => checkWorkers(database, signal) },
     { name: "maintain role", isProgress: true, run: (signal) => checkMaintainRole(database, signal) },
     { name: "tasks", isProgress: true, run: (signal) => checkFaults(database, signal) },
     {
       name: "subscriptions",
       scope: "subscriptions.read",
-      run: (signal) => checkSubscriptions(database, signal, maxListed),
+      run: (signal) => checkSubscriptions(queueDatabase, signal, maxListed),
     },
     {
       name: "catch-ups",
@@ -68,8 +68,8 @@ export function listChecks(
       needsWrites: true,
       run: (signal) => checkCatchUps(database, signal, maxListed),
     },
-    { name: "tenants", scope: "subscriptions.read", run: (signal) => checkTenants(database, signal) },
-    { name: "deliver role", needsWrites: true, run: (signal) => checkDeliverRole(database, signal) },
+    { name: "tenants", scope: "subscriptions.read", run: (signal) => checkTenants(queueDatabase, signal) },
+    { name: "deliver role", needsWrites: true, run: (signal) => checkDeliverRole(queueDatabase, signal) },
     { name: "consumers", needsWrites: true, run: (signal) => checkConsumers(storing, signal) },
     { name: "dead letters", run: () => checkDeadLetters(context) },
     { name: "outboxes", run: () => checkOutboxes(context.outboxes) },

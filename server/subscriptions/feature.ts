@@ -20,7 +20,7 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
       throw toReadError(error) ?? error;
     });
   const service = createSubscriptionService({
-    database: adminDatabase,
+    database: context.queueDatabase,
     withPermit: adminLimiter,
     gateFilter: createFilterGate(context),
     outboundFor: destinations.outboundFor,

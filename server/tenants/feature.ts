@@ -8,6 +8,7 @@ import { createSigningKeyOf } from "./signing-keys.ts";
 export function tenantsFeature(context: ServerContext): FeatureParts {
   const service = createTenantService({
     database: context.adminDatabase,
+    queueDatabase: context.queueDatabase,
     withPermit: context.adminLimiter,
     tokens: context.tenantTokens,
     config: context.config.tenants,

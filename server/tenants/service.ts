@@ -36,6 +36,7 @@ import { generateSecret, NO_TENANT, type TenantTokens } from "./tokens.ts";
 /** Dependencies of TenantService. */
 export interface TenantServiceOptions {
   readonly database: Database;
+  readonly queueDatabase: Database;
   readonly withPermit: AdminLimiter;
   readonly tokens: Pick<TenantTokens, "refresh">;
   readonly config: TenantsConfig;
@@ -53,7 +54,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
 
   async function describe(views: readonly TenantView[], signal?: AbortSignal): Promise<Tenant[]> {
     const ids = views.map(({ id }) => id);
-    const health = await readTenantHealth(database, ids, signal);
+    const health = await readTenantHealth(options.queueDatabase, ids, signal);
     return views.map((view) => toTenantMessage(view, health.get(view.id), config.limits));
   }
 

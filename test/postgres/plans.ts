@@ -9,6 +9,8 @@ export interface PlanNode {
   readonly "Node Type": string;
   readonly "Relation Name"?: string;
   readonly "Index Name"?: string;
+  readonly "Index Cond"?: string;
+  readonly Filter?: string;
   readonly "Actual Loops": number;
   /** The average per loop. */
   readonly "Actual Rows": number;

@@ -5,7 +5,8 @@ import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
 
 import { microsSql } from "../../db/encoding/columns.ts";
 import { type Statement } from "../../db/pipeline.ts";
-import { IS, IS_DUE, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
+import { leasesOf } from "../../schema/delivery-lookups.ts";
+import { IS_DUE, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
 import { type DueBatch, type EventSource, type PendingRead, prepareRead, RECHECK_MS } from "../due.ts";
 import { expireTooOld } from "../expiry.ts";
 import { type DueDelivery, IS_ISOLATED } from "../gate.ts";
@@ -59,7 +60,7 @@ select ${microsSql("statement_timestamp()")} as time, bool_or(${IS_LEASE_EXPIRED
     select from (
       select suspicion from delivery.delivery where subscription = $1 and ${IS_DUE} order by due_at, position limit $2
     ) as front where ${IS_ISOLATED}) as "isIsolatedDue"
-from (select * from delivery.delivery where subscription = $1 and ${IS.leased} order by due_at) as leased`;
+from ${leasesOf("$1")}`;
 
 interface Status {
   readonly time: string;

@@ -1,6 +1,6 @@
-import { alias, and, eq, inArray, isNull, sql } from "../../db/drizzle.ts";
+import { type SQL, sql } from "../../db/drizzle.ts";
 import { orm } from "../../db/orm.ts";
-import { CHANGE, IS } from "../../schema/delivery-states.ts";
+import { CHANGE, IS, unindexed } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { type EventSource, readAsDue } from "../due.ts";
 import { type DueDelivery } from "../gate.ts";
@@ -16,10 +16,18 @@ select latest.* from unnest($2::uuid[]) as key, lateral (
   order by stored_at desc, id desc limit 1
 ) as latest`;
 
+const isReplacedBy = (ids: readonly bigint[]): SQL => sql`id = any(array(
+  select earlier.id from delivery.delivery as later, lateral (
+    select id from delivery.delivery
+    where subscription = later.subscription and coalesce_key = later.coalesce_key and finished_at is null and leased_at is null
+      and (stored_at, id) < (later.stored_at, later.id)
+    order by stored_at, id
+  ) as earlier where later.id = any(${sql.param(ids)}::int8[]) limit ${MAX_COALESCED_AT_ONCE}))`;
+
 // Moves the replacing deliveries ($1) up to the earliest of the due ones ($2). Otherwise the latest delivery
 // of a subject that changes often would always be at the end of a long queue, and never be handed out.
 const MOVE_UP = CHANGE.bringForward(
-  "array(select id from delivery.delivery where id = any($1::int8[]) and state = 'PENDING')",
+  `array(select id from delivery.delivery where id = any($1::int8[]) and ${unindexed("state = 'PENDING'")})`,
   "(select min(due_at) from delivery.delivery where id = any($2::int8[]))",
 );
 
@@ -47,21 +55,7 @@ export async function coalesce(
     (row.was_handed_out || dueIds.has(BigInt(row.id)) ? latest : unchecked).push(BigInt(row.id));
   const checked = await readAsDue(tx, store, subscription.key, unchecked);
   latest.push(...checked.ready.map(({ id }) => id));
-  const later = alias(deliveries, "later");
-  const replaced = await orm(tx)
-    .select(QUEUED_DELIVERY)
-    .from(deliveries)
-    .innerJoin(later, eq(later.coalesceKey, deliveries.coalesceKey))
-    .where(
-      and(
-        eq(deliveries.subscription, subscription.key),
-        inArray(later.id, latest),
-        isNull(deliveries.finishedAt),
-        isNull(deliveries.leasedAt),
-        sql`(${deliveries.storedAt}, ${deliveries.id}) < (${later.storedAt}, ${later.id})`,
-      ),
-    )
-    .limit(MAX_COALESCED_AT_ONCE);
+  const replaced = await orm(tx).select(QUEUED_DELIVERY).from(deliveries).where(isReplacedBy(latest));
   if (replaced.length > 0) await tx.query({ text: MOVE_UP, values: [latest, [...dueIds]] });
   const ended =
     (await finish(locked, replaced, { state: "COALESCED" })) +

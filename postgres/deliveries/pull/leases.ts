@@ -189,18 +189,27 @@ export async function expireLeases(locked: QueueLock, store: EventSource): Promi
 
 type Leased = Awaited<ReturnType<typeof selectLeased>>[number];
 
+const IS_LEASED_IN_QUEUE = and(eq(deliveries.subscription, sql.placeholder("key")), sql.raw(IS.leased));
+
 const readExpired = prepared("deliveries.expired-leases", (db) =>
-  selectLeased(db, sql.raw(IS_LEASE_EXPIRED)).limit(MAX_EXPIRED_AT_ONCE),
+  selectInQueue(db, sql.raw(IS_LEASE_EXPIRED)).limit(MAX_EXPIRED_AT_ONCE),
 );
 const readRuns = prepared("deliveries.leased-runs", (db) =>
-  selectLeased(
+  selectInQueue(
     db,
     sql`${sql.raw(IS.inRun)} and array_position(${sql.placeholder("orderKeys")}::int8[], order_key) > 0`,
   ),
 );
 const readListed = prepared("deliveries.listed-leases", (db) =>
-  selectLeased(db, sql`${deliveries.id} = any(${sql.placeholder("ids")})`),
+  selectLeased(
+    db,
+    sql`${deliveries.id} = any(${sql.placeholder("ids")}) and case when ${IS_LEASED_IN_QUEUE} then true end`,
+  ),
 );
+
+function selectInQueue(db: Orm, condition: SQL) {
+  return selectLeased(db, and(IS_LEASED_IN_QUEUE, condition)!).orderBy(deliveries.dueAt);
+}
 
 function selectLeased(db: Orm, condition: SQL) {
   const { leasedAt } = deliveries;
@@ -216,7 +225,7 @@ function selectLeased(db: Orm, condition: SQL) {
       durationMs: sql<number>`${sql.raw(LEASE_DURATION_MS)}`,
     })
     .from(deliveries)
-    .where(and(eq(deliveries.subscription, sql.placeholder("key")), sql.raw(IS.leased), condition));
+    .where(condition);
 }
 
 async function findCurrent(locked: QueueLock, leases: readonly PullLease[]): Promise<readonly Leased[]> {

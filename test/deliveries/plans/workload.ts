@@ -1,0 +1,111 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { expect, vi } from "vitest";
+
+import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { readOverview } from "#postgres/deliveries/statistics.ts";
+
+import { createWeirAdminClient } from "../../../sdk/admin.ts";
+import { type DeliveryFixture, millis, type TestSubscription } from "../fixture.ts";
+import { startReceiver } from "../receiver.ts";
+import { untilCompleted } from "../recovery.ts";
+import { SET_UP } from "./scans.ts";
+
+const KEYS = 50;
+const SINCE = timestampFromMs(1);
+
+/**
+ * Takes `count` events through new subscriptions: an ordered webhook, a coalescing consumer with a maximum age, and an ordered
+ * consumer that catches up. The deliveries of the last become late, and are cancelled, brought back, rejected and recovered.
+ */
+export async function runWorkload(fixture: DeliveryFixture, db: Database, count: number): Promise<void> {
+  const { subscriptions, deliveries } = fixture.clients;
+  await using receiver = await startReceiver();
+  const webhook = await fixture.webhook({ url: receiver.url }, { ordered: true });
+  const filter = `source = "${webhook.source}"`;
+  const coalescing = await fixture.pull({ coalesce: true }, { filter, retry: { maxAge: millis(3_600_000) } });
+  await subscriptions.pauseSubscription({ name: webhook.name });
+  await webhook.publish(...Array.from({ length: count }, (_, n) => ({ id: `${n}`, subject: `${n % KEYS}` })));
+
+  const subscriptionId = `${webhook.source.slice(1)}-catch-up`;
+  const subscription = `subscriptions/${subscriptionId}`;
+  await subscriptions.createSubscription({
+    subscriptionId,
+    subscription: { filter, ordered: true, destination: { case: "pull", value: {} } },
+    startTime: SINCE,
+  });
+  await consume(fixture, subscription, KEYS, "ackDeliveries");
+  const { recoveries } = await deliveries.listRecoveries({ parent: subscription });
+  await untilCompleted(fixture.clients, recoveries[0]!);
+
+  await makeLate(db, subscriptionId);
+  await inspect(fixture, subscription, webhook);
+  const { subscriptions: metrics } = await readOverview(db, AbortSignal.timeout(25_000));
+  expect(metrics.find(({ id }) => id === subscriptionId)!.late).toBeGreaterThan(0);
+
+  async function recover(mode: RecoveryMode): Promise<void> {
+    const request = { subscription, mode, since: SINCE };
+    await deliveries.recoverDeliveries(request);
+    const { recovery } = await deliveries.recoverDeliveries({ ...request, dryRun: false });
+    await untilCompleted(fixture.clients, recovery!);
+  }
+  await subscriptions.resumeSubscription({ name: webhook.name });
+  const { recovery } = await deliveries.cancelDeliveries({ subscription, all: true, dryRun: false });
+  await untilCompleted(fixture.clients, recovery!);
+  await recover(RecoveryMode.UNDO_CANCEL);
+  await consume(fixture, subscription, KEYS, "releaseDeliveries");
+  await consume(fixture, subscription, 1, "nackDeliveries");
+  await deliveries.retryWaitingDeliveries({ subscription });
+  await consume(fixture, subscription, count - KEYS, "rejectDeliveries");
+  await recover(RecoveryMode.FAILED);
+  await consume(fixture, subscription, count - KEYS, "ackDeliveries");
+  await recover(RecoveryMode.ALL);
+  await consume(fixture, coalescing.name, KEYS, "ackDeliveries");
+  await vi.waitUntil(() => receiver.requests.length >= count, 25_000);
+
+  const [newest] = (await deliveries.listDeliveries({ parent: subscription })).deliveries;
+  await deliveries.cancelDelivery({ name: newest!.name });
+  await deliveries.retryDelivery({ name: newest!.name });
+  await subscriptions.deleteSubscription({ name: subscription });
+}
+
+async function consume(
+  { clients: { deliveries } }: DeliveryFixture,
+  subscription: string,
+  count: number,
+  answer: `${"ack" | "nack" | "reject" | "release"}Deliveries`,
+): Promise<void> {
+  for (let left = count; left > 0;) {
+    const demand = { maxCount: Math.min(left, 2 * KEYS), acceptsRuns: true, wait: millis(25_000) };
+    const pulled = await deliveries.pullDeliveries({ subscription, consumer: "test", ...demand });
+    const ackIds = pulled.deliveries.map(({ ackId }) => ackId);
+    await deliveries[answer]({ subscription, ackIds });
+    left -= ackIds.length;
+  }
+}
+
+/** Moves a subscription's past back by an hour. */
+async function makeLate(db: Database, id: string): Promise<void> {
+  const moveBack = (table: string, ...columns: string[]) => `
+    update delivery.${table} set ${columns.map((column) => `${column} = ${column} - interval '1 h'`).join(", ")}
+    where subscription = (select key from delivery.subscription where id = '${id}') ${SET_UP};`;
+  await db.pool.query(`
+    ${moveBack("queue", "last_success_at")}
+    ${moveBack("delivery", "created_at", "queued_at", "due_at", "finished_at")}
+    ${moveBack("recovery", "started_at", "updated_at", "ended_at")}`);
+}
+
+/** Reads what an operator would look at. */
+async function inspect(
+  { weir, clients }: DeliveryFixture,
+  subscription: string,
+  webhook: TestSubscription,
+): Promise<void> {
+  const { status } = createWeirAdminClient({ baseUrl: weir.baseUrl, token: await weir.token() });
+  expect((await status.getStatus({})).findings.map(({ resource }) => resource)).toContain(subscription);
+  await clients.subscriptions.listSubscriptions({});
+  await clients.deliveries.listDeliveries({ parent: subscription });
+  const { event } = await webhook.delivery("0");
+  await clients.deliveries.explainDelivery({ subscription, event });
+  await clients.search.getEventJourney({ name: event });
+}
