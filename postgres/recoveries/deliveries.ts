@@ -5,7 +5,8 @@ import { type EventRef, withinStep } from "#core/store/steps.ts";
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
-import { IS, unindexed } from "../schema/delivery-states.ts";
+import { leasesOf } from "../schema/delivery-lookups.ts";
+import { IS } from "../schema/delivery-states.ts";
 import { contains } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
@@ -58,9 +59,8 @@ from (
     order by created_at, id limit $6
   ) as found
   union all
-  select * from delivery.delivery
-  where 'CANCELLED' = any($2::text[]) and subscription = $1 and ${IS.cancelling}
-    and ${unindexed("(created_at, id) > ($3::timestamptz, $4::int8)")}
+  select * from ${leasesOf("$1")}
+  where 'CANCELLED' = any($2::text[]) and ${IS.cancelling} and (created_at, id) > ($3::timestamptz, $4::int8)
   order by created_at, id limit $6
 ) as delivery, lateral (select case when ${IS.cancelling} then 'CANCELLED' else state end as listed_state) as listed
 order by created_at, id`;
