@@ -63,6 +63,10 @@ export function compareSchemas(oldText: string, newText: string): Comparison {
     "The catalogue lacks Protobuf's field numbers, exact types and presence, so only the JSON was compared. The next push records them.";
   const omitted = new Set([before, after].flatMap(({ root }) => rulesIn((root as Schema)[OMITTED])));
   const notes = [...omitted].map((rule) => `Could not compare ${rule}.`);
+  if (has(newText, OMITTED) && !has(oldText, OMITTED))
+    notes.push(
+      "The catalogue does not say whether its schema had refinements or transforms. The next push records that.",
+    );
   return { findings, notes: isMessage && !wasMessage ? [note, ...notes] : notes };
 }
 

@@ -345,6 +345,7 @@ test("rules that JSON Schema cannot express are left out and named, and a change
       .regex(/^..$/),
   );
   expect(compareSchemas(pushed, schema).findings).toEqual([]);
+  expect(compareSchemas(pushed, schema).notes).toContainEqual(expect.stringContaining("The next push"));
 });
 
 test("what push recommends for a bigint reads it exactly", async () => {
