@@ -122,7 +122,7 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
   /** Resolves with the reason if Weir refuses, which must not stop the consumer as other permanent errors do. */
   async function postpone(
     ackId: string,
-    { until, delayMs }: PostponeDelivery,
+    { until, delayMs }: Pick<PostponeDelivery, "until" | "delayMs">,
     callOptions: CallOptions,
   ): Promise<Response | string> {
     // Weir 0.7 ignores the delay, so the time is always sent too.
@@ -134,6 +134,9 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
       );
     } catch (error) {
       const { code, rawMessage } = ConnectError.from(error);
+      // With a transport that sends JSON, Weir 0.7 rejects the delay as an unknown field.
+      if (code === Code.InvalidArgument && delayMs !== undefined)
+        return await postpone(ackId, { until, delayMs: undefined }, callOptions);
       if (code === Code.InvalidArgument || code === Code.FailedPrecondition) return rawMessage;
       throw error;
     }
