@@ -330,4 +330,4 @@ Stopped at invoice.created, to ${receiver}: failed, SMTP 550\ufffd[2J
   });
 });
 
-describeWaits(() => fixture);
+describeWaits(() => fixture, { tags: "slow" });

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, type TestOptions } from "vitest";
 
 import { describeChain } from "../../cli/journey/chain.ts";
 import { describeJourney } from "../../cli/journey/format.ts";
@@ -10,7 +10,7 @@ const DAY_MS = 86_400_000;
 const RETRY_TOMORROW = { retry: { delays: [millis(DAY_MS), millis(DAY_MS)] } };
 
 /** Tests what Weir says of deliveries that wait, and that its advice works. It uses the Weir of the calling file. */
-export function describeWaits(fixture: () => DeliveryFixture): void {
+export function describeWaits(fixture: () => DeliveryFixture, slow: TestOptions): void {
   /** Runs a command that must succeed, and returns all its output. */
   async function weir(command: string): Promise<string> {
     const env = { WEIR_URL: fixture().weir.baseUrl, WEIR_TOKEN: await fixture().weir.token() };
@@ -82,26 +82,22 @@ export function describeWaits(fixture: () => DeliveryFixture): void {
       expect(await queue.until("2", "PENDING")).toMatchObject({ scheduleTime });
     });
 
-    it(
-      "offers no retry after an erasure, or once the subscription is deleted",
-      { tags: "slow" },
-      async () => {
-        const { deliveries, erasures } = fixture().clients;
-        const queue = await fixture().pull();
-        await queue.publish("failed", "cancelled", "kept");
-        await deliveries.cancelDelivery({ name: (await queue.delivery("cancelled")).name });
-        await deliveries.rejectDeliveries(await lease(queue));
-        await erasures.startErasure({ filter: `source = "${queue.source}" id != "kept"`, dryRun: false });
-        for (const id of ["failed", "cancelled"])
-          await expect.poll(() => adviceFor(queue, id, "was erased"), { timeout: 20_000 }).toEqual([]);
+    it("offers no retry after an erasure, or once the subscription is deleted", slow, async () => {
+      const { deliveries, erasures } = fixture().clients;
+      const queue = await fixture().pull();
+      await queue.publish("failed", "cancelled", "kept");
+      await deliveries.cancelDelivery({ name: (await queue.delivery("cancelled")).name });
+      await deliveries.rejectDeliveries(await lease(queue));
+      await erasures.startErasure({ filter: `source = "${queue.source}" id != "kept"`, dryRun: false });
+      for (const id of ["failed", "cancelled"])
+        await expect.poll(() => adviceFor(queue, id, "was erased"), { timeout: 20_000 }).toEqual([]);
 
-        const { name } = await queue.delivery("kept");
-        await weir(`subscriptions delete ${queue.name} --yes`);
-        const text = await weir(`deliveries get ${name}`);
-        expect(text).toContain("subscription was deleted");
-        expect(commandsIn(text)).toEqual([]);
-      },
-    );
+      const { name } = await queue.delivery("kept");
+      await weir(`subscriptions delete ${queue.name} --yes`);
+      const text = await weir(`deliveries get ${name}`);
+      expect(text).toContain("subscription was deleted");
+      expect(commandsIn(text)).toEqual([]);
+    });
   });
 
   describe("retry-now", () => {
