@@ -79,6 +79,14 @@ async function applyErasedList(db: Database, { erasure }: Hold, outbox: OutboxDa
   }
 }
 
+/** Returns a warning if a worker that started now could publish newer events of an outbox before its lost ones. */
+export function warnBeforeStarting({ outboxes }: Hold): string[] {
+  if (Object.values(outboxes).every(Boolean)) return [];
+  return [
+    "WARNING: Start no worker yet, because not every outbox has resent its events. Follow the warning above, and run this again.",
+  ];
+}
+
 /** Returns a warning for each outbox that has not resent everything that the backup may lack. */
 export function warnOfOutboxes({ outboxes, resendSince }: Hold): string[] {
   return Object.keys(outboxes)

@@ -5,6 +5,7 @@ import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { findUnfinished, insertErasure } from "#postgres/erasures/erasures.ts";
 import {
   fenceSenders,
+  findHold,
   type Hold,
   lockHold,
   markLogRestored,
@@ -20,7 +21,7 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { formatErasureName } from "../erasures/mappers.ts";
 import { describeHold, formatTime } from "./describe.ts";
-import { resendAfterRestore, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
+import { resendAfterRestore, warnBeforeStarting, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
 
 const command = (args: string): string => `\`${weirCommand(args)}\``;
 
@@ -68,6 +69,7 @@ export async function holdRestored(
     describeList(hold, erased),
     "These are as in the backup, even if they were revoked, deleted, changed or made private since:",
     (await listForReview(db)).map(describeReview).join("\n"),
+    ...warnBeforeStarting((await findHold(db.pool)) ?? hold),
     `Next:
   1. Start the servers and workers. If you use an API key, get one that is not on hold:
      ${weirCommand("keys create ID --local")}
