@@ -2,7 +2,7 @@ import { formatEventName } from "../../core/event-name.ts";
 import type { CloudEvent } from "../../core/event.ts";
 import type { NewEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
-import { queryText, type Transaction } from "../outbox-transaction.ts";
+import { queryText, type Statement, type Transaction } from "../outbox-transaction.ts";
 import { createChecker, type OutboxOptions } from "./checker.ts";
 import { type NewEntry, statementForAll, statementForOne } from "./statements.ts";
 
@@ -10,7 +10,7 @@ import { type NewEntry, statementForAll, statementForOne } from "./statements.ts
 export interface Outbox<Events = unknown, Tx = Transaction> {
   /**
    * Records an event, and returns its name. Its time defaults to the database's clock. Rejects with a TypeError if `tx` is
-   * a pool, or if `publish` would reject the event.
+   * a pool or a client that reports no open transaction, or if `publish` would reject the event.
    */
   record(tx: Tx, event: TypedEvent<Events, NewEvent>): Promise<string>;
   /**
@@ -38,15 +38,22 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const checker = createChecker(options);
   return {
     async record(tx, event) {
-      return await queryText(tx, statementForOne(toEntry(checker.check(event), event)), "The outbox");
+      return await run(tx, statementForOne(toEntry(checker.check(event), event)));
     },
     async recordAll(tx, events) {
       const checked = checker.checkAll(events);
       const entries = checked.map((event, index) => toEntry(event, events[index]!));
-      await queryText(tx, statementForAll(entries), "The outbox");
+      await run(tx, statementForAll(entries));
       return checked.map(({ source, id }) => formatEventName(source, id));
     },
   };
+}
+
+function run(tx: Transaction, statement: Statement): Promise<string> {
+  // A recent pg knows this without a round trip, which every business transaction would otherwise pay for.
+  if ((tx as { getTransactionStatus?(): unknown } | undefined)?.getTransactionStatus?.() === "I")
+    throw new TypeError("The outbox needs a transaction. Run BEGIN on this client, and await it first.");
+  return queryText(tx, statement, "The outbox");
 }
 
 function toEntry(checked: CloudEvent, given: NewEvent): NewEntry {

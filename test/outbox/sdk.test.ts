@@ -5,6 +5,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, 
 import { formatEventName } from "#core/event-name.ts";
 
 import { inTransaction } from "../../examples/shop/database.ts";
+import { PostponeDelivery } from "../../sdk/deliveries/errors.ts";
+import { trackHandler } from "../../sdk/deliveries/running-handlers.ts";
 import {
   createOutbox,
   markHandled,
@@ -226,6 +228,30 @@ it("markHandled warns once of transactions that share a connection, but not of a
   using client = await begin(shop.app);
   await Promise.all(ids.map((id) => drizzle(client).transaction((tx) => mark(tx, id))));
   expect(warn.mock.calls).toEqual([[expect.stringContaining("shared connection")]]);
+});
+
+it("warns if a handler returns a postponement that lets its mark commit, but not if it throws one", async () => {
+  using warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  const later = new PostponeDelivery({ delayMs: 1_000 });
+  const handle = (end: () => unknown) =>
+    trackHandler(RECEIVED, () =>
+      drizzle(shop.app).transaction((tx) => markHandled(tx, "returning", RECEIVED).then(end)),
+    );
+  await expect(handle(() => Promise.reject(later))).rejects.toBe(later);
+  await trackHandler(RECEIVED, () => later);
+  expect(warn).not.toHaveBeenCalled();
+  await handle(() => later);
+  expect(warn.mock.calls).toEqual([
+    [expect.stringContaining("returned PostponeDelivery after it called markHandled")],
+  ]);
+});
+
+it("an outbox refuses a client on which BEGIN was forgotten", async () => {
+  const client = await shop.app.connect();
+  onTestFinished(() => client.release());
+  const event = { type: "forgotten", source: "/shop" };
+  await expect(createOutbox().record(client, event)).rejects.toThrow("Run BEGIN");
+  await expect(createOutbox().recordAll(client, [event])).rejects.toThrow("Run BEGIN");
 });
 
 it("gives no other library's advice for an unknown kind of transaction", async () => {
