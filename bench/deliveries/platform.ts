@@ -58,9 +58,10 @@ export async function startDeliveryPlatform(events: number): Promise<DeliveryPla
 }
 
 /** Opens one connection, for statements that can take minutes. */
-export function openBulkDatabase(url: string): Database {
+export function openBulkDatabase(url: string, settings: Readonly<Record<string, string>> = {}): Database {
   return createDatabase({
     url,
+    settings,
     poolSize: 1,
     applicationName: "weir bench",
     statementTimeoutMs: 600_000,

@@ -2,6 +2,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 
+import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
+
 import * as current from "../../server/status/subscriptions.ts";
 import { checkOutReleased } from "../../test/upgrade/released.ts";
 import { install } from "../support/installation.ts";
@@ -42,7 +44,9 @@ export async function run(args: readonly string[]): Promise<void> {
     { WEIR_WORKER_ROLES: "persist" },
     { serve: true },
   );
-  await using db = openBulkDatabase(weir.databaseUrl);
+  // The planner settings with which Weir 0.7 and this checkout run these checks.
+  await using db = openBulkDatabase(weir.databaseUrl, { jit: "off" });
+  await using queueDb = openBulkDatabase(weir.databaseUrl, QUEUE_SETTINGS);
   const { signal } = new AbortController();
 
   async function compare(
@@ -54,10 +58,8 @@ export async function run(args: readonly string[]): Promise<void> {
   ): Promise<void> {
     await db.pool.query(setUp);
     await db.pool.query("vacuum analyze");
-    // As in the server's pool for the status.
-    await db.pool.query("set jit = off");
     const timeOf = (version: typeof current) => async () =>
-      (await timed(calls, () => version[check](db, signal))) / calls;
+      (await timed(calls, () => version[check](version === current ? queueDb : db, signal))) / calls;
     const results = await alternate(positive(values, "rounds"), {
       ours: timeOf(current),
       theirs: timeOf(released),
