@@ -1,7 +1,9 @@
 import { and, eq, lte } from "../db/drizzle.ts";
 import { type Orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
 import { RollbackError } from "../db/tx.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
+import { oldestUnfinished } from "../subscriptions/backlog.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { type CatchUp } from "../subscriptions/read.ts";
 import { IS_RUNNING, startRecovery } from "./store.ts";
@@ -48,4 +50,14 @@ export async function isCatchingUpOn(
       and(eq(subscription, key), IS_RUNNING, isCatchUp, time === undefined ? undefined : lte(since, time)),
     );
   return found.length > 0;
+}
+
+const HAS_PAST_EVENTS = `
+select from delivery.subscription join delivery.recovery on recovery.subscription = key
+where key = $1 and is_catch_up
+  and (recovery.state = 'RUNNING' or exists (select from ${oldestUnfinished("recovery.updated_at", 1)}))`;
+
+/** Whether a subscription's catch-up is running, or has left a backlog that is still waiting. */
+export async function hasPastEventsToDeliver(db: Database, key: number): Promise<boolean> {
+  return (await db.pool.query(HAS_PAST_EVENTS, [key])).rowCount === 1;
 }

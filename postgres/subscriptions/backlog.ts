@@ -50,12 +50,12 @@ const byOwnStart = (comparison: string, limit: number): string => `(
   order by ${OWN_START} limit ${limit}) as delivery`;
 
 /** SQL: a table `delivery` with the oldest unfinished deliveries that were created by `time`, and have no later `not_before`. */
-export function startedBy(time: string, limit: number): string {
+export function oldestUnfinished(time: string, limit: number): string {
   return byOwnStart(`<= ${time}`, limit);
 }
 
 /** Deliveries 2, 4 and 3 of the example. */
-const started = (limit: number): string => startedBy(NOW, limit);
+const started = (limit: number): string => oldestUnfinished(NOW, limit);
 
 /** Delivery 1 of the example. */
 const notStarted = (limit: number): string => byOwnStart(`> ${NOW}`, limit);

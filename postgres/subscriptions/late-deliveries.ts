@@ -1,7 +1,7 @@
 import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
 
 import { IS } from "../schema/delivery-states.ts";
-import { FIRST_OF_KEY, ITS_DELIVERIES, startedBy } from "./backlog.ts";
+import { FIRST_OF_KEY, ITS_DELIVERIES, oldestUnfinished } from "./backlog.ts";
 
 // Decides which deliveries are late. A delivery is late if it is still unfinished `late_after` after its clock started,
 // whatever the reason. The one exception is a backlog that somebody built up on purpose, while it is being worked off.
@@ -23,7 +23,7 @@ export const LATE_AFTER: string = `coalesce(subscription.late_after_ms, ${DEFAUL
 export const LATE_CUTOFF: string = `(now() - ${LATE_AFTER})`;
 
 /** SQL: false if no delivery can be late. It reads at most one index entry. */
-export const MAY_BE_LATE: string = `(subscription.state = 'ACTIVE' and exists (select from ${startedBy(LATE_CUTOFF, 1)}))`;
+export const MAY_BE_LATE: string = `(subscription.state = 'ACTIVE' and exists (select from ${oldestUnfinished(LATE_CUTOFF, 1)}))`;
 
 // Invariant 19 states these limits.
 const MAX_OLDEST = 10_000;
@@ -113,7 +113,7 @@ export const WITH_LATE_DELIVERIES: string = `
 with history as materialized (
   select * from (${HISTORY}) as times where restarted_at < ${LATE_CUTOFF}
 ), oldest as materialized (
-  select ${COLUMNS} from ${startedBy(LATE_CUTOFF, MAX_OLDEST)}
+  select ${COLUMNS} from ${oldestUnfinished(LATE_CUTOFF, MAX_OLDEST)}
 ), late as materialized (
   select found.* from history, lateral (
     select delivery.source, delivery.due_at, ${PLACE} as place, ${CLOCK_START} as clock_start,

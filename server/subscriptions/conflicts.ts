@@ -2,7 +2,7 @@ import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { orm } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
-import { isCatchingUpOn } from "#postgres/recoveries/catch-up.ts";
+import { hasPastEventsToDeliver, isCatchingUpOn } from "#postgres/recoveries/catch-up.ts";
 import { readRetentionCutoff } from "#postgres/retention/sizes.ts";
 import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 
@@ -50,7 +50,7 @@ export async function checkUpdate(
     warnings.push(FILTER_SPLITS_CATCH_UP);
   }
   const isAgeLowered = (spec.retry.maxAgeMs ?? Infinity) < (current.retry.maxAgeMs ?? Infinity);
-  if (isAgeLowered && (await isCatchingUpOn(orm(db.pool), key))) warnings.push(EXPIRES_BEHIND_CATCH_UP);
+  if (isAgeLowered && (await hasPastEventsToDeliver(db, key))) warnings.push(EXPIRES_BEHIND_CATCH_UP);
   const newDelayMs = spec.delayMs ?? 0;
   if (isAgeLowered || newDelayMs < (current.delayMs ?? 0)) {
     const queued = isAgeLowered ? "all" : undefined;

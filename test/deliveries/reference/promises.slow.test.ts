@@ -143,6 +143,20 @@ describe.each(["pull", "push"] as const)("on a %s subscription", (kind) => {
       "retry first": retryAt(0),
       "retry last": retryAt(-1),
     };
+    it("if a maximum age is set while the queued history still waits", async () => {
+      await using real = await createRealSubscription(
+        db,
+        clock,
+        { kind, ordered: true, maxAge: undefined, delays: [] },
+        HISTORY,
+      );
+      const user = new User(real, HISTORY);
+      await user.finishJob();
+      expect(String(await real.checkUpdate(retry(HOUR)))).toMatch(WARNING);
+      await user.drain();
+      expect(await real.checkUpdate(retry(HOUR))).toEqual([]);
+    });
+
     const example = (...names: string[]) => ({
       hasHistory: false,
       hasLimit: !names.includes("limit"),
