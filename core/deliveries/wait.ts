@@ -112,6 +112,8 @@ function effectOf(delivery: DeliverySituation): string {
   const early =
     isScheduled(delivery) &&
     `A retry makes it due now, ahead of its scheduled time, ${new Date(Number(notBefore! / 1_000n)).toISOString()}.`;
+  if (finishedAt === null && delivery.failureReason === "CANCELLED")
+    return "A retry undoes its cancellation.";
   if (finishedAt === null)
     return join(early, awaitsRetry(delivery) && "A retry makes the next attempt due now.");
   return join(

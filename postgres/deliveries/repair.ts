@@ -10,12 +10,16 @@ import { finish, QUEUED_DELIVERY, requeue } from "./transitions.ts";
 
 const NAMED = `array(select id from delivery.delivery where id = $1 and ${unindexed("subscription = $2")})`;
 
-/** Queues a finished delivery again, or makes a waiting one due now, even if it is scheduled. Returns false if it is a tenant's, of a private type. */
+/**
+ * Queues a finished delivery again, makes a waiting one due now even if it is scheduled, or undoes the cancellation of a leased
+ * one. Returns false if it is a tenant's, of a private type.
+ */
 export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<boolean> {
   const text = `select from delivery.delivery where id = $1 and ${IS_PRIVATE}`;
   if ((await locked.tx.query({ text, values: [id] })).rowCount === 1) return false;
   const values = [id, locked.subscription.key];
   locked.tx.defer({ text: CHANGE.cancelSchedule(NAMED), values });
+  locked.tx.defer({ text: CHANGE.retryCancelling(NAMED), values });
   if ((await requeue(locked, [id])) === 0)
     locked.tx.defer({ text: CHANGE.bringForward(NAMED, "now()"), values });
   return true;

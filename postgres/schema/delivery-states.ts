@@ -117,6 +117,9 @@ export const CHANGE = {
   stopCancelling: (ids: string, condition: string): string =>
     update(ids, `${IS.cancelling} and ${condition}`, UNCANCEL),
 
+  /** Like `stopCancelling`, but they count as queued now, so that a cancellation that is still running leaves them alone. */
+  retryCancelling: (ids: string): string => update(ids, IS.cancelling, `${UNCANCEL}, queued_at = now()`),
+
   /**
    * Finishes deliveries, or makes them wait for a retry. Each of `rows` has a delivery as it was read, and its `Transition`.
    * It does not apply if the delivery was finished, attempted or queued again since. A success does apply after a

@@ -88,6 +88,7 @@ export class Model {
 
   retry(delivery: Delivery): void {
     if (delivery.status === "MISSING") return;
+    if (delivery.status === "CANCELLING") this.undo(delivery);
     delivery.notBefore = this.now;
     delivery.ageFrom = Math.min(delivery.ageFrom, this.now);
     if (isUnfinished(delivery)) delivery.dueAt = this.now;

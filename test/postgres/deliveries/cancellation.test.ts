@@ -34,6 +34,16 @@ describe("a cancellation", () => {
     expect(await queue.drain()).toEqual(["bad1", "bad2"]);
   });
 
+  it("is undone by a retry of a delivery that is still leased", async () => {
+    const queue = await createQueue(suite.db);
+    await queue.store({ a: 0 });
+    const leases = await queue.pull();
+    await (await queue.cancel()).step();
+    await queue.retryAll();
+    await queue.end(leases, "RETRYABLE", 0);
+    expect(await queue.drain()).toEqual(["a"]);
+  });
+
   it("leaves alone what is retried meanwhile, and frees the rest when it is stopped", async () => {
     const queue = await createQueue(suite.db);
     await queue.store({ retried: 0 });
