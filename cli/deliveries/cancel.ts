@@ -80,8 +80,9 @@ async function cancel(context: Context<CancelOptions>, target: string): Promise<
   }
   if (isBulk || options.pause || options.stopRecovery || options.dryRun)
     throw new UsageError("These options need a subscription. To cancel one delivery, give only its name.");
-  const { delivery } = await client.deliveries.cancelDelivery({ name: target });
+  const { delivery, warnings } = await client.deliveries.cancelDelivery({ name: target });
   await print([delivery!], describeDelivery(delivery!));
+  for (const warning of warnings) process.stderr.write(`Warning: ${warning}\n`);
 }
 
 async function cancelMany(context: Context<CancelOptions>, name: string): Promise<number> {

@@ -75,7 +75,7 @@ export function define(command: WeirCommand): void {
         const response = await client.deliveries[method]({ name: deliveryName });
         await print([response.delivery!], describeDelivery(response.delivery!));
         if ("warnings" in response)
-          for (const warning of response.warnings) process.stderr.write(`${warning}\n`);
+          for (const warning of response.warnings) process.stderr.write(`Warning: ${warning}\n`);
       },
     );
   }

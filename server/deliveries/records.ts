@@ -26,9 +26,9 @@ import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
 import { fetchKeptEvents } from "#postgres/retention/kept-events.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
-import { warnOfRetry } from "../recoveries/warnings.ts";
+import { RETRY_OUT_OF_ORDER, warnOfLosingEvents, warnOfRetry } from "../recoveries/warnings.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
-import { fromMicros } from "../rpc/mappers.ts";
+import { fromMicros, toMicros } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { failedPrecondition, found, subscriptionNotFound } from "../subscriptions/errors.ts";
 import { readChildName, readSubscriptionName } from "../subscriptions/names.ts";
@@ -160,6 +160,7 @@ export function createRecordMethods(
       const delivery = await repair(name, context, async (locked, view) => {
         await retry(locked, view);
         warnings = await warnOfRetry(locked, view.id);
+        if (view.finishedAt !== null && view.orderKey !== null) warnings.push(RETRY_OUT_OF_ORDER);
       });
       return { delivery, warnings };
     },
@@ -186,7 +187,10 @@ export function createRecordMethods(
       );
       if (finished !== undefined)
         throw failedPrecondition("DELIVERY_FINISHED", `The delivery has already finished as ${finished}.`);
-      return { delivery };
+      const warnings = await withPermit(context, () =>
+        warnOfLosingEvents(database, toMicros(delivery.eventTime!)!),
+      );
+      return { delivery, warnings };
     },
   };
 }

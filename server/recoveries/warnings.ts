@@ -26,8 +26,7 @@ export async function warnOfPlan(
   { mayChange, oldest, undone }: Planned,
 ): Promise<string[]> {
   if (mode === "UNDO_CANCEL") return undone.length === 0 ? [] : warnOfUndo(db, subscription, undone);
-  if (mode === "CANCEL")
-    return oldest < (await readRetentionCutoff(db, Date.now() + DAY_MS)) ? [CANNOT_UNDO] : [];
+  if (mode === "CANCEL") return warnOfLosingEvents(db, oldest);
   const warnings = mode === "FAILED" ? [] : await warnOfShortHistory(db, since);
   if (!subscription.ordered || !mayChange) return warnings;
   warnings.push(mode === "FAILED" ? OUT_OF_ORDER : BACKFILL_OUT_OF_ORDER);
@@ -36,6 +35,11 @@ export async function warnOfPlan(
   if (isDelayLonger || (await mayExpireBehindDelay(db.pool, subscription, { newDelayMs: 0 })))
     warnings.push(EXPIRES_BEHIND_DELAY);
   return warnings;
+}
+
+/** Says if retention may soon remove the events of cancelled deliveries. `oldest` is the earliest of their times. */
+export async function warnOfLosingEvents(db: Database, oldest: bigint): Promise<string[]> {
+  return oldest < (await readRetentionCutoff(db, Date.now() + DAY_MS)) ? [CANNOT_UNDO] : [];
 }
 
 /** Says if retention may have removed some of the events from an event time on. */
@@ -93,13 +97,17 @@ export function warnOfWaitingRetries(id: string): string {
   return `Some deliveries still wait for a retry, and a recovery leaves those alone. To make them due, press "Retry now" on the subscription's page, or run: weir subscriptions retry-now ${formatSubscriptionName(id)}`;
 }
 
+/** What a retry says if it queues a finished delivery of an ordered subscription again. */
+export const RETRY_OUT_OF_ORDER =
+  "It has joined the end of the queue, so it arrives after any later event of its key that is queued or was sent.";
+
 const OUT_OF_ORDER =
   "These join the end of the queue, so they arrive after any later event of their key that is queued or was sent.";
 
 const BACKFILL_OUT_OF_ORDER = `${OUT_OF_ORDER} To get past events in order, create a new subscription with a start time (weir subscriptions create --ordered --since).`;
 
 const CANNOT_UNDO =
-  "Some of these events are past their retention, or will be within a day. Once their deliveries are cancelled, nothing keeps them, so an undo may not bring them back.";
+  "This affects events that are past their retention, or will be within a day. Once their deliveries are cancelled, nothing keeps them, so an undo may not bring them back.";
 
 /** What a command says if it lets a delivery wait behind a scheduled one for longer than the maximum age. */
 export const EXPIRES_BEHIND_DELAY =

@@ -342,5 +342,17 @@ describe("settings that conflict", () => {
     const cancel = (flags: string) => stderrOf(`deliveries cancel ${queue.name} ${flags}`);
     expect(await cancel("--filter id=new")).not.toContain("retention");
     expect(await cancel("--all --yes")).toContain("an undo may not bring them back");
+    const cancelOne = async (id: string) => stderrOf(`deliveries cancel ${(await queue.delivery(id)).name}`);
+    expect(await cancelOne("new")).toBe("");
+    expect(await cancelOne("old")).toContain("an undo may not bring them back");
+  });
+
+  it("warn that a retry takes a finished delivery out of its key's order", async () => {
+    const queue = await fixture.pull({}, { ordered: true });
+    await queue.publish("1", "2");
+    const { name } = await queue.delivery("1");
+    expect(await stderrOf(`deliveries retry ${name}`)).toBe("");
+    await stderrOf(`deliveries cancel ${name}`);
+    expect(await stderrOf(`deliveries retry ${name}`)).toContain("after any later event of its key");
   });
 });

@@ -88,7 +88,7 @@ function Actions({ delivery }: { readonly delivery: Delivery }) {
           scope={WRITE}
           warning="Weir stops trying to deliver this event, unless you retry it later. A request that is in flight may still arrive."
           run={() => api.deliveries.cancelDelivery({ name })}
-          done="Delivery cancelled."
+          done={({ warnings }) => ["Delivery cancelled.", ...warnings].join(" ")}
         >
           Cancel delivery
         </ActionButton>
