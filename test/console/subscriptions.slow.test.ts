@@ -94,7 +94,6 @@ describe("subscriptions", () => {
     const { subscription } = await clients.subscriptions.getSubscription({ name: NAME });
     expect(subscription?.retry?.delays.map(({ seconds }) => seconds)).toEqual([90n, 7200n]);
     expect(subscription?.retry?.maxAge?.seconds).toBe(172_800n);
-    expect(subscription?.lateAfter?.seconds).toBe(7_200n);
 
     await page.keyboard.press("Escape");
     await button(page, "Edit").click();
@@ -304,6 +303,7 @@ it("starts one in the past with a delay and late_after, which an edit keeps, and
   await expectText(page, "Scheduled, due in");
   const { subscription } = await clients.subscriptions.getSubscription({ name: "subscriptions/reminders" });
   expect(subscription?.delay?.seconds).toBe(172_800n);
+  expect(subscription?.lateAfter?.seconds).toBe(7_200n);
   await screenshot(page, "subscription-scheduled");
   await button(page, "More actions").click();
   await page.getByRole("menuitem", { name: "Delete…" }).click();
