@@ -59,8 +59,11 @@ test.each([
 ])("no handler begins on a lease that ends because %s", async (_, heldMethod, meanwhile) => {
   const subscription = await subscribeWithEvent();
   let held: Promise<void> | undefined;
+  let takenOver: Promise<void> | undefined;
   const client = await clientOn(async (method, send) => {
     if (method === "PullDeliveries" && method !== heldMethod && !held) await sleep(LEASE_MS);
+    // After a freeze, the consumer could otherwise release the delivery, and rightly begin on a new lease.
+    if (held) await (takenOver ??= takeOver(subscription));
     const response = await send();
     if (method === heldMethod) await (held ??= meanwhile(subscription));
     return response;
@@ -72,6 +75,7 @@ test.each([
   expect(String(await lost.promise)).toContain("The lease of 2 s expired");
   await held;
   await consumer.stop();
+  await takenOver;
 });
 
 test("a fresh lease is used although every pull takes longer than a lease, and extensions are slow", async () => {
