@@ -121,6 +121,14 @@ export interface PullDestination {
   readonly kind: "pull";
   readonly leaseMs: number;
   readonly coalesce: boolean;
+  /** The most leases per second, across all consumers. Like the other limits, it is absent if there is none. */
+  readonly maxPerSecond?: number;
+  /** The most deliveries that are leased at once. */
+  readonly maxInFlight?: number;
+  /** The field whose values divide the deliveries into groups that take turns. Never set with `coalesce`. */
+  readonly fairBy?: string;
+  /** The most deliveries of one group that are leased at once. Set only with `fairBy`. */
+  readonly maxInFlightPerGroup?: number;
 }
 
 export type SubscriptionState = "ACTIVE" | "PAUSED" | "DISABLED";

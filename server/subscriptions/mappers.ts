@@ -21,6 +21,7 @@ import { tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
 import { describeCondition } from "./condition.ts";
+import { toPullMessage } from "./pull-destination.ts";
 import { toRetryMessage } from "./retry-policy.ts";
 
 const SEVERITIES = {
@@ -44,7 +45,7 @@ export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription 
     retry: toRetryMessage(retry),
     destination: isPush(destination)
       ? driverOf(destination.kind).toMessage(destination)
-      : { case: "pull", value: { lease: toDuration(destination.leaseMs), coalesce: destination.coalesce } },
+      : { case: "pull", value: toPullMessage(destination) },
   });
 }
 

@@ -34,7 +34,14 @@ export function checkTenantLimits(
   if (retry.delaysMs.length > MAX_RETRIES)
     check("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
   if (delayMs) check("delay", "A tenant's subscription cannot have a delay. Remove it.");
-  if (!isPush(destination)) return;
+  if (!isPush(destination)) {
+    const problem = "A tenant's pull subscription cannot have limits or groups. Remove this setting.";
+    if (destination.maxPerSecond) check("pull.max_per_second", problem);
+    if (destination.maxInFlight) check("pull.max_in_flight", problem);
+    if (destination.fairBy) check("pull.fair_by", problem);
+    if (destination.maxInFlightPerGroup) check("pull.max_in_flight_per_group", problem);
+    return;
+  }
   if (destination.timeoutMs > MAX_TIMEOUT_MS)
     check(`${destination.kind}.timeout`, `Must be at most ${MAX_TIMEOUT_MS / 1_000} s.`);
   if (destination.maxInFlight > MAX_TENANT_IN_FLIGHT)

@@ -11,10 +11,10 @@ import { listChoices } from "../rpc/choices.ts";
 import { type DurationRange, readDuration } from "../rpc/fields/durations.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
 import { readTimeRange } from "../rpc/fields/time-range.ts";
+import { readPull } from "./pull-destination.ts";
 import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
 
-export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
 const LATE_AFTER_RANGE: DurationRange = { min: 60_000, max: 30 * 86_400_000 };
 /** How far a client's clock may be ahead of the server's. */
 export const MAX_SKEW_MS = 300_000;
@@ -64,11 +64,10 @@ export function readSubscription(
     return spec;
   };
   if (destination.case === undefined || destination.case === "pull") {
-    const { lease, coalesce = false } = destination.value ?? {};
-    if (coalesce && delayMs > 0)
+    const pull = readPull(destination.value, fields);
+    if (pull.coalesce && delayMs > 0)
       check("delay", "A delay cannot be combined with coalescing. Use one or the other.");
-    const leaseMs = fields.duration("lease", lease, LEASE_RANGE) ?? 30_000;
-    return { spec: checked({ kind: "pull", leaseMs, coalesce }) };
+    return { spec: checked(pull) };
   }
   const plain = driverOf(destination.case).read(destination.value, fields, outbound, before?.plain);
   return { spec: checked(plain.destination), plain };

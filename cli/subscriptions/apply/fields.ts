@@ -3,7 +3,6 @@ import {
   type DescMessage,
   fromJson,
   getOption,
-  isFieldSet,
   type JsonObject,
   type JsonValue,
   toJson,
@@ -12,6 +11,7 @@ import { DurationSchema } from "@bufbuild/protobuf/wkt";
 
 import { field_behavior, FieldBehavior, stored_with } from "../../../sdk/gen/weir/v1/options_pb.ts";
 import {
+  PullSchema,
   Signature,
   type Subscription,
   SubscriptionSchema,
@@ -46,6 +46,10 @@ const IDENTITY: readonly DescField[] = [SubscriptionSchema.field.name, Subscript
 const NEWER_FIELDS: readonly DescField[] = [
   SubscriptionSchema.field.delay,
   SubscriptionSchema.field.lateAfter,
+  PullSchema.field.maxPerSecond,
+  PullSchema.field.maxInFlight,
+  PullSchema.field.fairBy,
+  PullSchema.field.maxInFlightPerGroup,
 ];
 const TOKEN_PARAMETER = /token|key|secret|sig|auth|pass|code/i;
 /** Like the end of a Slack or Discord URL, and unlike a UUID or a word. */
@@ -81,16 +85,14 @@ export function choicesIn(field: DescField): Map<string, string> {
 
 /** An update mask with every setting that this version knows. Unlike "*", it leaves those of a newer server alone. */
 export function maskFor(wanted: Subscription, before: Subscription): string[] {
+  const used = [wanted, before].flatMap((each) => [...settingsOf(each).values()].map(({ field }) => field));
+  const fieldsOf = (message: DescMessage): DescField[] =>
+    writableFields(message).filter((field) => !NEWER_FIELDS.includes(field) || used.includes(field));
   const pathsOf = (field: DescField): string[] =>
     isGroup(field)
-      ? writableFields(field.message!).flatMap((inner) =>
-          pathsOf(inner).map((path) => `${field.name}.${path}`),
-        )
+      ? fieldsOf(field.message!).flatMap((inner) => pathsOf(inner).map((path) => `${field.name}.${path}`))
       : [field.name];
-  return writableFields(SubscriptionSchema)
-    .filter(
-      (field) => !NEWER_FIELDS.includes(field) || isFieldSet(wanted, field) || isFieldSet(before, field),
-    )
+  return fieldsOf(SubscriptionSchema)
     .filter(({ oneof, localName }) => oneof === undefined || localName === wanted.destination.case)
     .flatMap(pathsOf);
 }
