@@ -2,7 +2,6 @@ import { randomBytes } from "node:crypto";
 
 import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { isRolledBack } from "#postgres/db/errors.ts";
-import { notifying } from "#postgres/db/notifier.ts";
 import { outageOf } from "#postgres/db/probe.ts";
 
 import { type Batch } from "../producer/pending-record.ts";
@@ -10,13 +9,7 @@ import { rejectIfMissingTooLong, type Sender, type SendResult } from "../produce
 import { within } from "../waiting.ts";
 import { encodeBatch } from "./batch-format.ts";
 import { type Compressor } from "./compression.ts";
-import {
-  type Connections,
-  describeError,
-  describeMissing,
-  LOG_CHANNEL,
-  SERVER_START,
-} from "./connections.ts";
+import { type Connections, describeError, describeMissing, SERVER_START } from "./connections.ts";
 import { createHandovers } from "./handover.ts";
 
 const APPEND = `
@@ -76,7 +69,7 @@ export function createPostgresSender(connections: Connections, topic: string, co
       });
       // It runs as soon as the append has committed. If it fails, the readers' polls find the records.
       if (handover.payloads.length > 0)
-        client.query(notifying(LOG_CHANNEL, handover.payloads)).catch(() => {});
+        client.query(connections.notifier.notifyingOthers(handover.payloads)).catch(() => {});
       client.connection.stream.uncork();
       ({ rows } = await appended);
       client.release();

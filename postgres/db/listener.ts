@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { callbackify } from "node:util";
 import pg from "pg";
 
@@ -20,6 +21,14 @@ export interface Listener extends Activity {
    * have been missed.
    */
   on(channel: string, onNotify: (payload?: string) => void): ChannelListener;
+  /** Passes a notification of this process to its open channels at once, whether or not the connection listens. */
+  deliver(channel: string, payload: string): void;
+  /**
+   * A channel on which no other process listens. If a transaction sends "begin" and "end" on it, this listener ignores the
+   * notifications between the two. The sender's process id would not identify them, because a pooler or the operating system
+   * can give that id to another process's session.
+   */
+  readonly echoChannel: string;
 }
 
 /** Listens on one channel. */
@@ -92,6 +101,15 @@ export function listenOn(
   let timer: NodeJS.Timeout | undefined;
   let hasWarned = false;
   let quietSince = Infinity;
+  const echoChannel = `weir_echo_${randomBytes(12).toString("hex")}`;
+
+  function deliver(channel: string, payload: string | undefined): void {
+    for (const subscriber of subscribers) {
+      if (subscriber.channel !== channel) continue;
+      quietSince = performance.now();
+      subscriber.onNotify(payload);
+    }
+  }
 
   function updateSoon(): void {
     if (isQueued) return;
@@ -110,7 +128,8 @@ export function listenOn(
     if (pool.ending || (subscribers.size === 0 && current === undefined)) return;
     const client = await pool.connect();
     const listening = (current = current?.client === client ? current : watch(client));
-    const wanted = new Set(Array.from(subscribers, ({ channel }) => channel));
+    const open = Array.from(subscribers, ({ channel }) => channel);
+    const wanted = new Set(open.length === 0 ? [] : [echoChannel, ...open]);
     const changes = [
       ...[...wanted].filter((each) => !listening.channels.has(each)).map((channel) => `listen ${channel}`),
       ...[...listening.channels].filter((each) => !wanted.has(each)).map((channel) => `unlisten ${channel}`),
@@ -148,9 +167,11 @@ export function listenOn(
       current = undefined;
       updateIn(retryAt - performance.now());
     });
-    client.on("notification", ({ channel, payload }) => {
-      quietSince = performance.now();
-      for (const subscriber of subscribers) if (subscriber.channel === channel) subscriber.onNotify(payload);
+    let echoingPid: number | undefined;
+    client.on("notification", ({ channel, payload, processId }) => {
+      if (channel === echoChannel) echoingPid = payload === "begin" ? processId : undefined;
+      else if (processId === echoingPid) quietSince = performance.now();
+      else deliver(channel, payload);
     });
     return { client, told: new Set(), channels: new Set() };
   }
@@ -169,6 +190,8 @@ export function listenOn(
   }
 
   return {
+    deliver,
+    echoChannel,
     get quietSince() {
       return current !== undefined && current.told.size > 0 ? quietSince : Infinity;
     },

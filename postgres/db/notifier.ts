@@ -1,31 +1,45 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type pg from "pg";
 
-/** Sends notifications on one channel. They can be lost, so listeners must also poll. */
+import { type Listener } from "./listener.ts";
+
+/** Sends notifications on one channel. Those to other processes can be lost, so listeners must also poll. */
 export interface Notifier {
-  /** Returns at once and never throws. Of the waiting payloads with the same `key`, only the last is sent. */
+  /**
+   * Calls this process's listeners before it returns, and only then. Other processes get the first notification at once, and
+   * later ones in batches every 25 ms. Of the waiting payloads with the same `key`, they get only the last.
+   */
   send(payload: string, key?: string): void;
+  /** The statement that notifies only the other processes. Run it outside a transaction. */
+  notifyingOthers(payloads: readonly string[]): pg.QueryConfig;
 }
 
 const INTERVAL_MS = 25;
 
 // NOTIFY holds a server-wide lock until its transaction commits, so it runs on its own and does not wait for the disk.
-const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify($1, payload) from unnest($2::text[]) as payload`;
+const NOTIFY = `
+select set_config('synchronous_commit', 'off', true), count(pg_notify(channel, payload))
+from unnest($1::text[], $2::text[]) as notification (channel, payload)`;
 
-/** The statement that sends notifications. Run it outside a transaction. */
-export function notifying(channel: string, payloads: readonly string[]): pg.QueryConfig {
-  return { name: "notify", text: NOTIFY, values: [channel, payloads] };
-}
-
-/** Sends the first notification at once, and later ones in batches every 25 ms. */
-export function createNotifier(pool: pg.Pool, channel: string, onError?: (error: unknown) => void): Notifier {
+/** Creates a notifier for the process that has this listener. */
+export function createNotifier(
+  pool: pg.Pool,
+  listener: Listener,
+  channel: string,
+  onError?: (error: unknown) => void,
+): Notifier {
   const waiting = new Map<string, string>();
   let isSending = false;
+
+  function notifyingOthers(payloads: readonly string[]): pg.QueryConfig {
+    const channels = [listener.echoChannel, ...payloads.map(() => channel), listener.echoChannel];
+    return { name: "notify", text: NOTIFY, values: [channels, ["begin", ...payloads, "end"]] };
+  }
 
   async function sendWaiting(): Promise<void> {
     isSending = true;
     while (waiting.size > 0) {
-      const statement = notifying(channel, [...waiting.values()]);
+      const statement = notifyingOthers([...waiting.values()]);
       waiting.clear();
       const interval = sleep(INTERVAL_MS, undefined, { ref: false });
       await pool.query(statement).catch((error: unknown) => onError?.(error));
@@ -35,7 +49,9 @@ export function createNotifier(pool: pg.Pool, channel: string, onError?: (error:
   }
 
   return {
+    notifyingOthers,
     send(payload, key = payload) {
+      listener.deliver(channel, payload);
       waiting.set(key, payload);
       if (!isSending) void sendWaiting();
     },
@@ -43,10 +59,10 @@ export function createNotifier(pool: pg.Pool, channel: string, onError?: (error:
 }
 
 /** Returns a function that gives the one notifier of each channel. */
-export function createNotifiers(pool: pg.Pool): (channel: string) => Notifier {
+export function createNotifiers(pool: pg.Pool, listener: Listener): (channel: string) => Notifier {
   const notifiers = new Map<string, Notifier>();
   return (channel) => {
-    if (!notifiers.has(channel)) notifiers.set(channel, createNotifier(pool, channel));
+    if (!notifiers.has(channel)) notifiers.set(channel, createNotifier(pool, listener, channel));
     return notifiers.get(channel)!;
   };
 }

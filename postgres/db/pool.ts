@@ -88,12 +88,13 @@ export function createDatabase(options: DatabaseOptions): Database {
   const [pool, probes] = [createPool(options), createProbes(options)];
   const clients = new Set<pg.Client>();
   pool.on("connect", (client) => clients.add(client)).on("remove", (client) => clients.delete(client));
+  const listener = createListener(url, logger);
   let closing: Promise<void> | undefined;
   return {
     pool,
     probes,
-    listener: createListener(url, logger),
-    notifierOf: createNotifiers(pool),
+    listener,
+    notifierOf: createNotifiers(pool, listener),
     dropConnections() {
       for (const client of clients) client.connection.stream.destroy();
     },

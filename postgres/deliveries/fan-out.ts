@@ -10,7 +10,7 @@ import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { beginCreating, type CreatedDelivery, type Match } from "./create.ts";
 import { readRecipients, type Recipient } from "../subscriptions/recipients.ts";
-import { wakeQueues } from "../subscriptions/wakeups.ts";
+import { wakePulls, wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** A scheduler in the process that stores events. It gets new deliveries without a notification or a read. */
 export interface LocalScheduler {
@@ -69,7 +69,9 @@ export async function beginFanOut(
   const onCommit = scheduler?.expect(keys.push);
   return {
     statements: insert.statements,
-    committed: (results) =>
-      wakeQueues(db, [...keys.pull, ...(onCommit?.(insert.created(results)) ?? keys.push)]),
+    committed(results) {
+      wakePulls(db, keys.pull);
+      wakeQueues(db, onCommit?.(insert.created(results)) ?? keys.push);
+    },
   };
 }

@@ -24,8 +24,11 @@ export function throttleHints(
   function flush(): void {
     clearTimeout(timer);
     timer = deferred.size > 0 ? setTimeout(flush, HINT_INTERVAL_MS).unref() : undefined;
-    for (const [partition, nextOffset] of deferred) hints.passed(partition, nextOffset);
-    deferred.clear();
+    for (const [partition, nextOffset] of deferred) {
+      // A server in this process can answer a hint at once, which calls this function again.
+      deferred.delete(partition);
+      hints.passed(partition, nextOffset);
+    }
   }
 
   const listening = listener.on(DEMAND_CHANNEL, () => {

@@ -15,8 +15,11 @@ export interface ProgressHints {
 }
 
 /** Sends `partition:offset` hints on the probe connection. Hints that fail are dropped, because listeners also poll. */
-export function createProgressHints(db: Pick<Database, "probes">, log: Pick<Logger, "debug">): ProgressHints {
-  const notifier = createNotifier(db.probes, PROGRESS_CHANNEL, (error) =>
+export function createProgressHints(
+  db: Pick<Database, "probes" | "listener">,
+  log: Pick<Logger, "debug">,
+): ProgressHints {
+  const notifier = createNotifier(db.probes, db.listener, PROGRESS_CHANNEL, (error) =>
     log.debug("Failed to send a progress hint", { error }),
   );
   return {

@@ -48,7 +48,7 @@ export function createProgress(options: ProgressOptions): Progress {
   const followers = new Set<Follower>();
   const wakeup = createWakeup();
   const listening = primary.listener.on(PROGRESS_CHANNEL, askAndWake);
-  const demand = createNotifier(primary.probes, DEMAND_CHANNEL);
+  const demand = createNotifier(primary.probes, primary.listener, DEMAND_CHANNEL);
   let askedAt = -Infinity;
   let isFailing = false;
 

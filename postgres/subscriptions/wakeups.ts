@@ -6,9 +6,17 @@ import { type Database } from "../db/pool.ts";
  */
 export const DELIVERIES_CHANNEL = "weir_deliveries";
 
+/** Precedes a key that is known to be a pull subscription's. The payload is still a number, as Weir 0.7 expects. */
+export const PULL_PREFIX = "+";
+
 /** Tells workers and waiting pulls that these subscriptions may have due deliveries. Call it after the commit. */
 export function wakeQueues(db: Pick<Database, "notifierOf">, keys: Iterable<number>): void {
   for (const key of keys) db.notifierOf(DELIVERIES_CHANNEL).send(String(key));
+}
+
+/** Like {@link wakeQueues} for pull subscriptions, in which workers need not look for something to send. */
+export function wakePulls(db: Pick<Database, "notifierOf">, keys: Iterable<number>): void {
+  for (const key of keys) db.notifierOf(DELIVERIES_CHANNEL).send(`${PULL_PREFIX}${key}`);
 }
 
 /** Tells workers to sweep, because a subscription changed or a worker joined or left. Call it after the commit. */

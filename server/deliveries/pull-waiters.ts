@@ -7,8 +7,6 @@ import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
 export interface PullWaiters extends Disposable {
   /** Joins before the first read, so that no notification is missed. Returns undefined if too many pulls wait. */
   join(subscription: number, isWaitOnly: boolean): (Pick<Wakeup, "wait"> & Disposable) | undefined;
-  /** Wakes a pull without the delay of a notification. */
-  wake(subscription: number): void;
 }
 
 export const MAX_WAITING_PULLS = 5_000;
@@ -33,7 +31,6 @@ export function createPullWaiters(notifications: Listener): PullWaiters {
   );
 
   return {
-    wake: wakeFirst,
     join(key, isWaitOnly) {
       if (waiting >= MAX_WAITING_PULLS) return undefined;
       listener.open();

@@ -8,7 +8,7 @@ import { type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
 import { acknowledge, pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
 import { type LockedPullQueue, type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
-import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
+import { wakePulls } from "#postgres/subscriptions/wakeups.ts";
 import { callerOf } from "../auth/auth.ts";
 import { createHoldCheck } from "../restores/check.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -104,8 +104,7 @@ export function createPuller({
   }
 
   function wake({ key }: PullQueue): void {
-    waiters.wake(key);
-    wakeQueues(database, [key]);
+    wakePulls(database, [key]);
   }
 
   async function change<T>(

@@ -40,7 +40,7 @@ it("the worker that stores an event sends it without a notification, as it would
   await hook.publish({ id: "a", data: '{"n": 1.0}', datacontenttype: "application/json", z: "1", b: "é" });
   const { name } = await hook.until("a", "DELIVERED");
   await pulled.publish("marker");
-  const [marker] = await query(`select ${keyOf(pulled)}::text as key`);
+  const [marker] = await query(`select '+' || ${keyOf(pulled)} as key`);
   await expect.poll(() => notified).toEqual([marker!["key"]]);
   await suite.fixture.clients.subscriptions.deleteSubscription({ name: pulled.name });
 

@@ -1,5 +1,5 @@
 import { type Listener } from "#postgres/db/listener.ts";
-import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
+import { DELIVERIES_CHANNEL, PULL_PREFIX } from "#postgres/subscriptions/wakeups.ts";
 import { type PeriodicTask } from "#runtime/periodic.ts";
 
 import { type Role } from "../role.ts";
@@ -14,9 +14,10 @@ export interface DeliverRoleOptions {
 
 /** Sends webhooks. It needs only PostgreSQL, so deliveries go on while Kafka is unavailable. */
 export function createDeliverRole({ scheduler, tasks, notifications }: DeliverRoleOptions): Role {
-  const listener = notifications.on(DELIVERIES_CHANNEL, (payload) =>
-    payload ? scheduler.wake(Number(payload)) : scheduler.sweep(),
-  );
+  const listener = notifications.on(DELIVERIES_CHANNEL, (payload) => {
+    if (!payload) scheduler.sweep();
+    else if (!payload.startsWith(PULL_PREFIX)) scheduler.wake(Number(payload));
+  });
   return {
     name: "deliver",
     dependencies: ["postgresql", "opensearch"],

@@ -109,7 +109,7 @@ function openServer(
         pool,
         probes,
         listener,
-        notifierOf: createNotifiers(pool),
+        notifierOf: createNotifiers(pool, listener),
         dropConnections: () => allocator.drop(borrower),
         countConnections: () => allocator.count(borrower),
         wouldConnect: () => allocator.wouldConnect(borrower),
