@@ -5,8 +5,7 @@ import { hasBothLogsTag, whyNoKafka } from "./test/support/kafka.ts";
 import { UnitTestsLast } from "./test/support/sequencer.ts";
 import { hasSlowCases, REPEAT_ON_KAFKA, type Tier, tierOf } from "./test/support/tiers.ts";
 
-const folders =
-  "{core,runtime,postgres,postgres-client,event-log,event-store,destinations,json-schema,server,workers,sdk,cli,console,dev}";
+const folders = "{lib,server,workers,sdk,cli,console,dev}";
 const files = globSync([`${folders}/**/*.test.ts`, "test/**/*.test.ts"], {
   cwd: import.meta.dirname,
   exclude: ["**/node_modules"],

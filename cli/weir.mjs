@@ -6,7 +6,7 @@ import module from "node:module";
 import { fileURLToPath } from "node:url";
 
 // oxlint-disable-next-line no-restricted-imports -- `npm start` must choose by the same rule.
-import { chooseNode } from "../runtime/versions/choose-node.mjs";
+import { chooseNode } from "../lib/runtime/versions/choose-node.mjs";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"];
 

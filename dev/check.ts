@@ -62,12 +62,12 @@ const CHECKS: Readonly<Record<string, Check>> = {
     return await tool("buf", "format", "proto/vendor", "--diff", "--exit-code");
   },
   "contract-breaking": checkBreaking,
-  settings: () => checkPage("docs/reference/settings.md", settingsPage(), "runtime/settings"),
+  settings: () => checkPage("docs/reference/settings.md", settingsPage(), "lib/runtime/settings"),
   telemetry: () =>
     checkPage(
       "docs/reference/telemetry.md",
       telemetryPage(),
-      "runtime/telemetry/instruments.ts and runtime/telemetry/spans.ts",
+      "lib/runtime/telemetry/instruments.ts and lib/runtime/telemetry/spans.ts",
     ),
 };
 
@@ -126,7 +126,7 @@ async function checkPage(path: string, page: string, source: string): Promise<un
   throw new Error(`${path} differs from ${source}; run \`npm run config -- --markdown\`.`);
 }
 
-/** Compares postgres/schema/snapshot.txt with the result of migrating an empty database. */
+/** Compares lib/postgres/schema/snapshot.txt with the result of migrating an empty database. */
 async function checkSchema(): Promise<undefined> {
   await tool("vitest", "run", "--project", "integration", "test/postgres/schema/schema.test.ts");
 }

@@ -35,7 +35,7 @@ function release(args: readonly string[]): void {
   print("Pins that are behind their line", behind);
   if (behind.length > 0 && !args.includes(GO_ON))
     throw new Error(
-      "Nothing was changed. Raise those pins, and if their release notes have a security fix, also runtime/versions/safe.mjs. " +
+      "Nothing was changed. Raise those pins, and if their release notes have a security fix, also lib/runtime/versions/safe.mjs. " +
         `To release without that, add ${GO_ON}.`,
     );
   print(`Set the version to ${version} in`, setVersion(version));

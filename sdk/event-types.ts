@@ -5,7 +5,7 @@ import { messageToJson } from "./rpc/json.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { EventTypeService };
-export { formatEventTypeName } from "../core/event-types/name.ts";
+export { formatEventTypeName } from "../lib/core/event-types/name.ts";
 export { type CheckEventsResponse, type EventType, type InvalidEvent } from "./gen/weir/v1/event_type_pb.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
 

@@ -1,4 +1,4 @@
-import { parseTimestamp, timestampFrom } from "../core/encoding/timestamp.ts";
+import { parseTimestamp, timestampFrom } from "../lib/core/encoding/timestamp.ts";
 import { checkReceived, type ReceivedEvent } from "./cloudevents/received-event.ts";
 import { joinTransaction } from "./deliveries/running-handlers.ts";
 import { queryText, type Transaction } from "./outbox-transaction.ts";

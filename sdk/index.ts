@@ -1,7 +1,7 @@
-export { formatEventName } from "../core/event-name.ts";
-export { quoteFilterValue } from "../core/filter/quote.ts";
-export { type Reason } from "../core/reason.ts";
-export { formatTenantName, tenantIdIn } from "../core/tenants/name.ts";
+export { formatEventName } from "../lib/core/event-name.ts";
+export { quoteFilterValue } from "../lib/core/filter/quote.ts";
+export { type Reason } from "../lib/core/reason.ts";
+export { formatTenantName, tenantIdIn } from "../lib/core/tenants/name.ts";
 export {
   createWeirClient,
   type EventQuery,

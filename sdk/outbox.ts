@@ -1,5 +1,5 @@
-import { utf8Length } from "../core/encoding/utf8.ts";
-import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../core/idempotency-key.ts";
+import { utf8Length } from "../lib/core/encoding/utf8.ts";
+import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../lib/core/idempotency-key.ts";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { activeTraceContext } from "./ingest/trace-context.ts";
@@ -8,7 +8,7 @@ import { type NewEntry, statementForOne } from "./outbox/statements.ts";
 import { warnIfPoisoned, warnOfDroppedKeys } from "./outbox/warnings.ts";
 import type { SchemaOptions } from "./schemas/schema.ts";
 
-export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../core/outbox/install-sql.ts";
+export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../lib/core/outbox/install-sql.ts";
 export { markHandled } from "./inbox.ts";
 export type { DrizzleTransaction, PgTransaction, Statement, Transaction } from "./outbox-transaction.ts";
 export type { OutboxOptions } from "./outbox/checker.ts";

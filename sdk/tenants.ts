@@ -5,8 +5,8 @@ import { messageToJson } from "./rpc/json.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { TenantService };
-export { quoteFilterValue } from "../core/filter/quote.ts";
-export { formatTenantName, tenantIdIn } from "../core/tenants/name.ts";
+export { quoteFilterValue } from "../lib/core/filter/quote.ts";
+export { formatTenantName, tenantIdIn } from "../lib/core/tenants/name.ts";
 export {
   type Tenant,
   type TenantLimits,

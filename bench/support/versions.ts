@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../test/upgrade/released.ts";
+import { checkOutReleased, LATEST_RELEASE, RELEASES, libraryFile } from "../../test/upgrade/released.ts";
 import { choose, positive } from "./options.ts";
 import { printRow } from "./report.ts";
 import { printRatio, type Target } from "./rounds.ts";
@@ -102,7 +102,7 @@ export function currentVersion(): Promise<Version> {
 /** 0.1.0 has neither file, and runs with the defaults of Node.js and PostgreSQL. */
 async function versionAt(root: string): Promise<Version> {
   const [flagsFile, settingsFile] = [
-    join(root, "runtime/node-flags.json"),
+    libraryFile(root, "runtime/node-flags.json"),
     join(root, "dev/database/settings.ts"),
   ];
   const flags = (existsSync(flagsFile) ? JSON.parse(readFileSync(flagsFile, "utf8")) : {}) as Record<

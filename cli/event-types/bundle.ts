@@ -2,7 +2,7 @@ import { statSync } from "node:fs";
 import { basename, dirname, parse, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
-import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
+import { whyNotASchema } from "../../lib/json-schema/not-a-schema.ts";
 import { errorIn, filesBelow, isDocument, readDocument } from "../files/documents.ts";
 import { isObject, parseExact } from "../files/exact-json.ts";
 import { isTypeFile } from "./definition.ts";

@@ -1,4 +1,4 @@
-import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
+import { whyNotASchema } from "../../lib/json-schema/not-a-schema.ts";
 import { type CheckEventsResponse } from "../../sdk/event-types.ts";
 import { jsonLine } from "../command/json.ts";
 import { toText } from "../command/layout.ts";

@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 
-import { isAssertion } from "../../json-schema/not-a-schema.ts";
+import { isAssertion } from "../../lib/json-schema/not-a-schema.ts";
 import { UsageError } from "../command/usage-error.ts";
 import {
   filesBelow,

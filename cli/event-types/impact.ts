@@ -1,6 +1,6 @@
-import { compareSchemas, type Comparison } from "../../json-schema/compare/compare.ts";
-import { type Finding } from "../../json-schema/compare/finding.ts";
-import { formatPath, isWithin, schemaRequiring } from "../../json-schema/compare/path.ts";
+import { compareSchemas, type Comparison } from "../../lib/json-schema/compare/compare.ts";
+import { type Finding } from "../../lib/json-schema/compare/finding.ts";
+import { formatPath, isWithin, schemaRequiring } from "../../lib/json-schema/compare/path.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { type WeirEventTypeClient } from "../../sdk/event-types.ts";
 import { mayMatchType } from "../../sdk/event-types/may-match.ts";

@@ -1,8 +1,8 @@
 import { resolve } from "node:path";
 
-import { disablePatterns } from "../../json-schema/flagged-patterns.ts";
-import { COMPUTED_DEFAULT, OMITTED, OMITTED_HERE } from "../../json-schema/omitted-rules.ts";
-import { messageToJsonSchema } from "../../json-schema/protobuf.ts";
+import { disablePatterns } from "../../lib/json-schema/flagged-patterns.ts";
+import { COMPUTED_DEFAULT, OMITTED, OMITTED_HERE } from "../../lib/json-schema/omitted-rules.ts";
+import { messageToJsonSchema } from "../../lib/json-schema/protobuf.ts";
 import { checkSchemas, type EventSchema, type EventSchemas } from "../../sdk/schemas/schema.ts";
 import { invalidFile, isFolder } from "../files/documents.ts";
 import { type Definition, toDefinition } from "./definition.ts";

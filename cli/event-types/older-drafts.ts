@@ -1,4 +1,4 @@
-import { isAssertion } from "../../json-schema/not-a-schema.ts";
+import { isAssertion } from "../../lib/json-schema/not-a-schema.ts";
 import { isObject } from "../files/exact-json.ts";
 import { indexSchema, type Schema } from "./references.ts";
 

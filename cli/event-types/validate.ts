@@ -1,4 +1,4 @@
-import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
+import { whyNotASchema } from "../../lib/json-schema/not-a-schema.ts";
 import { invalidFile } from "../files/documents.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { type DefinitionFile } from "./folder.ts";
@@ -8,7 +8,7 @@ export async function requireUsableSchemas(
   files: readonly Pick<DefinitionFile, "path" | "schema">[],
 ): Promise<void> {
   // Loaded here because its libraries would slow down the other subcommands.
-  const { compileSchema } = await import("../../json-schema/compile.ts");
+  const { compileSchema } = await import("../../lib/json-schema/compile.ts");
   for (const { path, schema } of files) {
     try {
       if (schema !== "") compileSchema(schema);

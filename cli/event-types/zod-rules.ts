@@ -1,4 +1,4 @@
-import { COMPUTED_DEFAULT } from "../../json-schema/omitted-rules.ts";
+import { COMPUTED_DEFAULT } from "../../lib/json-schema/omitted-rules.ts";
 
 /** A schema of zod, or one of its checks. A string format is its own first check. */
 export interface ZodPart {

@@ -51,7 +51,7 @@ function instantOf(event: CloudEvent): string {
   return Number.isNaN(seconds) ? time : `${String(seconds)}.${fraction.slice(1, 7).padEnd(6, "0")}`;
 }
 
-// As in core/store/conflict.ts, a retry may differ in its trace context, and with an idempotency key in much more.
+// As in lib/core/store/conflict.ts, a retry may differ in its trace context, and with an idempotency key in much more.
 const NOT_COMPARED = ["time", "traceparent", "tracestate"];
 const COMPARED_WITH_KEY = ["subject", "tenant", "weiridempotencykey"];
 

@@ -1,6 +1,6 @@
 import pg from "pg";
 
-import { Client, warningsFor } from "../../postgres-client/client.ts";
+import { Client, warningsFor } from "../../lib/postgres-client/client.ts";
 import { withoutControls } from "../output/control-characters.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;

@@ -81,7 +81,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
       .option("--json", "print the findings as JSON")
       .exitCodes({ 0: "no problem was found", 1: "a problem was found" }),
   ),
-  scriptCommand("config", "List every setting with its value", "runtime/list-settings.ts", (command) =>
+  scriptCommand("config", "List every setting with its value", "lib/runtime/list-settings.ts", (command) =>
     command
       .description("List every setting with its value in this environment. Secrets are hidden.")
       .option("--json", "print one JSON line for each setting")
@@ -100,7 +100,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   scriptCommand(
     "partition",
     "Move months out of the default table partition",
-    "event-store/postgres/maintenance/partition-command.ts",
+    "lib/event-store/postgres/maintenance/partition-command.ts",
     (command) =>
       command
         .description(
@@ -163,7 +163,7 @@ function defineLog(log: WeirCommand): void {
         "After an interruption, run it again.",
     )
     .exitCodes({ 0: "done", 1: "invalid settings, or a failure" })
-    .handler(() => execScript("log", "event-log/postgres/decompress-command.ts", []));
+    .handler(() => execScript("log", "lib/event-log/postgres/decompress-command.ts", []));
 }
 
 function defineStore(store: WeirCommand): void {

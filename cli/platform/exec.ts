@@ -23,9 +23,9 @@ export function execScript(
   });
 }
 
-/** The arguments with which Node.js runs one of Weir's scripts. `name` selects the flags in runtime/node-flags.json. */
+/** The arguments with which Node.js runs one of Weir's scripts. `name` selects the flags in lib/runtime/node-flags.json. */
 export function scriptArguments(name: string, script: string): string[] {
-  const file = readFileSync(new URL("runtime/node-flags.json", ROOT), "utf8");
+  const file = readFileSync(new URL("lib/runtime/node-flags.json", ROOT), "utf8");
   const { all = [], [name]: own = [] } = JSON.parse(file) as Record<string, readonly string[]>;
   return [...all, ...own, ...process.execArgv, fileURLToPath(new URL(script, ROOT))];
 }

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
  * processes disable is about kafkajs, which sets timers with negative delays.
  */
 export function nodeFlags(name: string): string[] {
-  const file = readFileSync(new URL("../../runtime/node-flags.json", import.meta.url), "utf8");
+  const file = readFileSync(new URL("../../lib/runtime/node-flags.json", import.meta.url), "utf8");
   const { all = [], [name]: own = [] } = JSON.parse(file) as Record<string, readonly string[]>;
   return [...all, ...own];
 }

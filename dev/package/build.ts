@@ -10,10 +10,7 @@ import { toJavaScript } from "./to-javascript.ts";
 const root = resolve(import.meta.dirname, "../..");
 const dist = join(root, "dist");
 
-const FOLDERS =
-  "cli core destinations dev event-log event-store examples/demo json-schema migrations postgres postgres-client runtime sdk serve server workers".split(
-    " ",
-  );
+const FOLDERS = ["cli", "dev", "examples/demo", "lib", "migrations", "sdk", "serve", "server", "workers"];
 const NOT_SHIPPED = [
   /\.test\.ts$/,
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,

@@ -9,7 +9,7 @@ it.each([
     'new Worker(new URL("./thread.js", import.meta.url));',
   ],
   ["start(`${name}/main.ts`);", "start(`${name}/main.js`);"],
-  ['say("see core/reason.ts", ".ts");', 'say("see core/reason.ts", ".ts");'],
+  ['say("see lib/core/reason.ts", ".ts");', 'say("see lib/core/reason.ts", ".ts");'],
   ["let a: number;", "let a        ;"],
 ])("turns %s into %s", (source, expected) => {
   expect(toJavaScript(source)).toBe(expected);

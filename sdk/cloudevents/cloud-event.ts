@@ -1,9 +1,9 @@
 import { create } from "@bufbuild/protobuf";
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
-import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
-import { parseTimestamp, timestampFrom } from "../../core/encoding/timestamp.ts";
-import { IDEMPOTENCY_KEY_EXTENSION } from "../../core/idempotency-key.ts";
+import { isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
+import { parseTimestamp, timestampFrom } from "../../lib/core/encoding/timestamp.ts";
+import { IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
 import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { encodeData } from "../schemas/data.ts";

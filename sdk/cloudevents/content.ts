@@ -1,4 +1,4 @@
-import { canonicalJson, canonicalMediaType } from "../../core/payload/canonical.ts";
+import { canonicalJson, canonicalMediaType } from "../../lib/core/payload/canonical.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { attributeOf, dataOf } from "./cloud-event.ts";
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { encodeStructuredJson } from "../../core/cloudevents/structured-json.ts";
+import { encodeStructuredJson } from "../../lib/core/cloudevents/structured-json.ts";
 import { attributeOf, cloudEvent, dataOf } from "./cloud-event.ts";
 import { formatCloudEvent, parseCloudEvent } from "./json-event.ts";
 

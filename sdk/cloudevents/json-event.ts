@@ -1,12 +1,12 @@
 import { create } from "@bufbuild/protobuf";
 import { TimestampSchema } from "@bufbuild/protobuf/wkt";
-import { attributesOf } from "../../core/cloudevents/attributes.ts";
-import { encodeBase64 } from "../../core/encoding/base64.ts";
-import { decodeEventMessage } from "../../core/cloudevents/event-message.ts";
-import { type CloudEvent as DecodedEvent } from "../../core/event.ts";
-import { createViolationCollector } from "../../core/violations.ts";
-import { decodeStructuredJson, toStructuredJson } from "../../core/cloudevents/structured-json.ts";
-import { timestampFrom } from "../../core/encoding/timestamp.ts";
+import { attributesOf } from "../../lib/core/cloudevents/attributes.ts";
+import { encodeBase64 } from "../../lib/core/encoding/base64.ts";
+import { decodeEventMessage } from "../../lib/core/cloudevents/event-message.ts";
+import { type CloudEvent as DecodedEvent } from "../../lib/core/event.ts";
+import { createViolationCollector } from "../../lib/core/violations.ts";
+import { decodeStructuredJson, toStructuredJson } from "../../lib/core/cloudevents/structured-json.ts";
+import { timestampFrom } from "../../lib/core/encoding/timestamp.ts";
 import { type Violation } from "../rpc/error.ts";
 import {
   type CloudEvent,

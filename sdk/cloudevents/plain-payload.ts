@@ -1,4 +1,4 @@
-import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
+import { isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
 
 /** The fields of a plain event that hold its payload. */
 export interface PlainPayload<Data> {

@@ -3,7 +3,7 @@ import {
   CAUSATION_SOURCE,
   CORRELATION_ID,
   newCorrelationId,
-} from "../../core/journey/causes.ts";
+} from "../../lib/core/journey/causes.ts";
 
 /** An event as `consume`, `tail`, `get` or `verifyWebhook` gives it. */
 export interface ReceivedEvent {

@@ -1,6 +1,6 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
-import { CONSUMER_TEXT_RULE, isConsumerText } from "../../core/subscriptions/consumer.ts";
+import { CONSUMER_TEXT_RULE, isConsumerText } from "../../lib/core/subscriptions/consumer.ts";
 import { checkKeys } from "../check-keys.ts";
 import { type DeliveryService, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";

@@ -1,9 +1,9 @@
-import { INSTANCE_HEADER } from "../../core/subscriptions/consumer.ts";
+import { INSTANCE_HEADER } from "../../lib/core/subscriptions/consumer.ts";
 import { pause } from "../timers.ts";
 import { VERSION } from "../version.ts";
 import { type LeaseOptions } from "./leases.ts";
 
-export { CLI_CONSUMER } from "../../core/subscriptions/consumer.ts";
+export { CLI_CONSUMER } from "../../lib/core/subscriptions/consumer.ts";
 
 /** Weir lists a consumer for a minute after each call. */
 const HEARTBEAT_MS = 15_000;

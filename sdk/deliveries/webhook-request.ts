@@ -1,22 +1,27 @@
 import { timestampMs } from "@bufbuild/protobuf/wkt";
-import { parseTimestamp } from "../../core/encoding/timestamp.ts";
-import { type Result } from "../../core/reason.ts";
-import { WEBHOOK_FORMATS } from "../../core/subscriptions/subscription.ts";
-import { createEncoder } from "../../core/subscriptions/webhook-content.ts";
+import { parseTimestamp } from "../../lib/core/encoding/timestamp.ts";
+import { type Result } from "../../lib/core/reason.ts";
+import { WEBHOOK_FORMATS } from "../../lib/core/subscriptions/subscription.ts";
+import { createEncoder } from "../../lib/core/subscriptions/webhook-content.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
 import { type WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
 
 // `weir listen` follows a webhook's rules with these. They are not exports of the package.
-export { classifyResponse } from "../../core/deliveries/http-outcome.ts";
-export { EXTRA_PROVIDERS, PROVIDERS } from "../../core/signatures/providers.ts";
-export { formatOf, withSecond } from "../../core/signatures/scheme.ts";
-export { checkCanSign, createSigner, type Signing, withSignatures } from "../../core/signatures/signer.ts";
-export { withQuery } from "../../core/sources/kept.ts";
-export { readAddedHeaders } from "../../core/subscriptions/added-headers.ts";
-export { checkCustomHeader } from "../../core/subscriptions/custom-headers.ts";
-export { checkSigningSecret } from "../../core/subscriptions/signing-secret.ts";
-export { retriedStatuses } from "../../core/subscriptions/subscription.ts";
+export { classifyResponse } from "../../lib/core/deliveries/http-outcome.ts";
+export { EXTRA_PROVIDERS, PROVIDERS } from "../../lib/core/signatures/providers.ts";
+export { formatOf, withSecond } from "../../lib/core/signatures/scheme.ts";
+export {
+  checkCanSign,
+  createSigner,
+  type Signing,
+  withSignatures,
+} from "../../lib/core/signatures/signer.ts";
+export { withQuery } from "../../lib/core/sources/kept.ts";
+export { readAddedHeaders } from "../../lib/core/subscriptions/added-headers.ts";
+export { checkCustomHeader } from "../../lib/core/subscriptions/custom-headers.ts";
+export { checkSigningSecret } from "../../lib/core/subscriptions/signing-secret.ts";
+export { retriedStatuses } from "../../lib/core/subscriptions/subscription.ts";
 
 /** The content of a webhook request, before it is signed. */
 export interface WebhookRequest {

@@ -1,12 +1,12 @@
 import { create, type DescMethod, toBinary } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { checkDecoded, DEFAULT_LIMITS, type Limits } from "../../core/cloudevents/admission.ts";
-import { requestPath } from "../../core/cloudevents/event-message.ts";
-import { decodeStructuredProtobuf } from "../../core/cloudevents/structured-protobuf.ts";
-import { partitionKey } from "../../core/partition-key.ts";
-import { type Violation } from "../../core/reason.ts";
-import { summarizeViolations } from "../../core/violations.ts";
+import { checkDecoded, DEFAULT_LIMITS, type Limits } from "../../lib/core/cloudevents/admission.ts";
+import { requestPath } from "../../lib/core/cloudevents/event-message.ts";
+import { decodeStructuredProtobuf } from "../../lib/core/cloudevents/structured-protobuf.ts";
+import { partitionKey } from "../../lib/core/partition-key.ts";
+import { type Violation } from "../../lib/core/reason.ts";
+import { summarizeViolations } from "../../lib/core/violations.ts";
 import { checkKeys } from "../check-keys.ts";
 import { createWeirClient, type WeirClient } from "../client.ts";
 import {

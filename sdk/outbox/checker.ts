@@ -1,6 +1,6 @@
-import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../../core/cloudevents/admission.ts";
-import { encodedSize } from "../../core/cloudevents/encoded-size.ts";
-import type { CloudEvent } from "../../core/event.ts";
+import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../../lib/core/cloudevents/admission.ts";
+import { encodedSize } from "../../lib/core/cloudevents/encoded-size.ts";
+import type { CloudEvent } from "../../lib/core/event.ts";
 import { checkKeys } from "../check-keys.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { EVENT_KEYS, fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";

@@ -1,5 +1,5 @@
-import { formatEventName } from "../../core/event-name.ts";
-import type { CloudEvent } from "../../core/event.ts";
+import { formatEventName } from "../../lib/core/event-name.ts";
+import type { CloudEvent } from "../../lib/core/event.ts";
 import type { NewEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { queryText, type Statement, type Transaction } from "../outbox-transaction.ts";

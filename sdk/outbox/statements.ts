@@ -1,5 +1,5 @@
-import { encodeBase64 } from "../../core/encoding/base64.ts";
-import type { RecordedEvent } from "../../core/outbox/recorded-event.ts";
+import { encodeBase64 } from "../../lib/core/encoding/base64.ts";
+import type { RecordedEvent } from "../../lib/core/outbox/recorded-event.ts";
 import type { Statement } from "../outbox-transaction.ts";
 
 /** An event for `weir.record_event_bytes`, which fills in an id or a time that is null. */

@@ -1,4 +1,4 @@
-import type { CloudEvent } from "../../core/event.ts";
+import type { CloudEvent } from "../../lib/core/event.ts";
 import type { PlainEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { parseData } from "../schemas/data.ts";

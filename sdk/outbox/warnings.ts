@@ -1,6 +1,6 @@
-import { DEFAULT_LIMITS } from "../../core/cloudevents/admission.ts";
-import { admitRecordedEvent, HIGHEST_LIMITS } from "../../core/outbox/recorded-event.ts";
-import { quote } from "../../core/violations.ts";
+import { DEFAULT_LIMITS } from "../../lib/core/cloudevents/admission.ts";
+import { admitRecordedEvent, HIGHEST_LIMITS } from "../../lib/core/outbox/recorded-event.ts";
+import { quote } from "../../lib/core/violations.ts";
 import { EVENT_KEYS } from "../cloudevents/plain-event.ts";
 import type { NewEntry } from "./statements.ts";
 

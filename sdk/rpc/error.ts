@@ -1,5 +1,5 @@
 import { type Code, ConnectError } from "@connectrpc/connect";
-import { type Reason } from "../../core/reason.ts";
+import { type Reason } from "../../lib/core/reason.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
 
 /** The details of a failed call. */

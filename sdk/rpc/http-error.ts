@@ -1,6 +1,6 @@
 import { base64Decode } from "@bufbuild/protobuf/wire";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { type Reason } from "../../core/reason.ts";
+import { type Reason } from "../../lib/core/reason.ts";
 import { ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
 
 // Connect-Web ignores the error in the body when a stream is refused, and loses the status of a proxy's invalid JSON.

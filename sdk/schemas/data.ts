@@ -1,5 +1,5 @@
 import { base64Decode } from "@bufbuild/protobuf/wire";
-import { essenceOf, isJsonMediaType } from "../../core/cloudevents/media-type.ts";
+import { essenceOf, isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
 import type { PlainPayload } from "../cloudevents/plain-payload.ts";
 import { stringifyData, warnOfLosses } from "./json.ts";
 import { type Misreading, reportMisreadings } from "./misreadings.ts";

@@ -1,4 +1,4 @@
-import { decimalOf, toInteger } from "../../core/filter/decimal.ts";
+import { decimalOf, toInteger } from "../../lib/core/filter/decimal.ts";
 import { childPath, classOf } from "./path.ts";
 
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.eE+-]*)/g;

@@ -1,4 +1,4 @@
-import { PROVIDER_NAMES, type ProviderName } from "../../core/signatures/providers.ts";
+import { PROVIDER_NAMES, type ProviderName } from "../../lib/core/signatures/providers.ts";
 import { Provider } from "../gen/weir/v1/signature_pb.ts";
 import { type Source } from "../gen/weir/v1/source_pb.ts";
 

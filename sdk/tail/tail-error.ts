@@ -1,4 +1,4 @@
-import { type Reason } from "../../core/reason.ts";
+import { type Reason } from "../../lib/core/reason.ts";
 import { brand } from "../brand.ts";
 import { type WeirError } from "../rpc/error.ts";
 

@@ -1,9 +1,9 @@
-import { decodeHttpBinary, httpContentMode } from "../../core/cloudevents/http-binary.ts";
-import { decodeStructuredJson } from "../../core/cloudevents/structured-json.ts";
-import { encodeBase64 } from "../../core/encoding/base64.ts";
-import { decodeUtf8, decodeUtf8Lossy } from "../../core/encoding/utf8.ts";
-import { formatEventName } from "../../core/event-name.ts";
-import { type CloudEvent } from "../../core/event.ts";
+import { decodeHttpBinary, httpContentMode } from "../../lib/core/cloudevents/http-binary.ts";
+import { decodeStructuredJson } from "../../lib/core/cloudevents/structured-json.ts";
+import { encodeBase64 } from "../../lib/core/encoding/base64.ts";
+import { decodeUtf8, decodeUtf8Lossy } from "../../lib/core/encoding/utf8.ts";
+import { formatEventName } from "../../lib/core/event-name.ts";
+import { type CloudEvent } from "../../lib/core/event.ts";
 import type { PlainEvent } from "../cloudevents/plain-event.ts";
 import { type PlainPayload, textPayload } from "../cloudevents/plain-payload.ts";
 

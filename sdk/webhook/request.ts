@@ -1,4 +1,4 @@
-import { encodeUtf8 } from "../../core/encoding/utf8.ts";
+import { encodeUtf8 } from "../../lib/core/encoding/utf8.ts";
 import { WebhookError } from "./error.ts";
 
 /** A Fetch `Request`, a request of Node.js or Express, or any object with the headers and the raw body. */

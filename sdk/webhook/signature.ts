@@ -1,4 +1,4 @@
-import { encodeUtf8 } from "../../core/encoding/utf8.ts";
+import { encodeUtf8 } from "../../lib/core/encoding/utf8.ts";
 import { WebhookError } from "./error.ts";
 import { concatenate } from "./request.ts";
 

@@ -4,7 +4,7 @@ import { type ConsumerActivity, storedName } from "#postgres/subscriptions/consu
 /** How a pull client introduces itself. Each text may be empty. */
 export type Consumer = Pick<ConsumerActivity, "name" | "instance" | "client">;
 
-/** The functions of postgres/subscriptions/consumers.ts. */
+/** The functions of lib/postgres/subscriptions/consumers.ts. */
 export interface ConsumerStore {
   save(activity: readonly ConsumerActivity[]): Promise<void>;
   hasSilent(): Promise<boolean>;

@@ -73,7 +73,9 @@ export function createSchemas(overrides: ReadonlyMap<DescField, Schema> = new Ma
     const wellKnown = WELL_KNOWN[message.typeName];
     if (wellKnown !== undefined) return wellKnown;
     if (message.typeName.startsWith("google.protobuf."))
-      throw new Error(`Add the JSON form of ${message.typeName} to WELL_KNOWN in json-schema/protobuf.ts.`);
+      throw new Error(
+        `Add the JSON form of ${message.typeName} to WELL_KNOWN in lib/json-schema/protobuf.ts.`,
+      );
     const oneofs = message.oneofs.map(
       (oneof) =>
         `At most one of ${oneof.fields.map(({ jsonName }) => `\`${jsonName}\``).join(", ")}: ${commentOn(message, oneof)}`,

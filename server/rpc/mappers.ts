@@ -25,7 +25,7 @@ import {
   Stage,
 } from "#gen/weir/v1/event_pb.ts";
 
-// Converts between protobuf messages and the event types of core/.
+// Converts between protobuf messages and the event types of lib/core/.
 
 /**
  * Decodes the event in a message, or returns all violations in its attributes and data. A violation's field is an

@@ -37,7 +37,7 @@ test("weir server becomes the server, with the same process id and the launcher'
 test("a package that was packed without its build says so", () => {
   const folder = mkdtempSync(join(tmpdir(), "weir-empty-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const path of ["cli/weir.mjs", "runtime/versions"])
+  for (const path of ["cli/weir.mjs", "lib/runtime/versions"])
     cpSync(join(WEIR, "../..", path), join(folder, path), { recursive: true });
   expect(spawnSync(process.execPath, ["cli/weir.mjs"], { cwd: folder, encoding: "utf8" })).toMatchObject({
     status: 2,

@@ -16,7 +16,7 @@ let clone: string;
 /** Creates a minimal clone: the installer and a lockfile without dependencies. */
 beforeEach(() => {
   clone = mkdtempSync(join(tmpdir(), "weir-clone-"));
-  for (const path of ["dev/install.mjs", "runtime/versions"])
+  for (const path of ["dev/install.mjs", "lib/runtime/versions"])
     cpSync(join(root, path), join(clone, path), { recursive: true });
   lock("1.0.0");
 });

@@ -52,7 +52,13 @@ afterAll(() => stack.disposeAsync());
 function createClone(bundled: string | undefined): string {
   const clone = mkdtempSync(join(tmpdir(), "weir-clone-"));
   onTestFinished(() => rmSync(clone, { recursive: true }));
-  for (const path of ["package.json", "cli/weir.mjs", "dev/start.mjs", "dev/install.mjs", "runtime/versions"])
+  for (const path of [
+    "package.json",
+    "cli/weir.mjs",
+    "dev/start.mjs",
+    "dev/install.mjs",
+    "lib/runtime/versions",
+  ])
     cpSync(join(ROOT, path), join(clone, path), { recursive: true });
   const lock = '{"packages": {}}';
   const files = {

@@ -43,7 +43,7 @@ describe("the package, installed from a tarball without install scripts", () => 
       readonly dependencies: object;
     };
     // The samples are text for receivers, with imports of their own.
-    const exclude = ["dist/console/**", "dist/core/signatures/samples/**"];
+    const exclude = ["dist/console/**", "dist/lib/core/signatures/samples/**"];
     const files = globSync("dist/**/*.js", { cwd: installed, exclude });
     const library = /(?:\sfrom |\b(?:import|require)\()"((?:@[\w-]+\/)?\w[\w.-]*)(?:\/[^"]*)?"[;)]/g;
     const loaded = new Set(

@@ -54,7 +54,7 @@ async function produce(
   await producer.connect();
   try {
     for (const { headers = {}, value, partition = 0 } of messages) {
-      // event-log/kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
+      // lib/event-log/kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
       const message = { headers: Object.entries(headers) as never, key: null, value, partition };
       await producer.send({ topic, messages: [message] });
     }

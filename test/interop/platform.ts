@@ -181,7 +181,7 @@ type RecordToPublish = Extract<Sent, { record: unknown }>["record"];
 
 /** Returns the record's position as "partition/offset". */
 async function publishTo(producer: Producer, topic: string, record: RecordToPublish): Promise<string> {
-  // event-log/kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
+  // lib/event-log/kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
   const message = { ...record, partition: 0 } as unknown as ProducerMessage;
   const [metadata] = await producer.send({ topic, messages: [message] });
   return `0/${metadata!.baseOffset}`;

@@ -8,7 +8,7 @@ import { loadConfig } from "#runtime/config.ts";
 
 import { runInProcess } from "../cli/command.ts";
 import { type Broker, openBroker } from "../kafka/broker.ts";
-import { checkOutReleased, RELEASES } from "../upgrade/released.ts";
+import { checkOutReleased, RELEASES, libraryFile } from "../upgrade/released.ts";
 import {
   type Application,
   begin,
@@ -25,7 +25,7 @@ let releasedSql: string;
 let releasedRelay: NonNullable<TestRelayOptions["create"]>;
 beforeAll(async () => {
   const { root } = stack.use(await checkOutReleased(RELEASES["0.2.0"]));
-  releasedSql = (await import(join(root, "core/outbox/install-sql.ts"))).OUTBOX_INSTALL_SQL;
+  releasedSql = (await import(libraryFile(root, "core/outbox/install-sql.ts"))).OUTBOX_INSTALL_SQL;
   releasedRelay = (await import(join(root, "workers/outbox/relay.ts"))).createRelay;
   broker = stack.use(await openBroker());
 });
@@ -186,7 +186,7 @@ it("gives the new functions and tables to the outbox's owner when a superuser up
 
 it("adds the inbox beside the relay of 0.6.0, whose installer and uninstaller leave it alone", async () => {
   using released = await checkOutReleased(RELEASES["0.6.0"]);
-  const old = await import(join(released.root, "core/outbox/install-sql.ts"));
+  const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
   const { createRelay: create } = await import(join(released.root, "workers/outbox/relay.ts"));
   await using shop = await createApplication(inject("databaseUrl"), old.OUTBOX_INSTALL_SQL);
   const mark = async (pool = shop.app): Promise<unknown> =>

@@ -26,8 +26,8 @@ const COPIED = [
   "package.json",
   "buf.yaml",
   "buf.gen.yaml",
-  "core",
-  "runtime",
+  "lib/core",
+  "lib/runtime",
   "dev",
   "proto",
   "sdk/gen",
@@ -149,31 +149,16 @@ describe("npm run check", () => {
 
 describe("npm run check, for code and packages,", () => {
   it("rejects an unused file, export or dependency", () => {
-    copyHere([
-      "event-log",
-      "event-store",
-      "destinations",
-      "json-schema",
-      "postgres-client",
-      "postgres",
-      "server",
-      "workers",
-      "serve",
-      "sdk",
-      "cli",
-      "bench",
-      "test",
-      "knip.json",
-    ]);
+    copyHere(["lib", "server", "workers", "serve", "sdk", "cli", "bench", "test", "knip.json"]);
     copyHere(["tsconfig.base.json", "tsconfig.json", "vitest.config.ts"]);
-    writeFileSync(join(copy, "core/forgotten.ts"), "export const one = 1;\n");
-    appendFileSync(join(copy, "core/cloudevents/admission.ts"), "export const forgotten = 1;\n");
+    writeFileSync(join(copy, "lib/core/forgotten.ts"), "export const one = 1;\n");
+    appendFileSync(join(copy, "lib/core/cloudevents/admission.ts"), "export const forgotten = 1;\n");
     edit("package.json", (text) =>
       text.replace('"dependencies": {', '"dependencies": { "left-pad": "1.3.0",'),
     );
     const { failed, output } = check(["unused"]);
     expect(failed).toEqual(["unused"]);
-    expect(output).toMatch(/^core[/]forgotten[.]ts/m);
+    expect(output).toMatch(/^lib[/]core[/]forgotten[.]ts/m);
     expect(output).toMatch(/^left-pad /m);
     expect(output).toMatch(/^forgotten /m);
   });
@@ -193,10 +178,10 @@ describe("npm run check, for code and packages,", () => {
 
   it("rejects a file that is not formatted", () => {
     copyHere([".oxfmtrc.json"]);
-    appendFileSync(join(copy, "core/cloudevents/admission.ts"), "export const  twice = 2 ;\n");
+    appendFileSync(join(copy, "lib/core/cloudevents/admission.ts"), "export const  twice = 2 ;\n");
     const { failed, output } = check(["format"]);
     expect(failed).toEqual(["format"]);
-    expect(output.match(/^\S+[.](?:ts|mjs|json)\b/gm)).toEqual(["core/cloudevents/admission.ts"]);
+    expect(output.match(/^\S+[.](?:ts|mjs|json)\b/gm)).toEqual(["lib/core/cloudevents/admission.ts"]);
   });
 });
 
@@ -217,7 +202,7 @@ describe("the base for breaking changes", () => {
     git("clone", "--quiet", "--bare", "--depth=1", `file://${copy}`, origin);
     rmSync(join(copy, ".git"), { recursive: true });
     cpSync(origin, join(copy, ".git"), { recursive: true });
-    git("config", "core.bare", "false");
+    git("config", "lib/core.bare", "false");
     edit(CONTRACT, (text) => text.replace("string reason = 3;", "string cause = 3;"));
     expect(check(["contract-breaking"]).failed).toEqual(["contract-breaking"]);
   });

@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import {
   copyFileSync,
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -10,7 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -36,6 +37,8 @@ const FOLDERS = [
   "test",
 ] as const;
 type Folder = (typeof FOLDERS)[number];
+
+const pathOf = (folder: Folder): string => (existsSync(join(root, "lib", folder)) ? `lib/${folder}` : folder);
 
 const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
   core: [],
@@ -126,9 +129,10 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
 };
 
 /** The ways to import from a folder: our convention, and what someone might try instead. */
-function specifiers(to: Folder): readonly string[] {
-  if (to === "sdk") return ["#gen/x.ts", "../sdk/gen/x.ts"];
-  return `#${to}/*` in imports ? [`#${to}/x.ts`, `../${to}/x.ts`] : [`../${to}/x.ts`];
+function specifiers(from: Folder, to: Folder): readonly string[] {
+  const path = relative(pathOf(from), pathOf(to));
+  if (to === "sdk") return ["#gen/x.ts", `${path}/gen/x.ts`];
+  return `#${to}/*` in imports ? [`#${to}/x.ts`, `${path}/x.ts`] : [`${path}/x.ts`];
 }
 
 const { imports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
@@ -149,8 +153,8 @@ beforeAll(() => {
   };
   lint.options.typeAware = false;
   write(".oxlintrc.json", JSON.stringify(lint));
-  for (const folder of FOLDERS) {
-    mkdirSync(join(tree, folder));
+  for (const folder of FOLDERS.map(pathOf)) {
+    mkdirSync(join(tree, folder), { recursive: true });
     cpSync(join(root, folder, "tsconfig.json"), join(tree, folder, "tsconfig.json"));
     write(`${folder}/x.ts`, "export const x = 1;\n");
   }
@@ -187,7 +191,12 @@ function lint(): readonly string[] {
 
 const PAIRS = FOLDERS.flatMap((from) =>
   FOLDERS.filter((to) => to !== from).flatMap((to) =>
-    specifiers(to).map((specifier) => ({ from, to, specifier, allowed: MAY_IMPORT[from].includes(to) })),
+    specifiers(from, to).map((specifier) => ({
+      from,
+      to,
+      specifier,
+      allowed: MAY_IMPORT[from].includes(to),
+    })),
   ),
 );
 /** The compiler allows transitive imports, so only the linter catches those. */
@@ -195,7 +204,7 @@ const isReachable = ({ from, to }: { readonly from: Folder; readonly to: Folder 
   MAY_IMPORT[from].some((near) => near === to || isReachable({ from: near, to }));
 const isByName = ({ specifier }: (typeof PAIRS)[number]): boolean => specifier.startsWith("#");
 const fileOf = (pair: (typeof PAIRS)[number]): string =>
-  `${pair.from}/to-${pair.to}-by-${isByName(pair) ? "name" : "path"}.ts`;
+  `${pathOf(pair.from)}/to-${pair.to}-by-${isByName(pair) ? "name" : "path"}.ts`;
 
 /** Our convention: import by name, except in tests and in packages, which have their own package.json. */
 const followsConvention = (pair: (typeof PAIRS)[number]): boolean =>
@@ -249,7 +258,7 @@ describe("libraries", () => {
     Object.entries(LIBRARIES).map(([library, owners], index) => ({
       folder,
       library,
-      file: `${folder}/library-${index}.ts`,
+      file: `${pathOf(folder)}/library-${index}.ts`,
       allowed: owners.includes(folder),
     })),
   );
@@ -272,24 +281,24 @@ describe("libraries", () => {
 
 describe("globals and other restrictions", () => {
   const FILES: Readonly<Record<string, string>> = {
-    "core/reads-process.ts": "export const x: unknown = process.pid;\n",
-    "core/fetches.ts": "export const x: unknown = fetch;\n",
-    "core/waits.ts": "export const x: unknown = setTimeout;\n",
-    "core/buffers.ts": "export const x: unknown = Buffer;\n",
-    "core/filter/imports-core.ts": 'export { x } from "../x.ts";\n',
-    "core/filter/imports-kafka.ts": 'export { x } from "../../event-log/x.ts";\n',
-    "core/filter/imports-node.ts": 'export * from "node:fs";\n',
+    "lib/core/reads-process.ts": "export const x: unknown = process.pid;\n",
+    "lib/core/fetches.ts": "export const x: unknown = fetch;\n",
+    "lib/core/waits.ts": "export const x: unknown = setTimeout;\n",
+    "lib/core/buffers.ts": "export const x: unknown = Buffer;\n",
+    "lib/core/filter/imports-core.ts": 'export { x } from "../x.ts";\n',
+    "lib/core/filter/imports-kafka.ts": 'export { x } from "../../event-log/x.ts";\n',
+    "lib/core/filter/imports-node.ts": 'export * from "node:fs";\n',
     "console/src/imports-filter.ts": 'export * from "#core/filter/parse.ts";\n',
     "console/src/imports-core.ts": 'export { x } from "#core/x.ts";\n',
     "console/src/imports-server.ts": 'export { x } from "../../server/x.ts";\n',
     "sdk/buffers.ts": "export const x: unknown = Buffer;\n",
-    "event-log/reads-environment.ts": "export const x: unknown = process.env;\n",
-    "runtime/config.ts": "export const x: unknown = process.env;\n",
+    "lib/event-log/reads-environment.ts": "export const x: unknown = process.env;\n",
+    "lib/runtime/config.ts": "export const x: unknown = process.env;\n",
     "server/imports-planner.ts": 'export * from "#event-store/postgres/search/planner/plan.ts";\n',
     "workers/imports-store.ts": 'export * from "#event-store/postgres/index.ts";\n',
     "workers/imports-cluster.ts": 'export * from "#event-store/opensearch/cluster.ts";\n',
-    "event-store/postgres/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
-    "event-store/opensearch/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
+    "lib/event-store/postgres/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
+    "lib/event-store/opensearch/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
     "server/imports-kafka.ts": 'export * from "#event-log/kafka/client.ts";\n',
     "workers/imports-kafka.ts": 'export * from "#event-log/kafka/admin/topics.ts";\n',
     "server/imports-postgres-log.ts": 'export * from "#event-log/postgres/index.ts";\n',
@@ -303,20 +312,20 @@ describe("globals and other restrictions", () => {
   }, 60_000);
 
   it.each([
-    ["core/reads-process.ts", "TS2591"],
-    ["core/fetches.ts", "TS2304"],
-    ["core/waits.ts", "TS2304"],
-    ["core/buffers.ts", "TS2591"],
-    ["core/filter/imports-kafka.ts", "no-restricted-imports"],
-    ["core/filter/imports-node.ts", "no-restricted-imports"],
+    ["lib/core/reads-process.ts", "TS2591"],
+    ["lib/core/fetches.ts", "TS2304"],
+    ["lib/core/waits.ts", "TS2304"],
+    ["lib/core/buffers.ts", "TS2591"],
+    ["lib/core/filter/imports-kafka.ts", "no-restricted-imports"],
+    ["lib/core/filter/imports-node.ts", "no-restricted-imports"],
     ["console/src/imports-core.ts", "no-restricted-imports"],
     ["console/src/imports-server.ts", "no-restricted-imports"],
     ["sdk/buffers.ts", "TS2591"],
-    ["event-log/reads-environment.ts", "no-process-env"],
+    ["lib/event-log/reads-environment.ts", "no-process-env"],
     ["server/imports-planner.ts", "no-restricted-imports"],
     ["workers/imports-store.ts", "no-restricted-imports"],
     ["workers/imports-cluster.ts", "no-restricted-imports"],
-    ["event-store/postgres/imports-client.ts", "no-restricted-imports"],
+    ["lib/event-store/postgres/imports-client.ts", "no-restricted-imports"],
     ["server/imports-kafka.ts", "no-restricted-imports"],
     ["workers/imports-kafka.ts", "no-restricted-imports"],
     ["server/imports-postgres-log.ts", "no-restricted-imports"],
@@ -327,7 +336,7 @@ describe("globals and other restrictions", () => {
   });
 
   it("a subfolder of core may import core", () => {
-    expect(errors.filter((error) => error.startsWith("core/filter/imports-core.ts "))).toEqual([]);
+    expect(errors.filter((error) => error.startsWith("lib/core/filter/imports-core.ts "))).toEqual([]);
   });
 
   it("the console may import the filter code of core", () => {
@@ -335,10 +344,10 @@ describe("globals and other restrictions", () => {
   });
 
   it("the OpenSearch store may import its client", () => {
-    expect(errors).not.toContain("event-store/opensearch/imports-client.ts no-restricted-imports");
+    expect(errors).not.toContain("lib/event-store/opensearch/imports-client.ts no-restricted-imports");
   });
 
-  it("only runtime/config.ts reads the environment", () => {
-    expect(errors.filter((error) => error.startsWith("runtime/config.ts "))).toEqual([]);
+  it("only lib/runtime/config.ts reads the environment", () => {
+    expect(errors.filter((error) => error.startsWith("lib/runtime/config.ts "))).toEqual([]);
   });
 });

@@ -4,12 +4,12 @@ import { expect, test } from "vitest";
 
 const root = join(import.meta.dirname, "../..");
 
-test("a folder of postgres/ imports only the folders before it in CONTRIBUTING.md", () => {
+test("a folder of lib/postgres/ imports only the folders before it in CONTRIBUTING.md", () => {
   const [, list] = /only the folders before it:([^.]+)\./.exec(
     readFileSync(join(root, "CONTRIBUTING.md"), "utf8"),
   )!;
   const order = list!.match(/[\w-]+/g)!;
-  const cwd = join(root, "postgres");
+  const cwd = join(root, "lib/postgres");
   const files = globSync("*/**/*.ts", { cwd });
   const folderOf = (path: string): string => path.split("/")[0]!;
   expect(new Set(order)).toEqual(new Set(files.map(folderOf)));

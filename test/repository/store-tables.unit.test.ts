@@ -16,9 +16,9 @@ function tablesNamedIn(pattern: string, exclude: readonly string[] = []): readon
   );
 }
 
-test("no SQL outside event-store/postgres/ uses the event store's tables", () => {
-  expect(tablesNamedIn("event-store/postgres/fetch.ts")).not.toEqual([]);
-  expect(tablesNamedIn("{postgres,event-store,server,workers}/**/*.ts", ["event-store/postgres"])).toEqual(
-    [],
-  );
+test("no SQL outside lib/event-store/postgres/ uses the event store's tables", () => {
+  expect(tablesNamedIn("lib/event-store/postgres/fetch.ts")).not.toEqual([]);
+  expect(
+    tablesNamedIn("{lib/postgres,lib/event-store,server,workers}/**/*.ts", ["lib/event-store/postgres"]),
+  ).toEqual([]);
 });

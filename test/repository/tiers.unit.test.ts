@@ -6,11 +6,11 @@ import { hasSlowCases, tierOf } from "../support/tiers.ts";
 import { describeSlowest } from "../support/totals.ts";
 
 test.each([
-  ["core/filter/parse.test.ts", "unit"],
+  ["lib/core/filter/parse.test.ts", "unit"],
   ["test/docs/links.unit.test.ts", "unit"],
   ["test/server/slow-client.test.ts", "integration"],
   ["test/dev/start.slow.test.ts", "slow"],
-  ["runtime/process.slow.test.ts", "slow"],
+  ["lib/runtime/process.slow.test.ts", "slow"],
   ["test/dev/start.release.test.ts", "release"],
 ])("the tier of %s is %s", (file, tier) => {
   expect(tierOf(file)).toBe(tier);

@@ -38,7 +38,7 @@ afterAll(() => stack.disposeAsync());
 
 test("the tarball contains only the build, the README and the licence", () => {
   const outside = project.packed.filter(
-    (path) => !/^dist\/(cjs\/)?(core|sdk)\/[\w/-]+(\.d\.ts|\.js)$/.test(path),
+    (path) => !/^dist\/(cjs\/)?(lib\/core|sdk)\/[\w/-]+(\.d\.ts|\.js)$/.test(path),
   );
   expect(outside.sort()).toEqual(["LICENSE", "README.md", "dist/cjs/package.json", "package.json"]);
   expect(project.packed.filter((path) => path.includes("/testing/"))).toEqual([]);

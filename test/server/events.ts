@@ -7,7 +7,7 @@ import {
   CloudEventSchema,
 } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 
-import { parseTimestamp } from "../../core/encoding/timestamp.ts";
+import { parseTimestamp } from "../../lib/core/encoding/timestamp.ts";
 
 /** A test event before encoding: all attributes, including specversion, and the data as text. */
 export interface Sketch {

@@ -13,7 +13,7 @@ export function isStatisticsQuery({ name }: pg.QueryConfig): boolean {
   return name?.startsWith("statistics.") === true;
 }
 
-/** Wraps a database to record its read-only statements (`postgres/db/read.ts` takes a connection for each). */
+/** Wraps a database to record its read-only statements (`lib/postgres/db/read.ts` takes a connection for each). */
 export function recordStatements(db: Database): RecordedDatabase {
   const statements: pg.QueryConfig[] = [];
   const connect = async (): Promise<pg.PoolClient> => {

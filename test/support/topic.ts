@@ -31,7 +31,7 @@ async function readRecords(
     await consumer.subscribe({ topic, fromBeginning: true });
     await consumer.run({
       eachMessage: ({ partition, message: { key, value, headers, timestamp, offset } }) => {
-        // event-log/kafka/kafkajs/library.ts patches kafkajs to return headers as a list, as on the wire.
+        // lib/event-log/kafka/kafkajs/library.ts patches kafkajs to return headers as a list, as on the wire.
         const content = {
           key,
           value,

@@ -24,7 +24,7 @@ const PROGRAM = `
   registerHooks({ load: (url, context, next) => (loaded.push(url), next(url, context)) });
   const { runProcess } = await import("#runtime/process.ts");
   if (process.env.LOAD_LAYERS)
-    for (const file of ["event-log/tracing.ts", "postgres/db/tx.ts", "server/rpc/rpc.ts", "server/http/http-routes.ts"])
+    for (const file of ["lib/event-log/tracing.ts", "lib/postgres/db/tx.ts", "server/rpc/rpc.ts", "server/http/http-routes.ts"])
       await import("./" + file);
   // Keeps the process alive, as a listening socket would.
   setInterval(() => {}, 1000);

@@ -86,3 +86,8 @@ function linkDependencies(root: string): void {
   for (const name of names)
     if (name !== scope) symlinkSync(join(from, name === KAFKA_CLIENT ? alias : name), join(to, name));
 }
+
+/** The path of a file of lib/ in a checkout of any version. Up to 0.7.1, the libraries are at the top level. */
+export function libraryFile(root: string, path: string): string {
+  return join(root, existsSync(join(root, "lib")) ? "lib" : "", path);
+}

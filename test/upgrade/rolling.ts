@@ -1,4 +1,3 @@
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -23,7 +22,7 @@ import { defaultEventLog } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createCaller } from "../telemetry/caller.ts";
 import { install, type Installation } from "./installation.ts";
-import { isAtLeast, type Release, VERSIONS } from "./released.ts";
+import { isAtLeast, type Release, VERSIONS, libraryFile } from "./released.ts";
 
 // From a release to this code and back, while events flow. The tests run in order.
 
@@ -50,7 +49,9 @@ export function describeRollingUpgrades(versions: readonly Release[]): void {
 
 /** Whether this code has a gated feature that the release lacks. */
 async function lacksFeature(root: string): Promise<boolean> {
-  const gate = (await import(join(root, "postgres/db/version-gate.ts"))) as { SHOW_FEATURE_LEVEL: string };
+  const gate = (await import(libraryFile(root, "postgres/db/version-gate.ts"))) as {
+    SHOW_FEATURE_LEVEL: string;
+  };
   const levelOf = (statement: string): number => Number(/'weir\.feature_level', '(\d+)'/.exec(statement)![1]);
   return levelOf(gate.SHOW_FEATURE_LEVEL) < levelOf(SHOW_FEATURE_LEVEL);
 }

@@ -276,7 +276,7 @@ test("npm run partition lists the months in the default partition, and moves a m
   const run = async (...args: readonly string[]): Promise<string> => {
     const { stdout, stderr } = await promisify(execFile)(
       process.execPath,
-      ["event-store/postgres/maintenance/partition-command.ts", ...args],
+      ["lib/event-store/postgres/maintenance/partition-command.ts", ...args],
       {
         cwd: join(import.meta.dirname, "../.."),
         env: { PATH: process.env["PATH"], WEIR_DATABASE_URL: database.url },

@@ -11,7 +11,7 @@ test("the schema matches the reviewed snapshot", async () => {
   await expect(
     await renderSchema(suite.db),
     "If the change is intended, run: npx vitest run test/postgres/schema/schema.test.ts --update",
-  ).toMatchFileSnapshot(fileURLToPath(new URL("../../../postgres/schema/snapshot.txt", import.meta.url)));
+  ).toMatchFileSnapshot(fileURLToPath(new URL("../../../lib/postgres/schema/snapshot.txt", import.meta.url)));
 });
 
 test("the snapshot shows objects of every kind", async () => {

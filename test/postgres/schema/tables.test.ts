@@ -38,7 +38,7 @@ from pg_class c join pg_namespace n on n.oid = relnamespace
 where relkind in ('r', 'p') and not relispartition and nspname <> 'information_schema' and nspname !~ '^pg_'`;
 
 async function definedTables(): Promise<Table[]> {
-  const files = globSync("{postgres/schema,event-store/*}/tables/*.ts", { cwd: FOLDER });
+  const files = globSync("lib/{postgres/schema,event-store/*}/tables/*.ts", { cwd: FOLDER });
   const modules = await Promise.all(
     files.map((file) => import(new URL(file, FOLDER).href) as Promise<object>),
   );

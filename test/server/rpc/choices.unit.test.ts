@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 
 import { CHOICES, listChoices } from "../../../server/rpc/choices.ts";
 
-/** A request may leave out `start` and `data`. The error for CloudEvents' `attr` is in core/cloudevents/event-message.ts. */
+/** A request may leave out `start` and `data`. The error for CloudEvents' `attr` is in lib/core/cloudevents/event-message.ts. */
 const WITHOUT_LIST = ["start", "data", "attr"];
 
 async function messagesOfRequests(): Promise<ReadonlySet<DescMessage>> {

@@ -1,4 +1,4 @@
-"""Checks an event for a test client, with the rules and default limits of core/cloudevents/."""
+"""Checks an event for a test client, with the rules and default limits of lib/core/cloudevents/."""
 
 import re
 import time

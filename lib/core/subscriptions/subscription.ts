@@ -1,0 +1,182 @@
+import { type Scheme } from "../signatures/scheme.ts";
+
+/** What a user chooses about a subscription, with every default filled in. It holds no secret. */
+export interface SubscriptionSpec {
+  readonly description: string;
+  /** Filter text without relative times; "" matches every event. */
+  readonly filter: string;
+  readonly ordered: boolean;
+  readonly retry: RetryPolicy;
+  /** A new delivery is due this long after its event was accepted or recorded. Default 0. */
+  readonly delayMs?: number;
+  /** A delivery that stays unfinished for this long is late. Null or absent means {@link DEFAULT_LATE_AFTER_MS}. */
+  readonly lateAfterMs?: number | null;
+  readonly destination: Destination;
+}
+
+export interface RetryPolicy {
+  /** One delay for each retry. */
+  readonly delaysMs: readonly number[];
+  /** 4xx statuses that are retried instead of failing the delivery. */
+  readonly statuses: readonly number[];
+  /** Every 4xx status but 410 is retried. */
+  readonly allStatuses?: boolean | undefined;
+  /** A delivery that is older than this is not attempted, and fails. */
+  readonly maxAgeMs?: number | undefined;
+}
+
+const ALL_4XX: readonly number[] = Array.from({ length: 100 }, (_, index) => 400 + index);
+
+/** The 4xx statuses that a policy retries. */
+export function retriedStatuses({ statuses, allStatuses }: Omit<RetryPolicy, "delaysMs">): readonly number[] {
+  return allStatuses ? ALL_4XX : statuses;
+}
+
+export type Destination = PushDestination | PullDestination;
+
+/** A destination that Weir sends to. Each kind has a folder in lib/destinations/. */
+export type PushDestination = WebhookDestination | SqsDestination;
+
+export const PUSH_KINDS = ["webhook", "sqs"] as const;
+
+export type PushKind = (typeof PUSH_KINDS)[number];
+
+/** Whether Weir sends the deliveries. Otherwise clients pull them. */
+export function isPush<T extends Pick<Destination, "kind">>(
+  destination: T,
+): destination is Extract<T, { readonly kind: PushKind }> {
+  return destination.kind !== "pull";
+}
+
+/** What every kind of {@link PushDestination} has. Code outside its folder, SQL included, needs no more. */
+export interface PushSettings {
+  readonly kind: PushKind;
+  /** Only the origin if the URL is secret. */
+  readonly url: string;
+  /** Set if the URL is among the subscription's encrypted secrets. It is random, and changes with the URL. */
+  readonly secretUrlId?: string | undefined;
+  readonly timeoutMs: number;
+  readonly maxInFlight: number;
+  readonly maxPerSecond?: number | undefined;
+  /** The rate that the receiver granted. */
+  readonly allowedPerMinute?: number | undefined;
+  /** The credentials that were erased because an origin changed. Never empty. While it is set, nothing is sent. */
+  readonly missingCredentials?: readonly string[] | undefined;
+}
+
+/** The values of WebhookFormat in proto/weir/v1/subscription.proto, in its order from 1. */
+export const WEBHOOK_FORMATS = ["structured", "binary", "thin", "json", "template"] as const;
+
+export interface WebhookDestination extends PushSettings {
+  readonly kind: "webhook";
+  /** The values are among the subscription's encrypted secrets. */
+  readonly headerNames: readonly string[];
+  readonly format: (typeof WEBHOOK_FORMATS)[number];
+  /** Set if the format is "template". */
+  readonly template?: string | undefined;
+  readonly signature: "hmac" | "ed25519";
+  /** The current Ed25519 verification key. */
+  readonly publicKey?: string | undefined;
+  readonly handshake: boolean;
+  readonly oauth?: WebhookOAuth | undefined;
+  readonly tls?: WebhookTls | undefined;
+  readonly extraSignature?: ExtraSignature | undefined;
+  /** Text with placeholders, by the header's name. Never empty. */
+  readonly eventHeaders?: Readonly<Record<string, string>> | undefined;
+  readonly userAgent?: string | undefined;
+  /** The settings that came from the defaults for tenants' webhooks and have not changed, by their names in the API. */
+  readonly defaultedFields?: readonly string[] | undefined;
+}
+
+/** A second signature, in another sender's format. */
+export interface ExtraSignature {
+  readonly scheme: Scheme;
+  /** Its own secret is among the subscription's encrypted secrets. Otherwise it uses the signing secret. */
+  readonly hasSecret: boolean;
+}
+
+/** The client secret is among the subscription's encrypted secrets. */
+export interface WebhookOAuth {
+  readonly tokenUrl: string;
+  readonly clientId: string;
+  readonly scope: string;
+  readonly audience?: string | undefined;
+  readonly resource?: string | undefined;
+}
+
+/** Certificates in PEM. The client's key is among the subscription's encrypted secrets. */
+export interface WebhookTls {
+  readonly ca?: string | undefined;
+  readonly clientCertificate?: string | undefined;
+}
+
+/** `url` is the queue's. The secret of the access key is among the subscription's encrypted secrets. */
+export interface SqsDestination extends PushSettings {
+  readonly kind: "sqs";
+  readonly region: string;
+  readonly accessKeyId: string;
+}
+
+export interface PullDestination {
+  readonly kind: "pull";
+  readonly leaseMs: number;
+  readonly coalesce: boolean;
+  /** The most leases per second, across all consumers. Like the other limits, it is absent if there is none. */
+  readonly maxPerSecond?: number;
+  /** The most deliveries that are leased at once. */
+  readonly maxInFlight?: number;
+  /** The field whose values divide the deliveries into groups that take turns. Never set with `coalesce`. */
+  readonly fairBy?: string;
+  /** The most deliveries of one group that are leased at once. Set only with `fairBy`. */
+  readonly maxInFlightPerGroup?: number;
+}
+
+export type SubscriptionState = "ACTIVE" | "PAUSED" | "DISABLED";
+
+/** A stored subscription. */
+export interface Subscription extends SubscriptionSpec {
+  /** The primary key. Unlike `id`, it is never reused, so a recreated subscription inherits nothing. */
+  readonly key: number;
+  /** The last segment of the resource name. A tenant's subscription has `TENANT/` before it. */
+  readonly id: string;
+  /** Null for the operator's own. */
+  readonly tenant: string | null;
+  /** A random UUID that makes this subscription's webhook ids unique across installations. */
+  readonly uid: string;
+  /** Incremented by every change. */
+  readonly revision: number;
+  readonly state: SubscriptionState;
+  /** The signing keys and credentials of a push destination, encrypted. */
+  readonly secrets: Uint8Array | null;
+}
+
+/** A subscription whose deliveries Weir sends. */
+export interface PushSubscription extends Subscription {
+  readonly destination: PushDestination;
+}
+
+/** Whether two versions of a destination have the same URL, secret or not. */
+export function isSameUrl(a: PushSettings, b: PushSettings): boolean {
+  return a.url === b.url && a.secretUrlId === b.secretUrlId;
+}
+
+const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
+
+/** The longest delay of a subscription, and the longest postponement of a delivery. */
+export const MAX_DELAY_MS: number = 90 * 24 * HOUR;
+
+/** How long a delivery may stay unfinished before it is late, unless its subscription sets another time. */
+export const DEFAULT_LATE_AFTER_MS: number = 15 * MINUTE;
+
+/** 17 retries over about five days. */
+export const DEFAULT_RETRY_DELAYS_MS: readonly number[] = [
+  5 * SECOND,
+  5 * MINUTE,
+  30 * MINUTE,
+  2 * HOUR,
+  5 * HOUR,
+  ...Array.from({ length: 12 }, () => 10 * HOUR),
+];
+
+/** The type prefix of the events that Weir publishes about subscriptions. */
+export const SUBSCRIPTION_EVENT_PREFIX = "weir.subscription.";

@@ -1,0 +1,274 @@
+import { occurredAt } from "#core/event-time.ts";
+import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type Circumstances, type Obstacle } from "#core/deliveries/wait.ts";
+import { type EventIdentity } from "#core/event-name.ts";
+import { type EventLookup } from "#core/store/lookup.ts";
+
+import { microsSql } from "../db/encoding/columns.ts";
+import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
+import { ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { readVisibility } from "../event-types/public-types.ts";
+import { ITS_SUBSCRIPTION } from "../schema/delivery-lookups.ts";
+import { attempts, deliveries, purged, subscriptions } from "../schema/tables/deliveries.ts";
+import { keptEvents } from "../schema/tables/retention.ts";
+import {
+  allowedBy,
+  type ChildRef,
+  EVERY_TENANT,
+  IS_PRIVATE,
+  isIn,
+  isParentOf,
+  type Restriction,
+  shownBy,
+  type SubscriptionSet,
+} from "../subscriptions/restriction.ts";
+import { eventHash } from "../schema/keys.ts";
+import { SCHEDULED_UNTIL } from "../subscriptions/backlog.ts";
+import { OBSTACLE } from "../subscriptions/obstacle.ts";
+import { MAX_ATTEMPTS_KEPT } from "./attempt-history.ts";
+import { FIRST_AHEAD } from "./ordering.ts";
+
+/** A delivery, with what is shown of its subscription. */
+export type DeliveryView = typeof deliveries.$inferSelect &
+  Circumstances & {
+    readonly subscriptionId: string;
+    readonly subscriptionUid: string;
+    readonly isPull: boolean;
+    /** Null unless it is scheduled. */
+    readonly scheduledUntil: bigint | null;
+  };
+
+/** Which deliveries to list. */
+export interface DeliveryQuery extends SubscriptionSet {
+  /** The key of a subscription. Default: all in the set, including deleted ones if `event` is given. */
+  readonly subscription?: number | undefined;
+  readonly state?: DeliveryState | undefined;
+  readonly event?: EventIdentity | undefined;
+  readonly webhookId?: string | undefined;
+  /** Only tenants' deliveries have a type. */
+  readonly eventType?: string | undefined;
+  /** The range of creation times. `until` is exclusive. */
+  readonly since?: bigint | undefined;
+  readonly until?: bigint | undefined;
+  /** The last delivery of the previous page. */
+  readonly before?: Pick<DeliveryView, "createdAt" | "id"> | undefined;
+  readonly limit: number;
+}
+
+// As webhookId in lib/destinations/webhook-id.ts. An index of this value would slow down every delivery, for a rare search.
+const WEBHOOK_ID = sql.raw(`'msg_' || encode(substr(sha256(
+  convert_to(uid::text, 'UTF8') || '\\x00'::bytea || convert_to(source, 'UTF8') || '\\x00'::bytea || convert_to(event_id, 'UTF8')
+  || '\\x00'::bytea || convert_to(${microsSql("occurred_at")}::text, 'UTF8')), 1, 16), 'hex')`);
+
+/** Lists deliveries, newest first. */
+export async function listDeliveries(
+  db: Database,
+  store: EventLookup,
+  query: DeliveryQuery,
+  signal?: AbortSignal,
+): Promise<readonly DeliveryView[]> {
+  const { owner, restriction, subscription, before, limit } = query;
+  const { state, event, webhookId, eventType, since, until } = query;
+  const { createdAt } = deliveries;
+  const isListed = and(
+    shownBy(restriction),
+    eventType === undefined ? undefined : eq(deliveries.eventType, eventType),
+    since === undefined ? undefined : sql`${createdAt} >= ${sql.param(since, createdAt)}`,
+    until === undefined ? undefined : lt(createdAt, until),
+    before &&
+      sql`(${createdAt}, ${deliveries.id}) < (${sql.param(before.createdAt, createdAt)}, ${before.id})`,
+  );
+  const hasWebhookId = webhookId === undefined ? undefined : sql`${WEBHOOK_ID} = ${webhookId}`;
+  const ofSubscription = and(
+    isIn(query),
+    subscription === undefined ? undefined : eq(subscriptions.key, subscription),
+  );
+  if (event !== undefined) {
+    // Deliveries are indexed by their event's time first, and the query has only its source and id. So the times are looked up.
+    const found = await store.get(
+      event,
+      await readVisibility(ormRead(db, signal), restriction.tenant),
+      signal,
+    );
+    const kept = await ormRead(db, signal)
+      .select({ time: keptEvents.occurredAt })
+      .from(keptEvents)
+      .where(eq(keptEvents.eventHash, eventHash(event)))
+      .limit(100);
+    const stored = found === undefined ? [] : [occurredAt(found.event), ...found.otherTimes];
+    const times = [...stored, ...kept.map(({ time }) => time)];
+    if (times.length === 0) return [];
+    const shownState = sql`case when ${subscriptions.deletedAt} is not null and ${deliveries.finishedAt} is null
+      then 'CANCELLED' else ${deliveries.state} end`;
+    const condition = and(
+      inArray(deliveries.occurredAt, times),
+      eq(deliveries.eventHash, eventHash(event)),
+      ofSubscription,
+      state && eq(shownState, state),
+      isListed,
+      hasWebhookId,
+    );
+    return selectViews(db, condition!, limit, signal);
+  }
+  if (
+    owner === EVERY_TENANT &&
+    [subscription, state, webhookId, eventType, since, until].every((each) => each === undefined)
+  ) {
+    // Sorts by id, which is close enough to the order of creation. Sorting by `created_at` takes a lookup in every subscription.
+    const condition = and(
+      ofSubscription,
+      shownBy(restriction),
+      isNull(subscriptions.deletedAt),
+      before && lt(deliveries.id, before.id),
+    );
+    return selectViews(db, condition!, limit, signal, [desc(deliveries.id)]);
+  }
+  // The index orders the deliveries of one subscription and state, so the page is merged from the newest of each.
+  const inEachState = (states: readonly DeliveryState[]): SQL => sql`
+    select newest.id from ${subscriptions}, unnest(${sql.param(state ? [state] : states)}::text[]) as wanted, lateral (
+      select id, created_at from ${deliveries} where ${and(sql`subscription = key and state = wanted`, isListed, hasWebhookId)}
+      order by created_at desc, id desc limit ${webhookId === undefined ? limit : 1}
+    ) as newest
+    where ${and(isNull(subscriptions.deletedAt), ofSubscription)}`;
+  // At most one delivery has a webhook-id, so the search ends there. It tries the states with few deliveries first.
+  const ids =
+    webhookId === undefined
+      ? sql`${inEachState(DELIVERY_STATES)} order by newest.created_at desc, newest.id desc limit ${limit}`
+      : sql`${inEachState(["FAILED", "RETRYING", "CANCELLED", "DELIVERED", "COALESCED", "PENDING"])} limit 1`;
+  return selectViews(db, sql`${deliveries.id} = any(array(${ids}))`, limit, signal);
+}
+
+/**
+ * Returns the creation time from which all of a subscription's deliveries are still kept, or 0 if none was removed. Call it
+ * after listing them, so that a removal in between is seen.
+ */
+export async function readKeptSince(
+  db: Database,
+  subscription: number,
+  signal: AbortSignal,
+): Promise<bigint> {
+  const [row] = await ormRead(db, signal).select().from(purged).where(eq(purged.subscription, subscription));
+  return row === undefined ? 0n : row.newestCreatedAt + 1n;
+}
+
+/** Returns one delivery, even if its subscription was deleted. */
+export async function getDelivery(
+  db: Database,
+  ref: ChildRef,
+  signal?: AbortSignal,
+): Promise<DeliveryView | undefined> {
+  const [view] = await selectViews(
+    db,
+    and(eq(deliveries.id, ref.id), isParentOf(ref), shownBy(ref.restriction))!,
+    1,
+    signal,
+  );
+  return view;
+}
+
+/** Returns the delivery of an event to the subscription with this key. `time` is the event time. */
+export async function findDeliveryOf(
+  db: Database,
+  subscription: number,
+  event: EventIdentity & { readonly time: bigint },
+  restriction: Restriction,
+  signal: AbortSignal,
+): Promise<DeliveryView | undefined> {
+  const condition = and(
+    eq(deliveries.occurredAt, event.time),
+    eq(deliveries.eventHash, eventHash(event)),
+    eq(subscriptions.key, subscription),
+    allowedBy(restriction),
+    shownBy(restriction),
+  );
+  return (await selectViews(db, condition!, 1, signal))[0];
+}
+
+/** Returns the latest attempts of each delivery, oldest first. A delivery without attempts has no entry. */
+export async function readAttempts(
+  db: Database,
+  ids: readonly bigint[],
+  { limit = MAX_ATTEMPTS_KEPT, signal }: { readonly limit?: number; readonly signal?: AbortSignal } = {},
+): Promise<ReadonlyMap<bigint, readonly Attempt[]>> {
+  const reader = ormRead(db, signal);
+  const latest = reader
+    .select()
+    .from(attempts)
+    .where(eq(attempts.delivery, deliveries.id))
+    .orderBy(desc(attempts.time))
+    .limit(limit)
+    .as("latest");
+  const rows = await reader
+    .select({ attempt: latest._.selectedFields })
+    .from(deliveries)
+    .crossJoinLateral(latest)
+    .where(inArray(deliveries.id, [...ids]))
+    .orderBy(latest.time);
+  const found = rows.map(({ attempt }) => ({
+    ...attempt,
+    httpStatus: attempt.httpStatus ?? undefined,
+    responsePreview: attempt.responsePreview ?? undefined,
+    location: attempt.location ?? undefined,
+    error: attempt.error ?? undefined,
+  }));
+  return Map.groupBy(found, ({ delivery }) => delivery);
+}
+
+async function selectViews(
+  db: Database,
+  condition: SQL,
+  limit: number,
+  signal: AbortSignal | undefined,
+  order: readonly SQL[] = [desc(deliveries.createdAt), desc(deliveries.id)],
+): Promise<readonly DeliveryView[]> {
+  const rows = await ormRead(db, signal)
+    .select(VIEW_FIELDS)
+    .from(deliveries)
+    .innerJoin(subscriptions, sql.raw(ITS_SUBSCRIPTION))
+    .where(condition)
+    .orderBy(...order)
+    .limit(limit);
+  return rows.map(toView);
+}
+
+/** What to select for {@link toView}, from deliveries joined with their subscriptions. */
+export const VIEW_FIELDS = {
+  delivery: deliveries,
+  names: {
+    subscriptionId: subscriptions.id,
+    subscriptionUid: subscriptions.uid,
+    isPull: sql<boolean>`${subscriptions.destination} ->> 'kind' = 'pull'`,
+  },
+  circumstances: {
+    readAt: sql`statement_timestamp()`.mapWith(deliveries.createdAt),
+    obstacle: sql<Obstacle | null>`${sql.raw(OBSTACLE)}`,
+    blockedBy: sql.raw(FIRST_AHEAD).mapWith(deliveries.id),
+    isPrivate: sql<boolean>`${sql.raw(IS_PRIVATE)}`,
+    isSubscriptionDeleted: sql<boolean>`${subscriptions.deletedAt} is not null`,
+  },
+  scheduledUntil: sql.raw(SCHEDULED_UNTIL).mapWith(deliveries.notBefore),
+  deletedAt: subscriptions.deletedAt,
+};
+
+interface ViewRow extends Pick<DeliveryView, "scheduledUntil"> {
+  readonly delivery: typeof deliveries.$inferSelect;
+  readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull">;
+  readonly circumstances: Circumstances;
+  readonly deletedAt: bigint | null;
+}
+
+/** Workers cancel a deleted subscription's deliveries in batches. Until then they are shown as they will be. */
+export function toView({ delivery, names, circumstances, scheduledUntil, deletedAt }: ViewRow): DeliveryView {
+  const view = { ...delivery, ...names, ...circumstances, scheduledUntil };
+  if (deletedAt === null || delivery.finishedAt !== null) return view;
+  return {
+    ...view,
+    state: "CANCELLED",
+    failureReason: "SUBSCRIPTION_DELETED",
+    finishedAt: deletedAt,
+    dueAt: null,
+    leasedAt: null,
+    scheduledUntil: null,
+  };
+}
