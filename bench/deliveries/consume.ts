@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 
-import { install } from "../support/installation.ts";
+import { DELAYS_MS, install } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
 import { describeRatio, listRounded, printRow } from "../support/report.ts";
 import { describeRates, printRatio } from "../support/rounds.ts";
@@ -9,8 +9,6 @@ import { compareVersions, type Comparison, type Version, VERSION_OPTIONS } from 
 import { createBacklogs, drain, type Drained, WARM_UP_SECONDS, type Workload } from "./consumers.ts";
 
 const HANDLER_MS = 5;
-/** What is added to each round trip to PostgreSQL. */
-const DELAYS_MS = { near: 0, far: 2.5 };
 type Distance = keyof typeof DELAYS_MS;
 
 interface Case extends Partial<Omit<Workload, "subscription" | "backlog">> {

@@ -10,6 +10,8 @@ import { cpuSeconds } from "./process-usage.ts";
 export interface ServerTask extends AsyncDisposable {
   readonly port: number;
   readonly pid: number;
+  /** Sends it a message, and returns its reply. */
+  ask(): Promise<unknown>;
 }
 
 /** Starts a server that reports its port. `entry` is relative to bench/. Disposing of the result stops it. */
@@ -19,6 +21,10 @@ export async function startServer(entry: string, args: readonly string[] = []): 
   return {
     port,
     pid: child.pid ?? 0,
+    ask() {
+      child.send({});
+      return replyFrom(child, entry);
+    },
     async [Symbol.asyncDispose]() {
       child.kill();
       await once(child, "exit");

@@ -2,19 +2,38 @@ import { execFile } from "node:child_process";
 import { randomBytes, randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 
 import pg from "pg";
 
 import { type Child, startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
+import type * as OutboxSdk from "../../sdk/outbox.ts";
+import { queryOnce } from "../../test/faults/query.ts";
 import { type Clients, createClients } from "../../test/server/clients.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
 import { startServer } from "./child-task.ts";
 import { treeCpuSeconds, treeMebibytes } from "./process-usage.ts";
+import { type RoundTrips } from "./round-trips.ts";
 import { type Version } from "./versions.ts";
 import { type BenchBroker, benchToken, profiling, untilReady } from "./weir.ts";
+
+/** What is added to each round trip to PostgreSQL. */
+export const DELAYS_MS = { near: 0, far: 2.5 } as const;
+
+/** Options for {@link install}. */
+export interface InstallOptions {
+  /** One `weir serve` is both `server` and `workers`. */
+  readonly serve?: boolean;
+  /** Weir reaches PostgreSQL through a proxy that adds so much to each round trip. */
+  readonly databaseDelayMs?: number;
+  /** Weir goes through that proxy even without a delay, and the proxy counts. */
+  readonly countsRoundTrips?: boolean;
+  /** A database that gets this version's outbox, which Weir relays. Weir's own is "weir". */
+  readonly outboxDatabase?: string;
+}
 
 /** A server and a worker process with every role, on new topics and a PostgreSQL of their own. */
 export interface Installation extends AsyncDisposable {
@@ -24,6 +43,9 @@ export interface Installation extends AsyncDisposable {
   readonly workers: Child;
   readonly clients: Clients;
   readonly databaseUrl: string;
+  readonly outboxUrl: string | undefined;
+  /** Weir's round trips to PostgreSQL since the last call, if they are counted. */
+  takeRoundTrips(): Promise<RoundTrips>;
   /** The CPU seconds that the server, the workers, PostgreSQL and Kafka have used. Kafka is left out if it is not ours. */
   cpuSeconds(): Readonly<Record<string, number>>;
   /** The memory that the same processes use now, in MiB. */
@@ -46,17 +68,13 @@ export function cpuSince(
 
 /**
  * Starts a version and waits until all of it is ready. Without a broker, its event log is in PostgreSQL. It may post to
- * loopback. Disposing of it removes its data. With `serve`, one `weir serve` is both `server` and `workers`. With
- * `databaseDelayMs`, they reach PostgreSQL through a proxy that adds so much to each round trip.
+ * loopback. Disposing of it removes its data.
  */
 export async function install(
   version: Version,
   broker: BenchBroker | undefined,
   settings: Readonly<Record<string, string>> = {},
-  {
-    serve = false,
-    databaseDelayMs = 0,
-  }: { readonly serve?: boolean; readonly databaseDelayMs?: number } = {},
+  { serve = false, databaseDelayMs = 0, countsRoundTrips = false, outboxDatabase }: InstallOptions = {},
 ): Promise<Installation> {
   await using stack = new AsyncDisposableStack();
   const { folder, remove } = createServiceFolder("weir-bench-");
@@ -91,19 +109,33 @@ export async function install(
     WEIR_STOP_DELAY: "0s",
     ...settings,
   };
-  const url = new URL(env.WEIR_DATABASE_URL);
+  const proxyArgs = [
+    new URL(env.WEIR_DATABASE_URL).port,
+    String(databaseDelayMs),
+    ...(countsRoundTrips ? ["--count"] : []),
+  ];
   const proxy =
-    databaseDelayMs > 0
-      ? stack.use(await startServer("support/delay-task.ts", [url.port, String(databaseDelayMs)]))
+    databaseDelayMs > 0 || countsRoundTrips
+      ? stack.use(await startServer("support/delay-task.ts", proxyArgs))
       : undefined;
-  if (proxy !== undefined) url.port = String(proxy.port);
+  const proxied = (url: string): string =>
+    Object.assign(new URL(url), proxy && { port: String(proxy.port) }).href;
+  const outboxUrl = outboxDatabase && postgres.urlOf(outboxDatabase);
+  if (outboxUrl) {
+    const sdk = (await import(pathToFileURL(join(version.root, "sdk/outbox.ts")).href)) as typeof OutboxSdk;
+    await queryOnce(outboxUrl, sdk.OUTBOX_INSTALL_SQL);
+  }
   const start = async (name: "serve" | "server" | "workers"): Promise<Child> => {
     const child = await startChild({
       name,
       command: process.execPath,
       args: [...version.nodeFlags(name), ...profiling(name), `${name}/main.ts`],
       cwd: version.root,
-      env: { ...env, WEIR_DATABASE_URL: url.href },
+      env: {
+        ...env,
+        WEIR_DATABASE_URL: proxied(env.WEIR_DATABASE_URL),
+        ...(outboxUrl && { WEIR_OUTBOXES: `bench=${proxied(outboxUrl)}` }),
+      },
       logFile: join(folder, `${name}.log`),
     });
     stack.defer(() => child.stop());
@@ -134,6 +166,8 @@ export async function install(
     workers,
     clients: createClients(`http://127.0.0.1:${port}`, token),
     databaseUrl: env.WEIR_DATABASE_URL,
+    outboxUrl,
+    takeRoundTrips: async () => ((await proxy?.ask()) ?? {}) as RoundTrips,
     cpuSeconds: () =>
       Object.fromEntries(Object.entries(pids).map(([name, pid]) => [name, treeCpuSeconds(pid)])),
     mebibytes: () =>

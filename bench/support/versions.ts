@@ -99,8 +99,8 @@ export function currentVersion(): Promise<Version> {
   return versionAt(ROOT);
 }
 
-/** 0.1.0 has neither file, and runs with the defaults of Node.js and PostgreSQL. */
-async function versionAt(root: string): Promise<Version> {
+/** The version in a folder. 0.1.0 has no flags or settings, and runs with the defaults of Node.js and PostgreSQL. */
+export async function versionAt(root: string): Promise<Version> {
   const [flagsFile, settingsFile] = [
     libraryFile(root, "runtime/node-flags.json"),
     join(root, "dev/database/settings.ts"),

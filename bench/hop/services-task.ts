@@ -1,0 +1,125 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { type AddressInfo } from "node:net";
+import { join } from "node:path";
+import { json } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
+
+import pg from "pg";
+
+import type * as Sdk from "../../sdk/node.ts";
+import type * as OutboxSdk from "../../sdk/outbox.ts";
+import { reply, taskOptions } from "../support/child-task.ts";
+import { createRandom } from "../support/random.ts";
+
+// A producer and a consumer, in one process so that they share a clock. It creates the subscription, and answers each
+// `Load` with the milliseconds that its events took.
+
+/** How events are received. */
+export interface Receiving {
+  readonly isWebhook?: boolean;
+  readonly ordered?: boolean;
+  readonly options?: { readonly concurrency: number };
+}
+
+/** The first message that the process gets. */
+export interface ServicesOptions extends Receiving {
+  /** The version whose SDK it uses. */
+  readonly root: string;
+  readonly baseUrl: string;
+  readonly token: string;
+  readonly subscription: string;
+  /** Without it, events are published. */
+  readonly outboxUrl: string | undefined;
+}
+
+/** Events to send. The same seed gives the same schedule. */
+export interface Load {
+  readonly count: number;
+  readonly perSecond: number;
+  readonly seed: number;
+}
+
+const KEYS = 100;
+const NOTE = "x".repeat(200);
+const ARRIVAL_TIMEOUT_MS = 60_000;
+
+const given = await taskOptions<ServicesOptions>();
+const { root, baseUrl, token, subscription, outboxUrl, ordered = false } = given;
+const sdk = (await import(pathToFileURL(join(root, "sdk/node.ts")).href)) as typeof Sdk;
+const { recordEvent } = (await import(pathToFileURL(join(root, "sdk/outbox.ts")).href)) as typeof OutboxSdk;
+const [producer, consumer] = [
+  sdk.createWeirClient({ baseUrl, token }),
+  sdk.createWeirClient({ baseUrl, token }),
+];
+const pool =
+  outboxUrl === undefined ? undefined : new pg.Pool({ connectionString: outboxUrl, idleTimeoutMillis: 0 });
+/** For each event, by its index: takes the time of its arrival. */
+const arrivals: ((time: number) => void)[] = [];
+
+/** Returns the time at which `publish` was called or COMMIT was sent. */
+async function send(index: number): Promise<number> {
+  const event = {
+    source: "/bench",
+    type: subscription,
+    subject: `${index % KEYS}`,
+    data: { index, note: NOTE },
+  };
+  const client = await pool?.connect();
+  if (client !== undefined) {
+    await client.query("begin");
+    await recordEvent(client, event);
+  }
+  const sentAt = performance.now();
+  await (client === undefined ? producer.publish(event) : client.query("commit"));
+  client?.release();
+  return sentAt;
+}
+
+/** Sends each event at a random moment of its share of the time, so that none keeps step with a timer of Weir's. */
+async function measure({ count, perSecond, seed }: Load): Promise<number[]> {
+  const random = createRandom(seed);
+  using _deadline = setTimeout(
+    () => {
+      throw new Error(`Some events of ${subscription} did not arrive within a minute.`);
+    },
+    (count * 1_000) / perSecond + ARRIVAL_TIMEOUT_MS,
+  );
+  const latencies = Array.from({ length: count }, async (_, place) => {
+    await sleep((place * 1_000 + random(1_000)) / perSecond);
+    const arrival = Promise.withResolvers<number>();
+    const sentAt = await send(arrivals.push(arrival.resolve) - 1);
+    return (await arrival.promise) - sentAt;
+  });
+  return await Promise.all(latencies);
+}
+
+function receive(event: unknown): void {
+  arrivals[(event as { data: { index: number } }).data.index]!(performance.now());
+}
+
+async function listen(): Promise<string> {
+  const server = createServer((request, response) => {
+    void json(request)
+      .then(receive)
+      .then(() => response.end());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+}
+
+await consumer.subscriptions.createSubscription({
+  subscriptionId: subscription,
+  subscription: {
+    filter: `type = "${subscription}"`,
+    ordered,
+    destination: given.isWebhook
+      ? { case: "webhook", value: { url: await listen() } }
+      : { case: "pull", value: {} },
+  },
+});
+process.on("disconnect", () => process.exit());
+process.on("message", (load: Load) => void measure(load).then(reply));
+reply({});
+if (!given.isWebhook) await consumer.consume(subscription, receive, given.options);
