@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { AttemptOutcome, WebhookFormat } from "../../sdk/deliveries.ts";
-import { type Chat, chatTemplate } from "../../sdk/deliveries/chat-templates.ts";
+import { type Chat, chatTemplate } from "../../lib/frontend/deliveries/chat-templates.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { fromMillis } from "../command/duration.ts";
 import { EXIT_CODES } from "../command/subcommand.ts";

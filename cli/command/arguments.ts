@@ -1,6 +1,6 @@
 import { Argument, InvalidArgumentError } from "commander";
 
-import { DURATION_ADVICE, parseDuration } from "../../sdk/duration.ts";
+import { DURATION_ADVICE, parseDuration } from "../../lib/frontend/duration.ts";
 import { parseTimestamp, type Timestamp } from "./time.ts";
 
 // Arguments and option parsers that several commands use.

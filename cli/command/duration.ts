@@ -1,4 +1,4 @@
-import { formatMillis } from "../../sdk/duration.ts";
+import { formatMillis } from "../../lib/frontend/duration.ts";
 
 /** A protobuf duration or timestamp. */
 interface Span {

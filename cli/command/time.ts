@@ -1,4 +1,4 @@
-import { parseDuration } from "../../sdk/duration.ts";
+import { parseDuration } from "../../lib/frontend/duration.ts";
 import { fromMillis } from "./duration.ts";
 import { UsageError } from "./usage-error.ts";
 

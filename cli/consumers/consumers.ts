@@ -4,7 +4,7 @@ import { InvalidArgumentError, Option } from "commander";
 
 import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
-import { shellQuote } from "../../sdk/shell.ts";
+import { shellQuote } from "../../lib/frontend/shell.ts";
 import { toNumber } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { describeRetry } from "../command/connection-notices.ts";

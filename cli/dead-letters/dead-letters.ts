@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
-import { findFailedDelivery } from "../../sdk/deliveries/find-failed.ts";
+import { findFailedDelivery } from "../../lib/frontend/deliveries/find-failed.ts";
 import { tenantIdIn } from "../../sdk/index.ts";
 import { type Context, handle, READ_SCOPE, WRITE_SCOPE } from "../command/admin.ts";
 import { integer } from "../command/arguments.ts";

@@ -1,4 +1,4 @@
-import { isReceived, notesOn } from "../../sdk/deliveries/notes.ts";
+import { isReceived, notesOn } from "../../lib/frontend/deliveries/notes.ts";
 import { type Delivery } from "../../sdk/index.ts";
 import { formatTimestamp } from "../command/time.ts";
 import { withoutControls } from "../output/control-characters.ts";

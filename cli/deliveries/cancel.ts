@@ -10,8 +10,8 @@ import {
   undoFilterOf,
   warnOfStopping,
   WHY_PAUSE,
-} from "../../sdk/deliveries/backlog.ts";
-import { shellQuote } from "../../sdk/shell.ts";
+} from "../../lib/frontend/deliveries/backlog.ts";
+import { shellQuote } from "../../lib/frontend/shell.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { ask, canAsk, confirm } from "../command/confirm.ts";

@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
-import { STOPPING_SENDS } from "../../sdk/deliveries/backlog.ts";
+import { STOPPING_SENDS } from "../../lib/frontend/deliveries/backlog.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";

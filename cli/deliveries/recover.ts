@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from "commander";
 
 import { type Recovery, RecoveryMode } from "../../sdk/deliveries.ts";
-import { UNDO_SKIPS } from "../../sdk/deliveries/backlog.ts";
+import { UNDO_SKIPS } from "../../lib/frontend/deliveries/backlog.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";

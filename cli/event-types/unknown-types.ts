@@ -1,5 +1,5 @@
 import { createWeirEventTypeClient } from "../../sdk/event-types.ts";
-import { unknownTypeWarnings } from "../../sdk/event-types/unknown-types.ts";
+import { unknownTypeWarnings } from "../../lib/frontend/event-types/unknown-types.ts";
 import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { withoutControls } from "../output/control-characters.ts";
 

@@ -1,6 +1,6 @@
 import { createHash, hash } from "node:crypto";
 
-import { comparedContentOf } from "../../sdk/cloudevents/content.ts";
+import { comparedContentOf } from "../../lib/frontend/cloudevents/content.ts";
 import { attributeOf, type CloudEvent } from "../../sdk/index.ts";
 
 /** What an event shares with an earlier one that has other content: its source, id and time, or its idempotency key. */

@@ -6,7 +6,7 @@ import {
   type WeirClient,
   weirErrorOf,
 } from "../../sdk/index.ts";
-import { type ChainDelivery, deliveriesIn, hasLinks, stopsOf } from "../../sdk/journey/chain.ts";
+import { type ChainDelivery, deliveriesIn, hasLinks, stopsOf } from "../../lib/frontend/journey/chain.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { jsonLine } from "../command/json.ts";
 import { adviceOn } from "../deliveries/advice.ts";

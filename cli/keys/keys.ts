@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { type ApiKey, createWeirAdminClient, toApiJson } from "../../sdk/admin.ts";
-import { labelsOf } from "../../sdk/scopes.ts";
+import { labelsOf } from "../../lib/frontend/scopes.ts";
 import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";

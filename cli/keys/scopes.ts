@@ -5,7 +5,7 @@ import {
   splitScope,
   warningsAbout,
   wideScopesIn,
-} from "../../sdk/scopes.ts";
+} from "../../lib/frontend/scopes.ts";
 import { UsageError } from "../command/usage-error.ts";
 
 /** The option that gives the narrow form of each scope. */

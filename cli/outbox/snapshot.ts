@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type pg from "pg";
 
-import { shellQuote } from "../../sdk/shell.ts";
+import { shellQuote } from "../../lib/frontend/shell.ts";
 import { outboxUrlOf } from "../command/connection.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { withoutControls } from "../output/control-characters.ts";

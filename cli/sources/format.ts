@@ -1,6 +1,6 @@
 import { Provider, type Rejection, type Source } from "../../sdk/admin.ts";
-import { describeIds, describeReach, notableCounts } from "../../sdk/sources/hints.ts";
-import { describeRetries, urlForProvider } from "../../sdk/sources/retries.ts";
+import { describeIds, describeReach, notableCounts } from "../../lib/frontend/sources/hints.ts";
+import { describeRetries, urlForProvider } from "../../lib/frontend/sources/retries.ts";
 import { fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeScheme } from "../signatures/scheme-options.ts";

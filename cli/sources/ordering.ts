@@ -1,6 +1,6 @@
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { type Subscription } from "../../sdk/deliveries.ts";
-import { orderingWarnings } from "../../sdk/sources/ordering.ts";
+import { orderingWarnings } from "../../lib/frontend/sources/ordering.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 
 const TIMEOUT_MS = 5_000;

@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { Provider, type Source, type WeirAdminClient } from "../../sdk/admin.ts";
-import { splitNames } from "../../sdk/sources/hints.ts";
+import { splitNames } from "../../lib/frontend/sources/hints.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { choicesOf } from "../command/layout.ts";

@@ -1,4 +1,4 @@
-import { findPayloadWarning } from "../../sdk/event-types/payload-warning.ts";
+import { findPayloadWarning } from "../../lib/frontend/event-types/payload-warning.ts";
 import { createWeirClient, tenantIdIn } from "../../sdk/index.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";

@@ -4,7 +4,7 @@ import {
   cancelUnmatchedCommand,
   countUnfinished,
   mayLeaveUnmatched,
-} from "../../sdk/deliveries/backlog.ts";
+} from "../../lib/frontend/deliveries/backlog.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { formatDuration } from "../command/duration.ts";
 import { excerpt, fields, nameOf, table, time, toText } from "../command/layout.ts";

@@ -3,7 +3,7 @@ import {
   describeIgnoredSetting,
   describeRejectedSetting,
   type NewerSettings,
-} from "../../sdk/deliveries/older-server.ts";
+} from "../../lib/frontend/deliveries/older-server.ts";
 import { UsageError } from "../command/usage-error.ts";
 
 /** Throws a UsageError if a creation's dry run lacks a requested setting, because the server would ignore it. */

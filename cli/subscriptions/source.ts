@@ -8,7 +8,7 @@ import {
   forwardingOf,
   restrictToSource,
   sourceRequiredBy,
-} from "../../sdk/sources/forwarding.ts";
+} from "../../lib/frontend/sources/forwarding.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { nameOf } from "../command/layout.ts";
 import { UsageError } from "../command/usage-error.ts";

@@ -1,8 +1,8 @@
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { describeRetried } from "../../sdk/deliveries/backlog.ts";
-import { hasNewerSettings } from "../../sdk/deliveries/older-server.ts";
+import { describeRetried } from "../../lib/frontend/deliveries/backlog.ts";
+import { hasNewerSettings } from "../../lib/frontend/deliveries/older-server.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";

@@ -6,7 +6,7 @@ import { runTool, type ToolOptions } from "../process/tool.ts";
 import { root } from "./data-folder.ts";
 import { acquireLock } from "./lock.ts";
 
-const SOURCE_FOLDERS = ["console/src", "sdk", "lib/core"];
+const SOURCE_FOLDERS = ["console/src", "sdk", "lib/core", "lib/frontend"];
 const SOURCE_FILES = [
   "console/index.html",
   "console/portal.html",

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type Child, describeExit, startChild } from "../../dev/process/child.ts";
 import { createTables } from "../../examples/shop/database.ts";
 import { createWeirClient, DeliveryState, formatEventName, type WeirClient } from "../../sdk/node.ts";
-import { stopsOf } from "../../sdk/journey/chain.ts";
+import { stopsOf } from "#frontend/journey/chain.ts";
 import { findPgDump } from "../deploy/programs.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { untilStored } from "./audit.ts";

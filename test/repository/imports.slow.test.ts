@@ -158,6 +158,8 @@ beforeAll(() => {
     cpSync(join(root, folder, "tsconfig.json"), join(tree, folder, "tsconfig.json"));
     write(`${folder}/x.ts`, "export const x = 1;\n");
   }
+  write("lib/frontend/x.ts", "export const x = 1;\n");
+  cpSync(join(root, "lib/frontend/tsconfig.json"), join(tree, "lib/frontend/tsconfig.json"));
   write("sdk/gen/x.ts", "export const x = 1;\n");
 });
 afterAll(() => rmSync(tree, { recursive: true, force: true }));

@@ -1,7 +1,7 @@
 import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
 
 import { RelayState } from "../../../sdk/admin.ts";
-import { mayMatchType } from "../../../sdk/event-types/may-match.ts";
+import { mayMatchType } from "../../../lib/frontend/event-types/may-match.ts";
 import { type Event, type WeirClient } from "../../../sdk/index.ts";
 
 // The reasons why a search may not find an effect although the handler has produced it.

@@ -11,7 +11,7 @@ import {
 import { DurationSchema } from "@bufbuild/protobuf/wkt";
 
 import { SubscriptionSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
-import { parseDuration } from "../../../sdk/duration.ts";
+import { parseDuration } from "../../../lib/frontend/duration.ts";
 import { fromMillis } from "../../command/duration.ts";
 import { parseTimestamp, type Timestamp } from "../../command/time.ts";
 import { isExactNumber, isObject } from "../../files/exact-json.ts";

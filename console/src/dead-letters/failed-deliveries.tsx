@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { Link } from "wouter";
 
-import { findFailedDelivery } from "#sdk/deliveries/find-failed.ts";
+import { findFailedDelivery } from "#frontend/deliveries/find-failed.ts";
 import { api } from "../admin/clients.ts";
 import { useMissingScope } from "../auth/session.ts";
 import { href } from "../lib/url-state.ts";

@@ -1,7 +1,7 @@
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 
 import { type GetEventChainResponse } from "#gen/weir/v1/search_pb.ts";
-import { deliveriesIn, hasLinks } from "#sdk/journey/chain.ts";
+import { deliveriesIn, hasLinks } from "#frontend/journey/chain.ts";
 
 /** A chain can grow after all its deliveries have ended, because an effect may still be in an outbox. */
 const SETTLED_AFTER_MS = 120_000;

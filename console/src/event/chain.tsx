@@ -3,9 +3,9 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Check, Clock, X } from "lucide-react";
 import { Link } from "wouter";
 
-import { notesOn } from "#sdk/deliveries/notes.ts";
+import { notesOn } from "#frontend/deliveries/notes.ts";
 import { type ChainEvent, SearchService } from "#sdk/index.ts";
-import { deliveriesIn, hasLinks, stopsOf } from "#sdk/journey/chain.ts";
+import { deliveriesIn, hasLinks, stopsOf } from "#frontend/journey/chain.ts";
 import { eventHref, timeOf } from "../events/rows.ts";
 import { href } from "../lib/url-state.ts";
 import { RetryButton } from "../subscriptions/retry-button.tsx";

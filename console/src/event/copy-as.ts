@@ -2,7 +2,7 @@ import { toJsonString } from "@bufbuild/protobuf";
 
 import { CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type CloudEvent, formatCloudEvent } from "#sdk/index.ts";
-import { shellQuote } from "#sdk/shell.ts";
+import { shellQuote } from "#frontend/shell.ts";
 
 /** A curl command that sends the event. It refers to $TOKEN and never contains the token. */
 export function curlCommand(event: CloudEvent, apiUrl: string): string {

@@ -6,7 +6,7 @@ import { Link } from "wouter";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Station_Recorded } from "#gen/weir/v1/search_pb.ts";
-import { type NotedDelivery, notesOn } from "#sdk/deliveries/notes.ts";
+import { type NotedDelivery, notesOn } from "#frontend/deliveries/notes.ts";
 import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
 import { EventLink } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";

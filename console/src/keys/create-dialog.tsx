@@ -4,7 +4,7 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { useState } from "react";
 
 import { includesScope, isKnownScope, SCOPES } from "#core/scope-claims.ts";
-import { warningsAbout } from "#sdk/scopes.ts";
+import { warningsAbout } from "#frontend/scopes.ts";
 import { api } from "../admin/clients.ts";
 import { session } from "../auth/session.ts";
 import { useStore } from "../lib/store.ts";

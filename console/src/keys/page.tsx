@@ -3,7 +3,7 @@ import { KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
 
 import { type ApiKey, ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
-import { labelsOf, warningsAbout } from "#sdk/scopes.ts";
+import { labelsOf, warningsAbout } from "#frontend/scopes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";

@@ -1,7 +1,7 @@
 import { useId } from "react";
 
 import { type NarrowScope, type Scope } from "#core/scope-claims.ts";
-import { explainScope, SCOPE_PRESETS } from "#sdk/scopes.ts";
+import { explainScope, SCOPE_PRESETS } from "#frontend/scopes.ts";
 import { Badge } from "../ui/feedback.tsx";
 import { Checkbox, Segmented } from "../ui/fields.tsx";
 

@@ -3,8 +3,8 @@ import { LoaderCircle } from "lucide-react";
 import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
-import { describeIds, describeReach, notableCounts } from "#sdk/sources/hints.ts";
-import { describeRetries, urlForProvider } from "#sdk/sources/retries.ts";
+import { describeIds, describeReach, notableCounts } from "#frontend/sources/hints.ts";
+import { describeRetries, urlForProvider } from "#frontend/sources/retries.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
 import { idOf } from "../admin/values.tsx";

@@ -5,7 +5,7 @@ import { PROVIDER_NAMES } from "#core/signatures/providers.ts";
 import { type SchemeMessage } from "#core/signatures/scheme.ts";
 import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
-import { locatableIn, splitNames } from "#sdk/sources/hints.ts";
+import { locatableIn, splitNames } from "#frontend/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";

@@ -3,8 +3,8 @@ import { useLocation } from "wouter";
 
 import { signsUrl } from "#core/signatures/scheme.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
-import { forwardingOf, restrictToSource } from "#sdk/sources/forwarding.ts";
-import { formatIn } from "#sdk/sources/hints.ts";
+import { forwardingOf, restrictToSource } from "#frontend/sources/forwarding.ts";
+import { formatIn } from "#frontend/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { problemsOf } from "../filter/conditions.ts";

@@ -5,7 +5,7 @@ import { Import, Plus } from "lucide-react";
 import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
-import { urlForProvider } from "#sdk/sources/retries.ts";
+import { urlForProvider } from "#frontend/sources/retries.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";

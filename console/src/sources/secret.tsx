@@ -3,7 +3,7 @@ import { useState } from "react";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
-import { warnOfSecret } from "#sdk/sources/hints.ts";
+import { warnOfSecret } from "#frontend/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { Button, CopyButton } from "../ui/button.tsx";

@@ -3,7 +3,7 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { describeRetried } from "#sdk/deliveries/backlog.ts";
+import { describeRetried } from "#frontend/deliveries/backlog.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";

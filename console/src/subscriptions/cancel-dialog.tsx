@@ -8,7 +8,7 @@ import {
   prepareCancellation,
   warnOfStopping,
   WHY_PAUSE,
-} from "#sdk/deliveries/backlog.ts";
+} from "#frontend/deliveries/backlog.ts";
 import { api } from "../admin/clients.ts";
 import { setListParams } from "../admin/navigation.tsx";
 import { OptionsDialog } from "../admin/plan.tsx";

@@ -5,7 +5,7 @@ import { Ban, RotateCcw } from "lucide-react";
 import { useState } from "react";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
-import { isReceived, notesOn } from "#sdk/deliveries/notes.ts";
+import { isReceived, notesOn } from "#frontend/deliveries/notes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api, LIVE } from "../admin/clients.ts";
 import { DetailPage, useHrefWith } from "../admin/navigation.tsx";

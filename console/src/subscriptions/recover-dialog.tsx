@@ -2,7 +2,7 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
-import { isEmpty, UNDO_SKIPS } from "#sdk/deliveries/backlog.ts";
+import { isEmpty, UNDO_SKIPS } from "#frontend/deliveries/backlog.ts";
 import { Choices, OptionsDialog } from "../admin/plan.tsx";
 import { idOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";

@@ -4,7 +4,7 @@ import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { countOf, STOPPING_LEAVES_GAP, STOPPING_SENDS, undoFilterOf } from "#sdk/deliveries/backlog.ts";
+import { countOf, STOPPING_LEAVES_GAP, STOPPING_SENDS, undoFilterOf } from "#frontend/deliveries/backlog.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, labelOf, Text } from "../admin/values.tsx";

@@ -1,7 +1,7 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 
 import { type Recovery, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
-import { countOf, isEmpty, type RecoveryPlan } from "#sdk/deliveries/backlog.ts";
+import { countOf, isEmpty, type RecoveryPlan } from "#frontend/deliveries/backlog.ts";
 import { api } from "../admin/clients.ts";
 import { formatCount } from "../lib/format.ts";
 import { Details } from "../ui/details.tsx";

@@ -2,7 +2,7 @@ import { RotateCcw } from "lucide-react";
 import { type ComponentProps } from "react";
 
 import { type Delivery, type RetryDeliveryResponse } from "#gen/weir/v1/delivery_pb.ts";
-import { notesOn } from "#sdk/deliveries/notes.ts";
+import { notesOn } from "#frontend/deliveries/notes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
 

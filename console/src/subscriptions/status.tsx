@@ -1,7 +1,7 @@
 import { type ReactNode } from "react";
 
 import { ConditionSeverity, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { countUnfinished } from "#sdk/deliveries/backlog.ts";
+import { countUnfinished } from "#frontend/deliveries/backlog.ts";
 import { formatCount } from "../lib/format.ts";
 import { Badge, Notice, type Tone } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";

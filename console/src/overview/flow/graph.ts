@@ -1,8 +1,8 @@
 import { Graph, layout } from "@dagrejs/dagre";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { mayMatchType, type PossibleSource } from "#sdk/event-types/may-match.ts";
-import { sourceRequiredBy } from "#sdk/sources/forwarding.ts";
+import { mayMatchType, type PossibleSource } from "#frontend/event-types/may-match.ts";
+import { sourceRequiredBy } from "#frontend/sources/forwarding.ts";
 
 /** How many nodes a column shows by name. One more node stands for the rest. */
 export const MAX_SHOWN = { sources: 9, types: 10, subscriptions: 6 } as const;

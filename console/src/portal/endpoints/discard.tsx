@@ -2,7 +2,7 @@ import { Ban } from "lucide-react";
 import { useState } from "react";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { countOf, isEmpty } from "#sdk/deliveries/backlog.ts";
+import { countOf, isEmpty } from "#frontend/deliveries/backlog.ts";
 import { OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
 import { cancelDeliveries } from "../../subscriptions/recovery.tsx";

@@ -4,7 +4,7 @@ import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
-import { typesNamedIn } from "#sdk/event-types/unknown-types.ts";
+import { typesNamedIn } from "#frontend/event-types/unknown-types.ts";
 import { Choices } from "../../admin/plan.tsx";
 import { problemsOf } from "../../filter/conditions.ts";
 import { useParams } from "../../lib/url-state.ts";

@@ -2,7 +2,7 @@ import { useEffect } from "react";
 
 import { type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { countOf } from "#sdk/deliveries/backlog.ts";
+import { countOf } from "#frontend/deliveries/backlog.ts";
 import { ActionButton } from "../../admin/action-button.tsx";
 import { api } from "../../admin/clients.ts";
 import { queryClient } from "../../api/client.ts";

@@ -3,7 +3,7 @@ import { History } from "lucide-react";
 import { useId, useState } from "react";
 
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { countOf } from "#sdk/deliveries/backlog.ts";
+import { countOf } from "#frontend/deliveries/backlog.ts";
 import { api } from "../../admin/clients.ts";
 import { Choices, OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";

@@ -1,6 +1,6 @@
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 
-import { DURATION_ADVICE, DURATION_UNITS, parseDuration } from "#sdk/duration.ts";
+import { DURATION_ADVICE, DURATION_UNITS, parseDuration } from "#frontend/duration.ts";
 
 /** Formats a duration without rounding, such as "90s". */
 export function formatExact(duration: Duration | undefined): string {

@@ -1,7 +1,7 @@
 import { type ComponentProps } from "react";
 
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
-import { chatTemplate } from "#sdk/deliveries/chat-templates.ts";
+import { chatTemplate } from "#frontend/deliveries/chat-templates.ts";
 import { labelOf } from "../../admin/values.tsx";
 import { Button, CopyButton } from "../../ui/button.tsx";
 import { CodeBlock } from "../../ui/details.tsx";

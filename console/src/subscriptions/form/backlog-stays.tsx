@@ -1,5 +1,5 @@
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { BACKLOG_STAYS, cancelUnmatchedCommand, mayLeaveUnmatched } from "#sdk/deliveries/backlog.ts";
+import { BACKLOG_STAYS, cancelUnmatchedCommand, mayLeaveUnmatched } from "#frontend/deliveries/backlog.ts";
 import { problemsOf } from "../../filter/conditions.ts";
 import { CodeBlock } from "../../ui/details.tsx";
 import { Notice } from "../../ui/feedback.tsx";

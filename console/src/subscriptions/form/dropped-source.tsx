@@ -1,4 +1,4 @@
-import { restrictToSource, sourceRequiredBy } from "#sdk/sources/forwarding.ts";
+import { restrictToSource, sourceRequiredBy } from "#frontend/sources/forwarding.ts";
 import { problemsOf } from "../../filter/conditions.ts";
 import { Notice } from "../../ui/feedback.tsx";
 

@@ -2,8 +2,8 @@ import { createClient } from "@connectrpc/connect";
 import { useQuery } from "@tanstack/react-query";
 
 import { EventTypeService } from "#sdk/event-types.ts";
-import { findPayloadWarning } from "#sdk/event-types/payload-warning.ts";
-import { unknownTypeWarnings } from "#sdk/event-types/unknown-types.ts";
+import { findPayloadWarning } from "#frontend/event-types/payload-warning.ts";
+import { unknownTypeWarnings } from "#frontend/event-types/unknown-types.ts";
 import { SearchService } from "#sdk/index.ts";
 import { transport } from "../../api/client.ts";
 import { Notice } from "../../ui/feedback.tsx";

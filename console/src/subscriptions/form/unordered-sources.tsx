@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 
-import { orderingWarnings } from "#sdk/sources/ordering.ts";
+import { orderingWarnings } from "#frontend/sources/ordering.ts";
 import { api } from "../../admin/clients.ts";
 import { useDebounced } from "../../lib/use-debounced.ts";
 import { Notice } from "../../ui/feedback.tsx";

@@ -6,7 +6,7 @@ import {
   describeIgnoredSetting,
   describeRejectedSetting,
   hasNewerSettings,
-} from "#sdk/deliveries/older-server.ts";
+} from "#frontend/deliveries/older-server.ts";
 import { weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { fromTimeInput } from "../../admin/plan.tsx";

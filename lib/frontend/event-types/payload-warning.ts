@@ -1,16 +1,16 @@
 import { type Client } from "@connectrpc/connect";
 
-import { costOf } from "../../lib/core/filter/cost.ts";
-import { type JsonNode } from "../../lib/core/filter/examine.ts";
-import { parseFilter } from "../../lib/core/filter/parse.ts";
-import { printFilter } from "../../lib/core/filter/print.ts";
-import { quoteFilterValue } from "../../lib/core/filter/quote.ts";
-import { type Filter } from "../../lib/core/filter/tree.ts";
-import { readPayload } from "../../lib/core/payload/read.ts";
-import { describePayloadMismatch } from "../../lib/core/subscriptions/payload-warning.ts";
-import { attributeOf, dataOf } from "../cloudevents/cloud-event.ts";
-import { type Event } from "../gen/weir/v1/event_pb.ts";
-import { type SearchService } from "../gen/weir/v1/search_pb.ts";
+import { costOf } from "#core/filter/cost.ts";
+import { type JsonNode } from "#core/filter/examine.ts";
+import { parseFilter } from "#core/filter/parse.ts";
+import { printFilter } from "#core/filter/print.ts";
+import { quoteFilterValue } from "#core/filter/quote.ts";
+import { type Filter } from "#core/filter/tree.ts";
+import { readPayload } from "#core/payload/read.ts";
+import { describePayloadMismatch } from "#core/subscriptions/payload-warning.ts";
+import { attributeOf, dataOf } from "#sdk/cloudevents/cloud-event.ts";
+import { type Event } from "#gen/weir/v1/event_pb.ts";
+import { type SearchService } from "#gen/weir/v1/search_pb.ts";
 
 // For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
 

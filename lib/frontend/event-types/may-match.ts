@@ -1,5 +1,5 @@
-import { parseFilter } from "../../lib/core/filter/parse.ts";
-import { type Filter } from "../../lib/core/filter/tree.ts";
+import { parseFilter } from "#core/filter/parse.ts";
+import { type Filter } from "#core/filter/tree.ts";
 import { namedIn } from "./unknown-types.ts";
 
 /** One source, or any source but these. */

@@ -1,6 +1,6 @@
 // How the CLI and the console both read durations. These are not exports of the package.
 
-export { DURATION_UNITS, formatMillis, parseDuration } from "../lib/core/duration.ts";
+export { DURATION_UNITS, formatMillis, parseDuration } from "#core/duration.ts";
 
 /** What to tell someone whose duration cannot be parsed. */
 export const DURATION_ADVICE = "Use a duration such as 30s, 5m, 2h or 7d.";

@@ -1,5 +1,5 @@
-import { type WeirDeliveryClient } from "../deliveries.ts";
-import { DeliveryState } from "../gen/weir/v1/delivery_pb.ts";
+import { type WeirDeliveryClient } from "#sdk/deliveries.ts";
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
 // For the CLI and the console. Other systems call a failed delivery a dead letter, so users look for it among those.
 

@@ -5,7 +5,7 @@ import {
   type Scope,
   SCOPES,
   splitScope,
-} from "../lib/core/scope-claims.ts";
+} from "#core/scope-claims.ts";
 
 // What the CLI and the console both say about scopes. These are not exports of the package.
 

@@ -1,6 +1,6 @@
-import { PROVIDER_NAMES, type ProviderName } from "../../lib/core/signatures/providers.ts";
-import { Provider } from "../gen/weir/v1/signature_pb.ts";
-import { type Source } from "../gen/weir/v1/source_pb.ts";
+import { PROVIDER_NAMES, type ProviderName } from "#core/signatures/providers.ts";
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
+import { type Source } from "#gen/weir/v1/source_pb.ts";
 
 // For the CLI and the console: what a provider does when Weir cannot accept its request.
 

@@ -1,14 +1,14 @@
-import { conjunctsOf } from "../../lib/core/filter/conjuncts.ts";
-import { parseStoredFilter } from "../../lib/core/filter/parse.ts";
-import { printFilter } from "../../lib/core/filter/print.ts";
-import { type Filter } from "../../lib/core/filter/tree.ts";
-import { PROVIDER_NAMES, PROVIDERS } from "../../lib/core/signatures/providers.ts";
-import { isSigningToken } from "../../lib/core/signatures/scheme.ts";
-import { inboundOf } from "../../lib/core/sources/locations.ts";
-import { SOURCE_PREFIX } from "../../lib/core/sources/name.ts";
-import { type SignatureScheme } from "../gen/weir/v1/signature_pb.ts";
-import { type Source } from "../gen/weir/v1/source_pb.ts";
-import { WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
+import { conjunctsOf } from "#core/filter/conjuncts.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+import { printFilter } from "#core/filter/print.ts";
+import { type Filter } from "#core/filter/tree.ts";
+import { PROVIDER_NAMES, PROVIDERS } from "#core/signatures/providers.ts";
+import { isSigningToken } from "#core/signatures/scheme.ts";
+import { inboundOf } from "#core/sources/locations.ts";
+import { SOURCE_PREFIX } from "#core/sources/name.ts";
+import { type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
+import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 // For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
 

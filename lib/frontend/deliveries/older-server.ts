@@ -1,5 +1,5 @@
-import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
-import { weirErrorOf } from "../rpc/error.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "#sdk/rpc/error.ts";
 
 // An older server silently ignores a setting that it does not know in a new subscription, and rejects it in an update mask.
 // This is how the CLI and the console notice either.

@@ -1,4 +1,4 @@
-import { type Delivery, DeliveryState } from "../gen/weir/v1/delivery_pb.ts";
+import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
 const WHY_EXPIRED =
   "Its next attempt would have come later than its subscription's maximum age allows, or than Weir keeps any delivery waiting.";

@@ -1,8 +1,8 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
-import { DeliveryState } from "../gen/weir/v1/delivery_pb.ts";
-import { GetEventChainResponseSchema } from "../gen/weir/v1/search_pb.ts";
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { GetEventChainResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { deliveriesIn, stopsOf } from "./chain.ts";
 
 test("a scheduled delivery says when it is due, and is no stop, even after a failed attempt", () => {

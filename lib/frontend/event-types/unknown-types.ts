@@ -1,8 +1,8 @@
-import { parseFilter } from "../../lib/core/filter/parse.ts";
-import { printFilter } from "../../lib/core/filter/print.ts";
-import { createGlob } from "../../lib/core/filter/strings.ts";
-import { type Filter } from "../../lib/core/filter/tree.ts";
-import { type WeirEventTypeClient } from "../event-types.ts";
+import { parseFilter } from "#core/filter/parse.ts";
+import { printFilter } from "#core/filter/print.ts";
+import { createGlob } from "#core/filter/strings.ts";
+import { type Filter } from "#core/filter/tree.ts";
+import { type WeirEventTypeClient } from "#sdk/event-types.ts";
 
 // For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
 

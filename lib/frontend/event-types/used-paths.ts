@@ -1,7 +1,7 @@
-import { parseFilter } from "../../lib/core/filter/parse.ts";
-import { type Field, type Filter, type Segment } from "../../lib/core/filter/tree.ts";
-import { parsePlaceholder } from "../../lib/core/subscriptions/placeholders.ts";
-import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
+import { parseFilter } from "#core/filter/parse.ts";
+import { type Field, type Filter, type Segment } from "#core/filter/tree.ts";
+import { parsePlaceholder } from "#core/subscriptions/placeholders.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 
 type Paths = readonly (readonly Segment[])[];
 

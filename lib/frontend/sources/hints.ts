@@ -1,12 +1,12 @@
-import { type SignatureFormat } from "../../lib/core/signatures/formats.ts";
-import { PROVIDER_NAMES, PROVIDERS } from "../../lib/core/signatures/providers.ts";
-import { formatOf, readScheme, type SchemeMessage, signsUrl } from "../../lib/core/signatures/scheme.ts";
-import { type AttributeLocations, locatableOf, NO_ID } from "../../lib/core/sources/locations.ts";
-import { type Source } from "../gen/weir/v1/source_pb.ts";
+import { type SignatureFormat } from "#core/signatures/formats.ts";
+import { PROVIDER_NAMES, PROVIDERS } from "#core/signatures/providers.ts";
+import { formatOf, readScheme, type SchemeMessage, signsUrl } from "#core/signatures/scheme.ts";
+import { type AttributeLocations, locatableOf, NO_ID } from "#core/sources/locations.ts";
+import { type Source } from "#gen/weir/v1/source_pb.ts";
 
 // What the CLI and the console point out about a source.
 
-export { warnOfSecret } from "../../lib/core/sources/secret-warning.ts";
+export { warnOfSecret } from "#core/sources/secret-warning.ts";
 
 /** The counts of a source's accepted requests that are not zero, each with a label and what became of those requests. */
 export function notableCounts({

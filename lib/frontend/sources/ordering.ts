@@ -1,10 +1,10 @@
-import { parseStoredFilter } from "../../lib/core/filter/parse.ts";
-import { type Filter } from "../../lib/core/filter/tree.ts";
-import { PROVIDER_NAMES } from "../../lib/core/signatures/providers.ts";
-import { inboundOf, NO_ID } from "../../lib/core/sources/locations.ts";
-import { SOURCE_PREFIX, sourceIdIn, sourceName } from "../../lib/core/sources/name.ts";
-import { type WeirAdminClient } from "../admin.ts";
-import { type Source } from "../gen/weir/v1/source_pb.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+import { type Filter } from "#core/filter/tree.ts";
+import { PROVIDER_NAMES } from "#core/signatures/providers.ts";
+import { inboundOf, NO_ID } from "#core/sources/locations.ts";
+import { SOURCE_PREFIX, sourceIdIn, sourceName } from "#core/sources/name.ts";
+import { type WeirAdminClient } from "#sdk/admin.ts";
+import { type Source } from "#gen/weir/v1/source_pb.ts";
 
 // For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
 

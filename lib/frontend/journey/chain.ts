@@ -1,7 +1,7 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 
-import { type Attempt, type Delivery, DeliveryState } from "../gen/weir/v1/delivery_pb.ts";
-import { type ChainEvent, type GetEventChainResponse } from "../gen/weir/v1/search_pb.ts";
+import { type Attempt, type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type ChainEvent, type GetEventChainResponse } from "#gen/weir/v1/search_pb.ts";
 
 // How the CLI and the console describe a chain.
 

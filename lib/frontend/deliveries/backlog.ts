@@ -1,12 +1,12 @@
-import { type WeirDeliveryClient } from "../deliveries.ts";
+import { type WeirDeliveryClient } from "#sdk/deliveries.ts";
 import {
   type Recovery,
   RecoveryMode,
   RecoveryState,
   type RetryWaitingDeliveriesResponse,
-} from "../gen/weir/v1/delivery_pb.ts";
-import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
-import { weirErrorOf } from "../rpc/error.ts";
+} from "#gen/weir/v1/delivery_pb.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "#sdk/rpc/error.ts";
 import { shellQuote } from "../shell.ts";
 
 // What the CLI and the console both say about a backlog, and do before they cancel one.

@@ -2,9 +2,9 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { parseFilter } from "../../lib/core/filter/parse.ts";
-import { Provider } from "../gen/weir/v1/signature_pb.ts";
-import { type Source, SourceSchema } from "../gen/weir/v1/source_pb.ts";
+import { parseFilter } from "#core/filter/parse.ts";
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
+import { type Source, SourceSchema } from "#gen/weir/v1/source_pb.ts";
 import { forwardingOf, restrictToSource, sourceRequiredBy } from "./forwarding.ts";
 
 const NAME = "sources/payments";
