@@ -6,7 +6,11 @@ import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
 /** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
 export interface PullWaiters extends Disposable {
   /** Joins before the first read, so that no notification is missed. Returns undefined if too many pulls wait. */
-  join(subscription: number, isWaitOnly: boolean): (Pick<Wakeup, "wait"> & Disposable) | undefined;
+  join(subscription: number, isWaitOnly: boolean): Waiter | undefined;
+}
+
+interface Waiter extends Pick<Wakeup, "wait">, Disposable {
+  isFirst(): boolean;
 }
 
 export const MAX_WAITING_PULLS = 5_000;
@@ -38,10 +42,12 @@ export function createPullWaiters(notifications: Listener): PullWaiters {
       const queue = queues.get(key) ?? new Set();
       queues.set(key, queue.add(wakeup));
       waiting += 1;
+      const isFirst = (): boolean => queue.values().next().value === wakeup;
       return {
+        isFirst,
         wait: (ms, signal) => wakeup.wait(ms, signal),
         [Symbol.dispose]() {
-          const wasFirst = queue.values().next().value === wakeup;
+          const wasFirst = isFirst();
           waiting -= 1;
           queue.delete(wakeup);
           if (queue.size === 0) queues.delete(key);

@@ -3,7 +3,7 @@ import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { isQueryTimeout } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
-import { type Demand } from "#postgres/deliveries/pull/choose.ts";
+import { type Demand } from "#postgres/deliveries/pull/read-queue.ts";
 import { type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
 import { acknowledge, pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
 import { type LockedPullQueue, type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
@@ -142,8 +142,8 @@ export function createPuller({
       if (acks.length > 0) await acknowledgeOnly(queue, acks);
       throw error;
     }
-    const { leased, hasUnblocked, nextDueMs } = pulled;
-    if (hasUnblocked && nextDueMs === 0) wake(queue);
+    const { leased, hasUnblocked, nextDueMs, isRateLimited } = pulled;
+    if (hasUnblocked && (nextDueMs === 0 || isRateLimited)) wake(queue);
     workOf(context).record({
       bytes: leased.filter(({ state }) => state === "RETRYING").length * REDELIVERY_BYTES,
     });
@@ -186,7 +186,9 @@ export function createPuller({
     while (!isDone(pulled)) {
       if (pulled.nextDueMs > 0) {
         if (waiter === undefined) throw pullCapacityReached();
-        await waiter.wait(Math.min(remaining(waitMs), pulled.nextDueMs), ended);
+        // If all pulls woke when the rate allows the next lease, all but one would read the queue in vain.
+        const dueMs = pulled.isRateLimited && !waiter.isFirst() ? Infinity : pulled.nextDueMs;
+        await waiter.wait(Math.min(remaining(waitMs), dueMs), ended);
         if (stopping.aborted) break;
       }
       pulled = await withQueue(ref, context, (queue) => pullOnce(queue, context, demand, []));

@@ -1,11 +1,14 @@
+import { once } from "node:events";
 import { getOption } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
+import pg from "pg";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
 import { scope } from "#gen/weir/v1/options_pb.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { lockNamedQueue } from "#postgres/subscriptions/queue.ts";
+import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 
 import { AttemptOutcome } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
@@ -101,6 +104,34 @@ describe("a pull subscription", () => {
     for (const error of errors)
       expect(error).toMatchObject({ code: Code.Unavailable, reason: "QUEUE_BUSY", retryAfterMs: 1_000 });
     expect((await deliveries.ackDeliveries(request)).expiredAckIds).toEqual([]);
+  });
+
+  it("tells every server when an acknowledgement frees a place", async () => {
+    const queue = await fixture.pull({ maxInFlight: 1 });
+    await queue.publish("a");
+    const first = await pull(queue);
+    // The notification of the new delivery must be out of the way.
+    const other = new pg.Client(fixture.weir.databaseUrl);
+    onTestFinished(() => other.end());
+    await other.connect();
+    await other.query(`listen ${DELIVERIES_CHANNEL}`);
+    const [[stored]] = await Promise.all([once(other, "notification"), queue.publish("b")]);
+    expect(await pull(queue)).toEqual([]);
+
+    const [waiting, notified] = [pull(queue, 25_000), once(other, "notification")];
+    await fixture.clients.deliveries.ackDeliveries(leases(queue, first));
+    expect(idsOf(await waiting)).toEqual(["b"]);
+    expect(await notified).toMatchObject([{ payload: stored.payload }]);
+  });
+
+  it("serves all the clients that wait for a rate limit, one after another", async () => {
+    const queue = await fixture.pull({ maxPerSecond: 8 });
+    await queue.publish("a", "b", "c", "d");
+    const pulled = await Promise.all(Array.from({ length: 4 }, () => pull(queue, 25_000)));
+    expect(pulled.map(({ length }) => length)).toEqual([1, 1, 1, 1]);
+    // An ack id ends with the time of its lease, in microseconds.
+    const times = pulled.flat().map(({ ackId }) => Number(ackId.split("-")[1]));
+    expect(Math.max(...times) - Math.min(...times)).toBeGreaterThanOrEqual(3 * 125_000);
   });
 
   it("tells a client that only waits of a due delivery, and leases nothing", async () => {

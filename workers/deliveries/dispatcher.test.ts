@@ -28,6 +28,7 @@ function batchOf(ready: readonly DueDelivery[], rest: Partial<DueBatch> = {}): D
     followers: new Map(),
     undeliverable: [],
     blockedFrom: undefined,
+    blockedIds: [],
     nextDueMs: undefined,
   };
   return { ready, ...nothingElse, isCutOff: false, next: END, revision: 1, ...rest };

@@ -2,14 +2,15 @@ import type pg from "pg";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { groupOf } from "#core/subscriptions/groups.ts";
 import { isPush } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
-import { type Recipient } from "../subscriptions/recipients.ts";
+import { fairByOf, type Recipient } from "../subscriptions/recipients.ts";
 import { admit, type DueDelivery, GATE_COLUMNS, type GateRow, selectRules } from "./gate.ts";
-import { coalesceKey, eventHash, orderKey } from "../schema/keys.ts";
+import { coalesceKey, eventHash, groupKey, orderKey } from "../schema/keys.ts";
 
 /** An event and the subscriptions that it matches. */
 export interface Match {
@@ -32,16 +33,17 @@ const ROWS_PER_STATEMENT = 5_000;
 // the deliveries with a `first_since` ahead of all others, still in that order, and a JavaScript number holds them exactly.
 const INSERT = `
 insert into delivery.delivery (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key,
-  data_size, event_type, age_from, not_before, due_at, queued_at, position)
+  group_key, data_size, event_type, age_from, not_before, due_at, queued_at, position)
 select subscription, source, event_id, occurred_at, coalesce(stored_at, now()), event_hash::uuid, order_key, coalesce_key::uuid,
-  data_size, event_type, greatest(case when stored_at is null then age_from else now() end, not_before), not_before,
+  group_key, data_size, event_type, greatest(case when stored_at is null then age_from else now() end, not_before), not_before,
   greatest(coalesce(first_since, now()), not_before), coalesce(first_since, now()),
   nextval('delivery.position') - case when first_since is null then 0 else 1::int8 << 52 end
 from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (select $4::timestamptz[]),
     (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]),
-    (select $10::text[]), (select $11::timestamptz[]), (select $12::timestamptz[]), (select $13::timestamptz[]))
+    (select $10::text[]), (select $11::timestamptz[]), (select $12::timestamptz[]), (select $13::timestamptz[]),
+    (select $14::int8[]))
   as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type,
-    age_from, not_before, first_since)
+    age_from, not_before, first_since, group_key)
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
 const INSERT_RETURNING = `
@@ -143,6 +145,10 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
   const coalesceKeys = column(({ stored, recipient }) =>
     coalesces(recipient) ? coalesceKey(stored.event) : undefined,
   );
+  const groupKeys = column(({ stored, recipient }) => {
+    const field = fairByOf(recipient);
+    return field === undefined ? undefined : groupKey(groupOf(stored, field));
+  });
   const types = column(({ stored, recipient }) =>
     recipient.tenant === null ? undefined : stored.event.type,
   );
@@ -168,6 +174,7 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
       encodeArray("timestamptz", ageStarts),
       encodeArray("timestamptz", delayEnds),
       encodeArray("timestamptz", firstTimes),
+      encodeArray("int8", groupKeys),
     ],
   };
 }

@@ -31,12 +31,14 @@ export interface DueRequest {
 /** What was read of one queue. */
 export interface DueBatch {
   readonly ready: readonly DueDelivery[];
-  /** By order key, the next deliveries after the one in `ready`, which a pull may lease with it. Only `runsOfUpTo` selects any. */
+  /** By order key, the next deliveries after the one in `ready`, which a pull may lease with it. Only `withRuns` selects any. */
   readonly followers: ReadonlyMap<DueDelivery["orderKey"], readonly DueDelivery[]>;
   /** The read has left due deliveries behind. */
   readonly isCutOff: boolean;
   /** The first delivery that waits for another of its order key. Reads keep finding it until the caller parks it. */
   readonly blockedFrom: QueuePosition | undefined;
+  /** All such deliveries that were read. */
+  readonly blockedIds: readonly bigint[];
   /**
    * Updates that end the due deliveries that must not be attempted, such as those that are too old or whose
    * event was erased. Reads keep finding those deliveries until the caller applies the updates.
@@ -214,7 +216,7 @@ function toBatch(
     else if (admission.verdict === "end") undeliverable.push(admission.update);
     else waiting ??= row;
   }
-  const blocked = found.find((row) => row.is_blocked);
+  const blocked = found.filter((row) => row.is_blocked);
   const [unread, last] = [found.find(({ fits }) => !fits), found[limit - 1]];
   const left = waiting ?? unread;
   const cutOff = left ? positionOf(left) : last && positionOf(last, 1n);
@@ -224,7 +226,8 @@ function toBatch(
     followers: toFollowers(rows, events, mustWait),
     isCutOff: cutOff !== undefined,
     undeliverable,
-    blockedFrom: blocked && positionOf(blocked),
+    blockedFrom: blocked[0] && positionOf(blocked[0]),
+    blockedIds: blocked.map((row) => BigInt(row.delivery)),
     nextDueMs:
       cutOff === undefined ? (nextDueMs ?? undefined) : waiting && ready.length === 0 ? RECHECK_MS : 0,
     next: cutOff === undefined ? committed : earlier(cutOff, committed),

@@ -26,11 +26,14 @@ export const IS_BLOCKED = `(delivery.order_key is not null and (
 export const FIRST_AHEAD: string = `case when delivery.order_key is not null and delivery.finished_at is null then (
   select nullif(first.id, delivery.id) from ${FIRST_OF_KEY}) end`;
 
+/** How many deliveries one statement examines for parking. */
+export const MAX_PARKED_AT_ONCE = 2_000;
+
 const PARK = CHANGE.park(`array(
   select id from unnest($1::int4[], $2::timestamptz[], $3::int8[]) as start (key, time, place), lateral (
     select id, subscription, position, order_key from delivery.delivery
     where subscription = key and (due_at, position) >= (start.time, start.place) and ${IS_DUE}
-    order by due_at, position limit 2000
+    order by due_at, position limit ${MAX_PARKED_AT_ONCE}
   ) as delivery where ${IS_BLOCKED})`);
 
 /** SQL: unparks the first unfinished delivery of each of `keys`, which are rows of a subscription and an order key. */

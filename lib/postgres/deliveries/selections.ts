@@ -47,19 +47,19 @@ export const NOT_ISOLATED: Selection = {
 // Selects the first due delivery of each order key, and then its followers. The keys share the read's size equally:
 // with a size of 100 and 10 keys, each gets up to 9 followers. A delivery whose last lease expired joins no run,
 // and neither does one that is due later. It leaves a gap in run_index, at which `toFollowers` ends the run.
-const RUNS = `
-with front as materialized (${NOT_ISOLATED.sql})
+const runsSql = (front: string, length: string): string => `
+with front as materialized (${front})
 select * from front
 union all
 select follower.*
 from (select order_key, position, suspicion, count(*) over () as keys from front where not is_blocked) as first, lateral (
   select *, false, (row_number() over (order by position rows unbounded preceding))::int from delivery.delivery
   where subscription = key and order_key = first.order_key and not ${IS.finished} and position > first.position
-  order by position limit least($5 - 1, (queue.size - 1) / keys)
+  order by position limit least(${length} - 1, (queue.size - 1) / keys)
 ) as follower
 where first.suspicion is null and follower.suspicion is null and (${IS.parked} or ${IS_DUE})`;
 
-/** Like {@link NOT_ISOLATED}, and then the next deliveries of their order keys, numbered from 1 in `run_index`. */
-export function runsOfUpTo(length: number): Selection {
-  return { name: "runs", sql: RUNS, values: [length] };
+/** Adds the next deliveries of a selection's order keys, numbered from 1 in `run_index`. */
+export function withRuns({ name, sql, values }: Selection, maxLength: number): Selection {
+  return { name: `${name}-runs`, sql: runsSql(sql, `$${5 + values.length}`), values: [...values, maxLength] };
 }

@@ -154,7 +154,7 @@ export const CHANGE = {
     update(
       ids,
       IS.finished,
-      `is_erased = true, order_key = null, coalesce_key = null, data_size = 0,
+      `is_erased = true, order_key = null, coalesce_key = null, group_key = null, data_size = 0,
       state = case when state = 'FAILED' then '${EVENT_ERASED.state}' else state end,
       failure_reason = case when state = 'FAILED' then '${EVENT_ERASED.failureReason}' else failure_reason end`,
     ),

@@ -18,6 +18,14 @@ export function coalesceKey({ source, subject }: CloudEvent): string | undefined
   return subject === undefined ? undefined : digest(source, subject);
 }
 
+/** The value of `group_key` for an event that lacks the field. */
+export const NO_GROUP = 0n;
+
+/** The value of `group_key`, which is positive for every group. A collision only makes two groups share their turns. */
+export function groupKey(group: string | undefined): bigint {
+  return group === undefined ? NO_GROUP : (hash("sha256", group, "buffer").readBigUInt64BE() >> 1n) | 1n;
+}
+
 function digest(source: string, name: string): string {
   return hash("sha256", `${source}\0${name}`, "hex").slice(0, 32);
 }

@@ -26,7 +26,7 @@ import { subscriptions } from "../schema/tables/deliveries.ts";
 
 /** What creating a delivery needs to know of its subscription. */
 export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered" | "delayMs"> {
-  readonly destination: Pick<PushDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
+  readonly destination: Pick<PushDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce" | "fairBy">;
 }
 
 type Row = Recipient & Pick<Subscription, "id" | "filter">;
@@ -42,8 +42,8 @@ const FIELDS: Selection<Omit<Row, "destination">> = {
 
 const COLUMNS = selectList<Row>({
   ...FIELDS,
-  // These two parts of a destination never change.
-  destination: `json_build_object('kind', ${KIND}, 'coalesce', destination -> 'coalesce')`,
+  // Of these parts of a destination, only `fairBy` can change.
+  destination: `json_strip_nulls(json_build_object('kind', ${KIND}, 'coalesce', destination -> 'coalesce', 'fairBy', destination -> 'fairBy'))`,
 });
 
 /** Storing queues up behind a change that waits for its lock, so the change gives up quickly. */
@@ -102,7 +102,12 @@ export async function changeRecipients(tx: Tx, tenant: string | null): Promise<v
 /** Whether an update changes something that storing has read, and so needs {@link changeRecipients}. */
 export function affectsRecipients(before: Subscription, after: Subscription): boolean {
   const fields = Object.keys(FIELDS) as (keyof typeof FIELDS)[];
-  return fields.some((field) => before[field] !== after[field]);
+  return fields.some((field) => before[field] !== after[field]) || fairByOf(before) !== fairByOf(after);
+}
+
+/** The field by which a subscription groups its deliveries, if it does. */
+export function fairByOf({ destination }: Recipient): string | undefined {
+  return destination.kind === "pull" ? destination.fairBy : undefined;
 }
 
 function hasTenant({ event }: StoredEvent): boolean {

@@ -6,7 +6,7 @@ import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Demand } from "#postgres/deliveries/pull/choose.ts";
+import { type Demand } from "#postgres/deliveries/pull/read-queue.ts";
 import { fail, type PullLease } from "#postgres/deliveries/pull/leases.ts";
 import { acknowledge, pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
 import { type PullQueue } from "#postgres/deliveries/pull/queue.ts";

@@ -1,5 +1,7 @@
 import type pg from "pg";
 
+import { limitsInFlight } from "#core/deliveries/pull-limits.ts";
+
 import { encodeArray, encodeTimestamptzs } from "../../db/encoding/binary-format.ts";
 import { microsSql } from "../../db/encoding/columns.ts";
 import { type Statement } from "../../db/pipeline.ts";
@@ -79,7 +81,9 @@ export function recordAcks(
   );
   return {
     acknowledged: Array.from(updates, ([id, { attempt }]) => ({ id, leasedAt: attempt!.time })),
-    hasUnblocked: Boolean(unparked?.rowCount) || rows.some((row) => row.is_isolated),
+    hasUnblocked:
+      Boolean(unparked?.rowCount) ||
+      rows.some((row) => row.is_isolated || limitsInFlight(subscription.destination)),
   };
 }
 

@@ -2,35 +2,27 @@ import type pg from "pg";
 
 import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
+import { afterLeasing, allowedCount, hasLimits, type Usage } from "#core/deliveries/pull-limits.ts";
 
-import { microsSql } from "../../db/encoding/columns.ts";
-import { type Statement } from "../../db/pipeline.ts";
-import { leasesOf } from "../../schema/delivery-lookups.ts";
-import { IS_DUE, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
-import { type DueBatch, type EventSource, type PendingRead, prepareRead, RECHECK_MS } from "../due.ts";
+import { type DueBatch, type EventSource, RECHECK_MS } from "../due.ts";
 import { expireTooOld } from "../expiry.ts";
-import { type DueDelivery, IS_ISOLATED } from "../gate.ts";
+import { type DueDelivery } from "../gate.ts";
 import { parkBlocked } from "../ordering.ts";
-import { FRONT } from "../position.ts";
-import { ISOLATED, NOT_ISOLATED, runsOfUpTo } from "../selections.ts";
 import { applyUpdates } from "../transitions.ts";
 import { coalesce } from "./coalescing.ts";
 import { expireLeases } from "./leases.ts";
 import { type LockedPullQueue, type PullQueue } from "./queue.ts";
+import {
+  type Demand,
+  type QueueRead,
+  type QueueStatus,
+  readingIsolated,
+  readingQueue,
+} from "./read-queue.ts";
+import { parkInGroups } from "./turns.ts";
 
 // Decides which deliveries a pull gets. Due deliveries that cannot be handed out would fill every read, so it
 // also "clears" the queue of those: it ends, parks or coalesces them.
-
-/** What a client asks for. */
-export interface Demand {
-  readonly count: number;
-  /** This many more, if the subscription allows prefetching. */
-  readonly prefetchCount?: number;
-  /** Up to this many with one order key, if the subscription allows prefetching. */
-  readonly maxRunLength?: number;
-  /** The client only wants to know whether it would get any. */
-  readonly isWaitOnly?: boolean;
-}
 
 /** The deliveries for one pull. */
 export interface Choice {
@@ -38,8 +30,10 @@ export interface Choice {
   readonly runs: readonly (readonly DueDelivery[])[];
   /** The time until more may be due: 0 if the queue was not read to its end, and Infinity if nothing is scheduled. */
   readonly nextDueMs: number;
-  /** When the queue was read, in microseconds since 1970. */
-  readonly time: bigint;
+  /** `nextDueMs` is the wait for the rate limit. */
+  readonly isRateLimited: boolean;
+  /** As of the read, and including `runs`. */
+  readonly usage: Usage;
 }
 
 /** Limits how long one pull holds the queue lock while it parks and coalesces. */
@@ -50,45 +44,13 @@ const MAX_ROUNDS = 10;
  */
 const MAX_ISOLATION_MS = 30_000;
 
-const STATUS = `
-select ${microsSql("statement_timestamp()")} as time, bool_or(${IS_LEASE_EXPIRED}) as "hasExpiredLease",
-  json_agg(json_build_object(
-    'failures', attempt_count - schedule_start,
-    'heldMs', date_part('epoch', statement_timestamp() - leased_at) * 1000,
-    'remainingMs', date_part('epoch', due_at - statement_timestamp()) * 1000)) filter (where ${IS_ISOLATED}) as "isolatedLeases",
-  exists (
-    select from (
-      select suspicion from delivery.delivery where subscription = $1 and ${IS_DUE} order by due_at, position limit $2
-    ) as front where ${IS_ISOLATED}) as "isIsolatedDue"
-from ${leasesOf("$1")}`;
-
-interface Status {
-  readonly time: string;
-  readonly hasExpiredLease: boolean | null;
-  readonly isolatedLeases: readonly { failures: number; heldMs: number; remainingMs: number }[] | null;
-  readonly isIsolatedDue: boolean;
-}
-
 /**
  * Whether a client may pull deliveries before it can begin them. Not with a maximum age or with coalescing,
  * because a delivery could become too old, or be superseded by a later event, while it waits in the client.
+ * Not with a limit either: deliveries that had waited there would begin in a burst, and would keep idle consumers from working.
  */
 export function allowsPrefetch({ retry, destination }: LockedPullQueue["subscription"]): boolean {
-  return retry.maxAgeMs === undefined && !destination.coalesce;
-}
-
-/** The statements whose results {@link choose} starts from. They must follow the queue lock. */
-export function readingQueue(store: EventSource, queue: PullQueue, demand: Demand): readonly Statement[] {
-  return [
-    { name: "pull.status", text: STATUS, values: [queue.key, demand.count] },
-    readOthers(store, queue, demand).statement,
-  ];
-}
-
-function readOthers(store: EventSource, { key, ordered }: PullQueue, demand: Demand): PendingRead {
-  const { count, prefetchCount = 0, maxRunLength = 1 } = demand;
-  const selection = ordered && maxRunLength > 1 ? runsOfUpTo(maxRunLength) : NOT_ISOLATED;
-  return prepareRead(store, [{ key, limit: count + prefetchCount, from: FRONT }], selection);
+  return retry.maxAgeMs === undefined && !destination.coalesce && !hasLimits(destination);
 }
 
 /** Chooses deliveries of an active subscription. It reads the queue again whenever clearing it may have brought up others. */
@@ -97,23 +59,25 @@ export async function choose(
   store: EventSource,
   queue: PullQueue,
   demand: Demand,
-  firstResults: readonly pg.QueryResult[],
+  first: { readonly read: QueueRead; readonly results: readonly pg.QueryResult[] },
 ): Promise<Choice> {
   const { tx, subscription } = locked;
+  queue.settings = subscription.destination;
   for (let round = 1; ; round += 1) {
-    const [statusResult, dueResult] =
-      round === 1 ? firstResults : await tx.pipeline(readingQueue(store, queue, demand));
-    const status = statusResult!.rows[0] as Status;
+    const isRead = round === 1 && first.read.suits(subscription.destination);
+    const read = isRead ? first.read : readingQueue(store, queue, demand);
+    const results = isRead ? first.results : await tx.pipeline(read.statements);
+    const status = read.status(results);
     if (status.hasExpiredLease && round === 1) {
       await expireLeases(locked, store);
       continue;
     }
-    const [batch] = await readOthers(store, queue, demand).interpret(tx, dueResult!);
+    const [batch] = await read.others.interpret(tx, results[0]!);
     const others = await clear(locked, store, batch!);
     const isolatedWaitMs = status.isIsolatedDue ? waitForIsolated(subscription, status) : Infinity;
     const isIsolatedTurn =
       isolatedWaitMs === 0 && (others.ready.length === 0 || performance.now() >= queue.isolatedTurnAt);
-    const isolated = isIsolatedTurn && !others.isStale ? await readIsolated(locked, store) : undefined;
+    const isolated = isIsolatedTurn && !others.isStale ? await readIsolated(locked, store, queue) : undefined;
     if ((others.isStale || isolated?.isStale) && round < MAX_ROUNDS) {
       // More expired deliveries may follow, so fail up to 1,000 at once. A client that pulls ten at a time
       // would otherwise end only ten in each round, and might never reach one that is young enough.
@@ -122,25 +86,50 @@ export async function choose(
       continue;
     }
 
-    const time = BigInt(status.time);
     // The rounds are used up, and `readIsolated` may have ended some of `others`, so those cannot be handed out.
-    if (isolated?.isStale) return { runs: [], nextDueMs: 0, time };
-    if (isolated?.ready.length) return { runs: [isolated.ready], nextDueMs: 0, time };
+    if (isolated?.isStale) return applyLimits(subscription, status, [], 0);
+    if (isolated?.ready.length) return applyLimits(subscription, status, [isolated.ready], 0);
     const runs = allowsPrefetch(subscription)
       ? toRuns(others.ready, batch!.followers, demand.count + (demand.prefetchCount ?? 0))
       : others.ready.slice(0, demand.count).map((delivery) => [delivery]);
     const nextDueMs =
       runs.length < others.ready.length
         ? 0
-        : Math.min(others.nextDueMs, isolated?.nextDueMs ?? isolatedWaitMs);
-    return { runs, nextDueMs, time };
+        : Math.min(
+            others.nextDueMs,
+            isolated?.nextDueMs ?? isolatedWaitMs,
+            status.isSearching ? RECHECK_MS : Infinity,
+          );
+    return applyLimits(subscription, status, runs, nextDueMs);
   }
+}
+
+/** Keeps as many runs as the subscription's limits allow. With a limit, each run has one delivery. */
+function applyLimits(
+  { destination }: LockedPullQueue["subscription"],
+  status: QueueStatus,
+  found: Choice["runs"],
+  nextDueMs: number,
+): Choice {
+  const { leaseMs, maxInFlight = Infinity } = destination;
+  const runs = found.slice(0, allowedCount(destination, status));
+  const usage = afterLeasing(destination, status, runs.length);
+  const dueMs = runs.length < found.length ? 0 : nextDueMs;
+  // A lease that ends in any other way than by expiring wakes the waiting pulls.
+  const placeMs = usage.inFlight < maxInFlight ? 0 : Math.min(status.firstExpiryMs ?? Infinity, leaseMs);
+  const rateMs = Math.ceil((usage.nextLeaseAt - usage.now) / 1_000);
+  return {
+    runs,
+    usage,
+    nextDueMs: Math.max(dueMs, placeMs, rateMs),
+    isRateLimited: rateMs > Math.max(dueMs, placeMs),
+  };
 }
 
 /** How long the next isolated delivery must wait for those that are leased. */
 function waitForIsolated(
   { retry, destination }: LockedPullQueue["subscription"],
-  { isolatedLeases }: Status,
+  { isolatedLeases }: QueueStatus,
 ): number {
   const limitMs = Math.min(destination.leaseMs, MAX_ISOLATION_MS);
   // A delivery on its very last attempt is waited for in full. If the next one crashed the client, that attempt would be lost.
@@ -152,8 +141,8 @@ function waitForIsolated(
   return Math.max(0, ...waits);
 }
 
-async function readIsolated(locked: LockedPullQueue, store: EventSource): Promise<Cleared> {
-  const read = prepareRead(store, [{ key: locked.subscription.key, limit: 1, from: FRONT }], ISOLATED);
+async function readIsolated(locked: LockedPullQueue, store: EventSource, queue: PullQueue): Promise<Cleared> {
+  const read = readingIsolated(store, queue);
   const [batch] = await read.interpret(locked.tx, await locked.tx.query(read.statement));
   return clear(locked, store, batch!);
 }
@@ -166,16 +155,29 @@ interface Cleared extends Pick<Choice, "nextDueMs"> {
 
 /** Ends, parks and coalesces the deliveries of a batch that cannot be handed out. */
 async function clear(locked: LockedPullQueue, store: EventSource, batch: DueBatch): Promise<Cleared> {
-  const { undeliverable, blockedFrom, nextDueMs = Infinity } = batch;
+  const { undeliverable, nextDueMs = Infinity } = batch;
   await applyUpdates(locked, undeliverable);
-  if (blockedFrom !== undefined)
-    parkBlocked(locked.tx, [{ key: locked.subscription.key, from: blockedFrom }]);
+  const hasMadeRoom = park(locked, batch);
   const { ready, ended } = await coalesce(locked, store, batch.ready);
-  if (undeliverable.length > 0 || ended > 0 || (blockedFrom !== undefined && batch.isCutOff))
-    return { ready, nextDueMs: 0, isStale: true };
+  if (undeliverable.length > 0 || ended > 0 || hasMadeRoom) return { ready, nextDueMs: 0, isStale: true };
   // Coalescing can leave a delivery out without ending it, if the later one that would replace it waits for a
   // running cancellation. The queue is then read again soon.
   return { ready, nextDueMs: ready.length < batch.ready.length ? RECHECK_MS : nextDueMs, isStale: false };
+}
+
+/** Parks the deliveries that wait for others of their keys. Returns whether they may have kept any out of the batch. */
+function park(
+  { tx, subscription }: LockedPullQueue,
+  { blockedFrom, blockedIds, isCutOff }: DueBatch,
+): boolean {
+  const { key, destination } = subscription;
+  if (blockedFrom === undefined) return false;
+  if (destination.fairBy === undefined) {
+    parkBlocked(tx, [{ key, from: blockedFrom }]);
+    return isCutOff;
+  }
+  parkInGroups(tx, key, blockedIds);
+  return true;
 }
 
 /** Gives each delivery the followers of its key, as far as there is room. */

@@ -4,9 +4,10 @@ import { CHANGE } from "../../schema/delivery-states.ts";
 import { type EventSource } from "../due.ts";
 import { type DueDelivery } from "../gate.ts";
 import { type Acknowledged, acknowledging, recordAcks } from "./acks.ts";
-import { allowsPrefetch, choose, type Choice, type Demand, readingQueue } from "./choose.ts";
+import { allowsPrefetch, choose, type Choice } from "./choose.ts";
 import { type PullLease } from "./leases.ts";
 import { type LockedPullQueue, type PullQueue, withPullQueue } from "./queue.ts";
+import { type Demand, readingQueue } from "./read-queue.ts";
 
 /** A delivery that a pull has leased. */
 export interface LeasedDelivery extends DueDelivery, PullLease {
@@ -15,7 +16,7 @@ export interface LeasedDelivery extends DueDelivery, PullLease {
 }
 
 /** What a pull did. */
-export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs"> {
+export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs" | "isRateLimited"> {
   /** It has leased deliveries, or could have. */
   readonly hasFound: boolean;
   readonly leased: readonly LeasedDelivery[];
@@ -34,6 +35,9 @@ const LEASE = CHANGE.lease("$1::int8[]", {
   leaseMs: "$3",
   isInRun: "id in (select unnest($4::int8[]))",
 });
+
+const SAVE_RATE_AND_TURN = `
+update delivery.queue set next_lease_at = $2, last_turn_delivery = coalesce($3, last_turn_delivery) where subscription = $1`;
 
 /** Marks the deliveries of the leases that are still current as delivered, in two round trips. */
 export function acknowledge(
@@ -58,47 +62,53 @@ export function pull(
   acks: readonly PullLease[] = [],
 ): Promise<Pulled> {
   const ackStatements = acknowledging(queue, acks);
-  return withPullQueue(
-    db,
-    queue,
-    [...ackStatements, ...readingQueue(store, queue, demand)],
-    async (locked, results) => {
-      const { subscription } = locked;
-      const acknowledged = recordAcks(locked, results.slice(0, ackStatements.length));
-      const choice =
-        subscription.state === "ACTIVE"
-          ? await choose(locked, store, queue, demand, results.slice(ackStatements.length))
-          : undefined;
-      const hasFound = choice !== undefined && choice.runs.length > 0;
-      return {
-        ...acknowledged,
-        hasFound,
-        leased: hasFound && !demand.isWaitOnly ? lease(locked, queue, choice) : [],
-        nextDueMs: hasFound && demand.isWaitOnly ? 0 : (choice?.nextDueMs ?? Infinity),
-        leaseMs: subscription.destination.leaseMs,
-        mayPrefetch: allowsPrefetch(subscription),
-      };
-    },
-  );
+  const read = readingQueue(store, queue, demand);
+  return withPullQueue(db, queue, [...ackStatements, ...read.statements], async (locked, results) => {
+    const { subscription } = locked;
+    const acknowledged = recordAcks(locked, results.slice(0, ackStatements.length));
+    const choice =
+      subscription.state === "ACTIVE"
+        ? await choose(locked, store, queue, demand, { read, results: results.slice(ackStatements.length) })
+        : undefined;
+    const hasFound = choice !== undefined && choice.runs.length > 0;
+    return {
+      ...acknowledged,
+      hasFound,
+      leased: hasFound && !demand.isWaitOnly ? lease(locked, queue, choice) : [],
+      nextDueMs: hasFound && demand.isWaitOnly ? 0 : (choice?.nextDueMs ?? Infinity),
+      isRateLimited: choice?.isRateLimited === true,
+      leaseMs: subscription.destination.leaseMs,
+      mayPrefetch: allowsPrefetch(subscription),
+    };
+  });
 }
 
 function lease(
   { tx, subscription }: LockedPullQueue,
   queue: PullQueue,
-  { runs, time }: Choice,
+  { runs, usage }: Choice,
 ): readonly LeasedDelivery[] {
+  const { leaseMs, maxPerSecond, fairBy } = subscription.destination;
+  const time = BigInt(usage.now);
+  const last = runs.at(-1)![0]!;
   tx.defer({
     name: "pull.lease",
     text: LEASE,
-    values: [
-      idsOf(runs),
-      encodeTimestamptz(time),
-      subscription.destination.leaseMs,
-      idsOf(runs.filter((run) => run.length > 1)),
-    ],
+    values: [idsOf(runs), encodeTimestamptz(time), leaseMs, idsOf(runs.filter((run) => run.length > 1))],
   });
+  // An isolated delivery comes out of turn. Going on from its group would pass over the groups in between.
+  if (maxPerSecond !== undefined || fairBy !== undefined)
+    tx.defer({
+      name: "pull.rate-and-turn",
+      text: SAVE_RATE_AND_TURN,
+      values: [
+        queue.key,
+        maxPerSecond === undefined ? null : encodeTimestamptz(BigInt(usage.nextLeaseAt)),
+        last.isIsolated ? null : last.id,
+      ],
+    });
   // OTHERS_TURN_MS counts from the next lease of an ordinary delivery, so a slow isolated one cannot use that time up.
-  queue.isolatedTurnAt = runs[0]![0]!.isIsolated
+  queue.isolatedTurnAt = last.isIsolated
     ? Infinity
     : Math.min(queue.isolatedTurnAt, performance.now() + OTHERS_TURN_MS);
   return runs.flatMap((run) =>

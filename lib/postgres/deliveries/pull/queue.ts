@@ -10,6 +10,7 @@ import { pipelinedTransaction, RollbackError, type Tx } from "../../db/tx.ts";
 import { subscriptions } from "../../schema/tables/deliveries.ts";
 import { QUEUE_SETTINGS, type SubscriptionRow } from "../../subscriptions/queue.ts";
 import { isNamed, type SubscriptionRef } from "../../subscriptions/restriction.ts";
+import { type UngroupedCursor } from "./ungrouped.ts";
 
 /** Planner settings for the pool that serves pull clients. Plans are reused, because planning a pull takes longer than running it. */
 export const PULL_SETTINGS: Readonly<Record<string, string>> = {
@@ -21,6 +22,9 @@ export const PULL_SETTINGS: Readonly<Record<string, string>> = {
 export interface PullQueue extends Readonly<Pick<SubscriptionRow, "key" | "uid" | "ordered">> {
   /** Until then, by `performance.now()`, an isolated delivery is handed out only if no other is due. */
   isolatedTurnAt: number;
+  /** As of the latest pull. If they have changed since, the next pull reads the queue twice. */
+  settings?: Partial<PullDestination>;
+  ungrouped?: UngroupedCursor;
 }
 
 /** A transaction that holds a pull subscription's queue lock, and the subscription as of that lock. */
@@ -46,7 +50,7 @@ export async function findPullQueue(
     .where(isNamed(ref));
   if (row === undefined) return undefined;
   if (row.destination.kind !== "pull") return "not pulled";
-  return { key: row.key, uid: row.uid, ordered: row.ordered, isolatedTurnAt: 0 };
+  return { key: row.key, uid: row.uid, ordered: row.ordered, isolatedTurnAt: 0, settings: row.destination };
 }
 
 const COLUMNS = selectList<LockedPullQueue["subscription"]>({

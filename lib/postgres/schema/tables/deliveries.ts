@@ -79,6 +79,8 @@ export const queues = schema.table("queue", {
   purgedUntil: timestampMicros("purged_until"),
   pullExpiredAt: timestampMicros("pull_expired_at"),
   resumedAt: timestampMicros("resumed_at"),
+  nextLeaseAt: timestampMicros("next_lease_at"),
+  lastTurnDelivery: int8("last_turn_delivery"),
 });
 
 export const deliveries = schema.table("delivery", {
@@ -95,6 +97,7 @@ export const deliveries = schema.table("delivery", {
   dataSize: integer("data_size").notNull(),
   orderKey: int8("order_key"),
   coalesceKey: uuid("coalesce_key"),
+  groupKey: int8("group_key"),
   state: text().$type<DeliveryState>().notNull().default("PENDING"),
   failureReason: text("failure_reason").$type<FailureReason>(),
   attemptCount: integer("attempt_count").notNull().default(0),
