@@ -163,10 +163,10 @@ export function createBatchStore({
    */
   async function persist(claim: Claim, part: Part, signal?: AbortSignal): Promise<Persisted> {
     const { items, ...rest } = part;
+    const events = items.map(({ event }) => event);
     const conflicts = new Map<bigint, DeadLetteredRecord | undefined>();
     // Each round adds a conflict, so it ends.
     for (;;) {
-      const events = await applyErasures(items.map(({ event }) => event));
       try {
         const result = await writer.persist(claim, { ...rest, events, conflicts });
         return { result, conflictLetters: [...conflicts.values()].filter(Boolean).length };

@@ -229,3 +229,8 @@ export function conditionOf(error: unknown): string {
 export function isUniqueViolation(error: unknown): boolean {
   return codeOf(error) === "23505";
 }
+
+/** Whether the SQL function `consumer.check_assumption` has failed the transaction. */
+export function isWrongAssumption(error: unknown): boolean {
+  return codeOf(error) === "WR001";
+}

@@ -79,7 +79,8 @@ export function transaction<T>(
 
 /**
  * Like {@link transaction}, in two round trips: `first` is sent with BEGIN, and the statements that `work` returns are sent
- * with COMMIT. `work` gets the results of the former, and the caller those of the latter.
+ * with COMMIT. `work` gets the results of the former, and the caller those of the latter. If `first` is empty, BEGIN is
+ * deferred, so a transaction whose `work` awaits no statement takes one round trip.
  */
 export function pipelinedTransaction(
   db: TransactionSource,
@@ -88,9 +89,10 @@ export function pipelinedTransaction(
   options: TransactionOptions = {},
 ): Promise<readonly pg.QueryResult[]> {
   return withClient(db, async (client) => {
-    const begin = beginning(options).map((text) => ({ text }));
-    const results = await runPipeline(client, [...begin, ...first]);
-    const { value: last, deferred } = await within(client, (tx) => work(tx, results.slice(begin.length)));
+    const { value: last, deferred } = await within(client, async (tx) => {
+      for (const text of beginning(options)) tx.defer({ text });
+      return work(tx, first.length === 0 ? [] : await tx.pipeline(first));
+    });
     return (await committing(() => runPipeline(client, [...deferred, ...last, COMMIT]))).slice(
       deferred.length,
     );

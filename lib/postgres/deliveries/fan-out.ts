@@ -9,7 +9,7 @@ import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { beginCreating, type CreatedDelivery, type Match } from "./create.ts";
-import { readRecipients, type Recipient } from "../subscriptions/recipients.ts";
+import { type LockedRecipients, readRecipients, type Recipient } from "../subscriptions/recipients.ts";
 import { wakePulls, wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** A scheduler in the process that stores events. It gets new deliveries without a notification or a read. */
@@ -50,7 +50,7 @@ const MAX_HANDOVER = 500;
 export async function beginFanOut(
   tx: Tx,
   events: readonly StoredEvent[],
-  locked: pg.QueryResult,
+  locked: LockedRecipients,
   { db, scheduler }: FanOutContext,
 ): Promise<FanOut> {
   const keys = { push: new Set<number>(), pull: new Set<number>() };

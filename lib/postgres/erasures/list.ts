@@ -24,10 +24,11 @@ export type ListedItem = typeof erasedItems.$inferSelect;
 type FoundRow = Record<"erased_at" | "erased_by", string> & { readonly nth: number };
 type FoundItems = readonly (ErasedItem | undefined)[];
 
-// LIMIT keeps it a lookup by index, whatever the planner estimates.
-const FIND = `
+/** SQL: finds the items of {@link itemParameters} on the list. LIMIT keeps it a lookup by index, whatever the planner estimates. */
+export const FIND_ITEMS: string = `
 select nth::int, ${microsSql("erased_at")} as erased_at, erased_by
-from unnest($1::text[], $2::timestamptz[], $3::int2[]) with ordinality as wanted (hash, time, is_timeless, nth)
+from unnest((select $1::text[]), (select $2::timestamptz[]), (select $3::int2[]))
+  with ordinality as wanted (hash, time, is_timeless, nth)
 cross join lateral (
   select erased_at, erased_by from admin.erased_item as item
   where name_hash = hash::uuid and (item.time = wanted.time or item.is_timeless and wanted.is_timeless = 1)
@@ -101,15 +102,19 @@ export function findItemsIn(tx: Tx, items: readonly Item[]): Promise<FoundItems>
   return find(items, async (statement) => (await tx.query<FoundRow>(statement)).rows);
 }
 
+/** The values of $1 to $3 for {@link FIND_ITEMS}. */
+export function itemParameters(items: readonly Item[]): Buffer[] {
+  const [hashes, times] = [items.map(({ name }) => hashOf(name)), items.map(({ time }) => time)];
+  const flags = items.map(({ isTimeless }) => Number(isTimeless));
+  return [encodeArray("text", hashes), encodeArray("timestamptz", times), encodeArray("int2", flags)];
+}
+
 async function find(
   items: readonly Item[],
   run: (statement: pg.QueryConfig) => Promise<readonly FoundRow[]>,
 ): Promise<FoundItems> {
   if (items.length === 0) return [];
-  const [hashes, times] = [items.map(({ name }) => hashOf(name)), items.map(({ time }) => time)];
-  const flags = items.map(({ isTimeless }) => Number(isTimeless));
-  const values = [encodeArray("text", hashes), encodeArray("timestamptz", times), encodeArray("int2", flags)];
-  const rows = await run({ name: "erasures.find", text: FIND, values });
+  const rows = await run({ name: "erasures.find", text: FIND_ITEMS, values: itemParameters(items) });
   const found = new Map(rows.map((row) => [row.nth - 1, row]));
   return items.map((item, index) => {
     const row = found.get(index);

@@ -2,11 +2,13 @@ import { AsyncResource } from "node:async_hooks";
 import { setImmediate } from "node:timers/promises";
 
 import { type EventWriter } from "#core/store/writer.ts";
-import { classify } from "../db/errors.ts";
+import { classify, isWrongAssumption } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
 import { type TransactionSource, type Tx } from "../db/tx.ts";
 import { type LocalScheduler } from "../deliveries/fan-out.ts";
 import { type Claim } from "../consumers/claims.ts";
+import { createListCheck } from "../erasures/list.ts";
+import { createAssumptions } from "./assumptions.ts";
 import {
   type Batch,
   type ClaimedBatch,
@@ -26,7 +28,7 @@ const SHARED_LOCK_TIMEOUT_MS = 200;
 export interface BatchWriter {
   /**
    * Like {@link commitBatches} for one batch, but small batches that arrive while a shared transaction is running are queued and committed
-   * together in the next one.
+   * together in the next one. Events that are on the list of erased events are stored in their erased form.
    */
   persist(claim: Claim, batch: Batch): Promise<PersistResult>;
 }
@@ -44,12 +46,41 @@ export function createBatchWriter(
   store: EventWriter<Tx>,
   scheduler?: LocalScheduler,
 ): BatchWriter {
+  const applyErasures = createListCheck(db);
+  const assumptions = createAssumptions();
   let queue: Queued[] = [];
   let lastCommit: Promise<void> = Promise.resolve();
 
+  async function withErasures(batches: readonly ClaimedBatch[]): Promise<readonly ClaimedBatch[]> {
+    const events = [...(await applyErasures(batches.flatMap(({ batch }) => batch.events)))];
+    return batches.map(({ claim, batch }) => ({
+      claim,
+      batch: { ...batch, events: events.splice(0, batch.events.length) },
+    }));
+  }
+
   async function commitAlone(batch: ClaimedBatch): Promise<PersistResult> {
-    const [result] = await commitBatches(db, store, [batch], { scheduler });
+    const [result] = await commitBatches(db, store, await withErasures([batch]), { scheduler });
     return result!;
+  }
+
+  /** Tries the way with the fewest round trips first. */
+  async function commitTogether(batches: readonly Queued[]): Promise<readonly PersistResult[]> {
+    const traced = { ...db, startSpan: () => startSpans(batches) };
+    const options = { scheduler, lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS, onRead: assumptions.learn };
+    const assumed = assumptions.about(batches.flatMap(({ batch }) => batch.events));
+    if (assumed !== undefined) {
+      try {
+        const results = await commitNewEvents(traced, store, batches, { ...options, assumed });
+        return results ?? (await commitBatches(traced, store, await withErasures(batches), options));
+      } catch (error) {
+        if (!isWrongAssumption(error)) throw error;
+        assumptions.failed();
+      }
+    }
+    const checked = await withErasures(batches);
+    const results = await commitNewEvents(traced, store, checked, options);
+    return results ?? commitBatches(traced, store, checked, options);
   }
 
   async function commitQueued(): Promise<void> {
@@ -59,15 +90,11 @@ export function createBatchWriter(
     const end = queue.findIndex(({ batch }) => (events += batch.events.length) > MAX_SHARED_EVENTS);
     const batches = end === -1 ? queue : queue.slice(0, end);
     queue = end === -1 ? [] : queue.slice(end);
-    const traced = { ...db, startSpan: () => startSpans(batches) };
-    const options = { scheduler, lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS };
-    const results = commitNewEvents(traced, store, batches, options)
-      .then((all) => all ?? commitBatches(traced, store, batches, options))
-      .catch((error: unknown) => {
-        if (classify(error) === "unavailable") throw error;
-        // Nothing was written. Retrying each batch on its own shows which one caused the error.
-        return undefined;
-      });
+    const results = commitTogether(batches).catch((error: unknown) => {
+      if (classify(error) === "unavailable") throw error;
+      // Nothing was written. Retrying each batch on its own shows which one caused the error.
+      return undefined;
+    });
     for (const [index, each] of batches.entries()) each.result = results.then((all) => all?.[index]);
     await Promise.allSettled(batches.map(async ({ result }) => result));
   }

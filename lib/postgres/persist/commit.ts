@@ -21,6 +21,7 @@ import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/inse
 import { type Claim } from "../consumers/claims.ts";
 import { lockRecipients } from "../subscriptions/recipients.ts";
 import { countSourceRepeats } from "../sources/repeats.ts";
+import { type Assumed, type Assumptions } from "./assumptions.ts";
 import { insertDuplicates } from "./duplicates.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
@@ -82,6 +83,14 @@ export interface CommitOptions extends TransactionOptions {
   readonly scheduler?: LocalScheduler | undefined;
 }
 
+/** Options for {@link commitNewEvents}. */
+export interface NewEventsOptions extends CommitOptions {
+  /** Saves the first round trip. The events need not have been checked against the list of erased events. */
+  readonly assumed?: Assumed | undefined;
+  /** Gets what the first round trip has read. */
+  readonly onRead?: Assumptions["learn"];
+}
+
 // One statement checks the epoch and moves the offset, and the row stays locked until the transaction ends, so a takeover
 // waits for the batch in flight and starts after it. A retried batch changes only the record count. A checkpoint that is
 // behind the claim has lost committed batches, and advancing it would skip them.
@@ -94,6 +103,10 @@ from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8
 where known.group_id = $1 and known.topic = $2 and known.partition = batch.partition and known.epoch = batch.epoch
   and known.generation = batch.generation and (batch.least is null or known.next_offset >= batch.least)
   and (batch.server_start is null or batch.server_start::timestamptz = pg_postmaster_start_time())`;
+
+const ADVANCE_OR_FAIL = `
+with advanced as (${ADVANCE} returning 1)
+select consumer.check_assumption(count(*) = cardinality($3), 'the worker has lost a partition') from advanced`;
 
 /**
  * Stores batches, creates their deliveries and advances their checkpoints in one transaction, and returns one result per batch. The batches must be from
@@ -161,14 +174,15 @@ export async function commitBatches(
 }
 
 /**
- * Like {@link commitBatches} in two round trips, for batches that have only events and are read for the first time. Returns
- * undefined, with nothing written, if an event may not be new or the store cannot do this. It throws if any claim is fenced.
+ * Like {@link commitBatches} in one or two round trips, for batches that have only events and are read for the first time.
+ * Returns undefined, with nothing written, if an event may not be new or the store cannot do this. It throws if any claim is
+ * fenced or an assumption is wrong.
  */
 export async function commitNewEvents(
   db: TransactionSource & Pick<Database, "notifierOf">,
   { insertNew }: EventWriter<Tx>,
   batches: readonly ClaimedBatch[],
-  options: CommitOptions,
+  { assumed, onRead, ...options }: NewEventsOptions,
 ): Promise<readonly PersistResult[] | undefined> {
   const events = batches.flatMap(({ batch }) => batch.events);
   if (insertNew === undefined || hasOldEvents(events)) return undefined;
@@ -176,11 +190,17 @@ export async function commitNewEvents(
   let fanOut: FanOut | undefined;
   const results = await pipelinedTransaction(
     db,
-    [advancing(batches), lockRecipients(delivered), RUNNING_ERASURES],
+    assumed ? [] : [advancing(batches), lockRecipients(delivered), RUNNING_ERASURES],
     async (tx, [advanced, locked, erasures]) => {
-      if (advanced!.rowCount !== batches.length) throw fencedError();
-      const kept = await withholdErased(tx, delivered, erasures!);
-      fanOut = await beginFanOut(tx, kept, locked!, { db, scheduler: options.scheduler });
+      if (assumed) {
+        tx.defer({ ...advancing(batches), name: "claims.advance-or-fail", text: ADVANCE_OR_FAIL });
+        for (const check of assumed.checks) tx.defer(check);
+      } else {
+        if (advanced!.rowCount !== batches.length) throw fencedError();
+        onRead?.(delivered, locked!, erasures!);
+      }
+      const kept = assumed ? delivered : await withholdErased(tx, delivered, erasures!);
+      fanOut = await beginFanOut(tx, kept, assumed?.locked ?? locked!, { db, scheduler: options.scheduler });
       return [...inserts, ...fanOut.statements];
     },
     options,

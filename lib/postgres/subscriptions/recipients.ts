@@ -63,10 +63,23 @@ const LOCK_LIST = `
 select delivery.lock_operator_subscriptions() as version,
   array(select type from admin.event_type where public and type = any((select $1::text[])::text[])) as types`;
 
+/** The result of {@link lockRecipients}: the version of the operator's subscriptions, and the public types of tenants' events. */
+export type LockedRecipients = Pick<pg.QueryResult<{ version: string; types: string[] }>, "rows">;
+
+/** The version of the operator's subscriptions that {@link readRecipients} need not read, if there is one. */
+export function cachedVersion(): string | undefined {
+  return cache?.version;
+}
+
+/** The distinct types of those events that have a tenant. */
+export function tenantEventTypes(events: readonly StoredEvent[]): readonly string[] {
+  return [...new Set(events.filter(hasTenant).map(({ event }) => event.type))];
+}
+
 /** The statement that begins to lock the subscriptions of these events. Pass its result to {@link readRecipients}. */
 export function lockRecipients(events: readonly StoredEvent[]): Statement {
-  const types = new Set(events.filter(hasTenant).map(({ event }) => event.type));
-  return { name: "deliveries.lock-list", text: LOCK_LIST, values: [encodeArray("text", [...types])] };
+  const types = tenantEventTypes(events);
+  return { name: "deliveries.lock-list", text: LOCK_LIST, values: [encodeArray("text", types)] };
 }
 
 /**
@@ -76,7 +89,7 @@ export function lockRecipients(events: readonly StoredEvent[]): Statement {
 export async function readRecipients(
   tx: Tx,
   events: readonly StoredEvent[],
-  { rows }: pg.QueryResult<{ version: string; types: string[] }>,
+  { rows }: LockedRecipients,
 ): Promise<Matcher<Recipient> | undefined> {
   const ofOperator = await operatorMatcher(tx, rows[0]!.version);
   const ofTenants = await tenantMatcher(tx, events.filter(hasTenant), new Set(rows[0]!.types));
@@ -97,6 +110,7 @@ export async function changeRecipients(tx: Tx, tenant: string | null): Promise<v
   }
   await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.subscriptions'))" });
   await tx.query({ text: "update delivery.subscription_list set version = gen_random_uuid()" });
+  cache = undefined;
 }
 
 /** Whether an update changes something that storing has read, and so needs {@link changeRecipients}. */

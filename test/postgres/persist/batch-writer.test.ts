@@ -74,7 +74,7 @@ test("small batches from several partitions share one transaction", async () => 
   expect(await checkpointsOf(claims[0]!)).toEqual([2, 2, 2, 2]);
 });
 
-test("a small batch of new events, with or without a time, is stored in two round trips", async () => {
+test("a small batch of new events, with or without a time, is stored in one round trip", async () => {
   const [warmUp, claim] = await takePartitions(2);
   await using db = openDatabase(suite.url, { poolSize: 1 });
   let roundTrips = 0;
@@ -86,7 +86,7 @@ test("a small batch of new events, with or without a time, is stored in two roun
   const timeless = { ...other!, acceptTime: Date.now(), event: { ...other!.event, time: undefined } };
   roundTrips = 0;
   expect(await writer.persist(claim!, { ...batch, events: [timed!, timeless] })).toEqual(stored(2));
-  expect(roundTrips).toBe(2);
+  expect(roundTrips).toBe(1);
 
   const retry = { ...timeless, acceptTime: Date.now() + 1, position: { ...timeless.position, offset: 2n } };
   expect(await writer.persist(claim!, { ...batch, events: [retry], nextOffset: 3n })).toEqual(stored(0, 1));
