@@ -134,7 +134,7 @@ export interface WeirClient<Events = unknown>
 /**
  * Creates a Weir client for Node.js (20 or later), browsers, Bun, Deno and workerd. It speaks the Connect protocol
  * over fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
- * ConnectError, which `weirErrorOf` decodes. Only `publish`, publishers, tails and `consume` retry automatically.
+ * ConnectError, which `weirErrorOf` decodes. Only `publish`, publishers, tails and consumers retry automatically.
  *
  * Throws a TypeError for an invalid option.
  *
@@ -221,6 +221,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       loadOnce(async () => (await import("./tenants.ts")).createWeirTenantClient(options).tenants),
     ),
     consume: async (...args) => await (await delivery()).consume(...args),
+    consumeBatch: async (...args) => await (await delivery()).consumeBatch(...args),
   };
 }
 

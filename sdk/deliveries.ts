@@ -1,5 +1,10 @@
 import { type Client, createClient } from "@connectrpc/connect";
 import { consume, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
+import {
+  consumeBatch,
+  type ConsumeBatchHandler,
+  type ConsumeBatchOptions,
+} from "./deliveries/consume-batch.ts";
 import { withSchemas } from "./deliveries/handler.ts";
 import { withoutTracing } from "./deliveries/tracing.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
@@ -9,6 +14,7 @@ import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 
 export { DeliveryService, SubscriptionService };
 export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
+export type { ConsumeBatchHandler, ConsumeBatchOptions } from "./deliveries/consume-batch.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { toApiJson } from "./deliveries/json.ts";
 export { encodeWebhook, type WebhookRequest } from "./deliveries/webhook-request.ts";
@@ -58,6 +64,21 @@ export interface WeirDeliveryClient<Events = unknown> {
     handler: ConsumeHandler<Data, Events>,
     options?: ConsumeOptions,
   ): Promise<void>;
+  /**
+   * Like `consume`, but the handler gets up to `maxSize` events, after waiting at most `maxWaitMs` for more. Returning
+   * acknowledges them all. If it throws, it is called again with smaller batches, and only an event that fails alone uses
+   * an attempt. The events of an ordered key are in order, within a batch and across batches.
+   *
+   * @example
+   * ```ts
+   * await weir.consumeBatch<Order>("warehouse", (events) => insertRows(events), { maxSize: 500, maxWaitMs: 2_000, signal });
+   * ```
+   */
+  consumeBatch<Data = unknown>(
+    name: string,
+    handler: ConsumeBatchHandler<Data, Events>,
+    options?: ConsumeBatchOptions,
+  ): Promise<void>;
 }
 
 /**
@@ -73,16 +94,14 @@ export function createWeirDeliveryClient(options: ClientOptions): WeirDeliveryCl
 export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions): WeirDeliveryClient {
   checkSchemaOptions(options);
   const transport = createTransport(options);
+  const untraced = createClient(DeliveryService, withoutTracing(transport));
+  const hasFreshTokens = typeof options.token === "function";
   return {
     subscriptions: createClient(SubscriptionService, transport),
     deliveries: createClient(DeliveryService, transport),
     consume: (name, handler, consumeOptions) =>
-      consume(
-        createClient(DeliveryService, withoutTracing(transport)),
-        name,
-        withSchemas(handler, options),
-        consumeOptions,
-        typeof options.token === "function",
-      ),
+      consume(untraced, name, withSchemas(handler, options), consumeOptions, hasFreshTokens),
+    consumeBatch: (name, handler, batchOptions) =>
+      consumeBatch(untraced, name, handler, batchOptions, options, hasFreshTokens),
   };
 }

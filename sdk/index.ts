@@ -25,6 +25,7 @@ export {
 export type { ReceivedEvent } from "./cloudevents/received-event.ts";
 export type { TypedEvent } from "./cloudevents/typed-event.ts";
 export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
+export type { ConsumeBatchHandler, ConsumeBatchOptions } from "./deliveries/consume-batch.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { type PlainTail } from "./lazy.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";

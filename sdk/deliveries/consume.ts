@@ -6,6 +6,7 @@ import { type DeliveryService, type PullDeliveriesResponse } from "../gen/weir/v
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { isRetryable } from "../rpc/retry.ts";
 import { createTimers } from "../timers.ts";
+import { type Batcher } from "./batcher.ts";
 import { watchEventLoop } from "./event-loop.ts";
 import { bindHandler, type ConsumedDelivery, type ConsumeHandler } from "./handler.ts";
 import { type CallTimes, createLeaseKeeper } from "./leases.ts";
@@ -51,6 +52,19 @@ export interface ConsumeOptions {
   readonly onLost?: ((error: WeirError) => void) | undefined;
 }
 
+/** The keys of {@link ConsumeOptions}. */
+export const CONSUME_KEYS: readonly string[] = [
+  "name",
+  "concurrency",
+  "prefetch",
+  "maxLeaseMs",
+  "signal",
+  "stopTimeoutMs",
+  "onError",
+  "onOpen",
+  "onLost",
+];
+
 /** How long stopping waits for a pull. Cancelling it could leave deliveries leased to nobody. */
 const LAST_PULL_MS = 5_000;
 const OUTAGE_LOG_MS = 60_000;
@@ -64,18 +78,9 @@ export async function consume<Data>(
   handler: ConsumeHandler<Data>,
   options: ConsumeOptions = {},
   hasFreshTokens = false,
+  batcher?: Batcher,
 ): Promise<void> {
-  checkKeys(options, [
-    "name",
-    "concurrency",
-    "prefetch",
-    "maxLeaseMs",
-    "signal",
-    "stopTimeoutMs",
-    "onError",
-    "onOpen",
-    "onLost",
-  ]);
+  checkKeys(options, CONSUME_KEYS);
   const {
     name: consumerName,
     concurrency,
@@ -118,7 +123,7 @@ export async function consume<Data>(
   const shared = { service, subscription, onFailure, blockedMs, stopping: stopping.signal };
   const expectsPull = (): boolean => loop.carriesAcks() && !scheduler.awaitsResults();
   const leases = createLeaseKeeper({ ...shared, expectsPull });
-  const scheduler = createScheduler({ concurrency, prefetch, maxLeaseMs, blockedMs, onChange });
+  const scheduler = createScheduler({ concurrency, prefetch, maxLeaseMs, blockedMs, onChange, batcher });
   let wake = (): void => {};
   const nextChange = (): Promise<void> => new Promise((resolve) => (wake = resolve));
   const presence = createPresence(shared, consumerName);

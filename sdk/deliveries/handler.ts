@@ -7,7 +7,7 @@ import { parseData, requireFit } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { isDeliveryOutcome } from "./errors.ts";
 import { trackHandler } from "./running-handlers.ts";
-import { traceAttempt } from "./tracing.ts";
+import { type AttemptTrace, traceAttempt } from "./tracing.ts";
 
 /** The delivery that a handler is working on. */
 export interface ConsumedDelivery {
@@ -40,25 +40,31 @@ export function withSchemas<Data>(
   if (options.schemas === undefined || typeof handler !== "function") return handler;
   return (event, delivery) => {
     const parsed = requireFit(parseData(event, options, typeUrlOf(delivery.message.cloudEvent!)));
-    return trackHandler(parsed, () => handler(parsed, delivery));
+    return trackHandler([parsed], () => handler(parsed, delivery));
   };
 }
 
-/** The application's code for one delivery, bound to the event's trace context. */
+/** The application's code for one delivery or a batch, bound to its trace context. */
 export interface HandlerCall {
   /** Runs the handler in the attempt's span. */
   run(): Promise<unknown>;
   /** Ends the attempt's span with an error and reports it, for a handler that is abandoned or cannot begin. */
   giveUp(error: Error): void;
-  /** Passes an error to `onError`. It never throws. */
+  /** Passes a delivery's error to `onError`, or logs a batch's. It never throws. */
   report(error: unknown): void;
+}
+
+/** The call for one delivery. */
+export interface DeliveryCall extends HandlerCall {
+  readonly pulled: PulledDelivery;
+  readonly delivery: ConsumedDelivery;
 }
 
 /** Returns a function that prepares a handler's call. An event without a trace gets the context that is active now. */
 export function bindHandler<Data>(
   handler: ConsumeHandler<Data>,
   onError: (error: unknown, delivery: ConsumedDelivery) => unknown = logError,
-): (pulled: PulledDelivery, signal: AbortSignal) => HandlerCall {
+): (pulled: PulledDelivery, signal: AbortSignal) => DeliveryCall {
   const outer = context.active();
   return (pulled, signal) => {
     const delivery = { name: pulled.name, attempt: pulled.attempt, message: pulled.event!, signal };
@@ -71,18 +77,13 @@ export function bindHandler<Data>(
         );
     }
     return {
-      async run() {
-        attempt.start();
-        try {
+      pulled,
+      delivery,
+      run: () =>
+        runAttempt(attempt, () => {
           const event = toPlainEvent<Data>(delivery.message);
-          const returned = await attempt.within(() => trackHandler(event, () => handler(event, delivery)));
-          if (isDeliveryOutcome(returned)) throw returned;
-        } catch (error) {
-          attempt.end({ error });
-          throw error;
-        }
-        attempt.end();
-      },
+          return trackHandler([event], () => handler(event, delivery));
+        }),
       giveUp(error) {
         attempt.start();
         attempt.end({ error });
@@ -91,6 +92,19 @@ export function bindHandler<Data>(
       report,
     };
   };
+}
+
+/** Runs a handler in the attempt's span. Rejects with what it throws, or with an outcome that it returns. */
+export async function runAttempt(attempt: AttemptTrace, handle: () => Promise<unknown>): Promise<void> {
+  attempt.start();
+  try {
+    const returned = await attempt.within(handle);
+    if (isDeliveryOutcome(returned)) throw returned;
+  } catch (error) {
+    attempt.end({ error });
+    throw error;
+  }
+  attempt.end();
 }
 
 function logError(error: unknown, { name, attempt }: ConsumedDelivery): void {

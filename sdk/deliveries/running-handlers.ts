@@ -1,27 +1,38 @@
 import { isDeliveryOutcome } from "./errors.ts";
 
-/** The events whose handlers are running, each with the id of the transaction that last marked it as handled. */
-const running = new Map<object, string | undefined>();
+interface RunningHandler {
+  /** The transaction that last marked one of its events as handled. */
+  transactionId?: string;
+}
+
+const running = new Set<RunningHandler>();
+const handlerOfEvent = new Map<object, RunningHandler>();
 let hasWarned = false;
 
-/** Runs an event's handler, and lets the inbox see that it is running. */
-export async function trackHandler(event: object, handle: () => unknown): Promise<unknown> {
-  running.set(event, undefined);
+/** Runs the handler of some events, and lets the inbox see that it is running. */
+export async function trackHandler(events: readonly object[], handle: () => unknown): Promise<unknown> {
+  const handler: RunningHandler = {};
+  // The handler may change its array.
+  const tracked = [...events];
+  running.add(handler);
+  for (const event of tracked) handlerOfEvent.set(event, handler);
   try {
     // This also starts a lazy result, such as a query builder, which only runs when it is awaited.
     const returned = await handle();
-    if (running.get(event) !== undefined && isDeliveryOutcome(returned)) warnOfCommittedMark(returned);
+    if (handler.transactionId !== undefined && isDeliveryOutcome(returned)) warnOfCommittedMark(returned);
     return returned;
   } finally {
-    running.delete(event);
+    running.delete(handler);
+    for (const event of tracked) handlerOfEvent.delete(event);
   }
 }
 
 /** Notes the transaction of an event's handler, and returns whether another running handler has the same one. */
 export function joinTransaction(event: object, transactionId: string): boolean {
-  if (!running.has(event)) return false;
-  running.set(event, transactionId);
-  return [...running].some(([other, id]) => other !== event && id === transactionId);
+  const handler = handlerOfEvent.get(event);
+  if (handler === undefined) return false;
+  handler.transactionId = transactionId;
+  return [...running].some((other) => other !== handler && other.transactionId === transactionId);
 }
 
 /** A library commits when its transaction's callback returns, and by then the SDK can no longer take the mark back. */

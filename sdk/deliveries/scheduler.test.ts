@@ -51,7 +51,7 @@ function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0) {
           mayRelease: true,
           receivedAt: performance.now(),
           lease,
-          call,
+          call: call as unknown as Task["call"],
           ...rest,
         };
       }),

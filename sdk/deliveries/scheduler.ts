@@ -1,7 +1,8 @@
-import { type Timer, MAX_TIMER_MS } from "../timers.ts";
+import { type Timer, MAX_TIMER_MS, pause } from "../timers.ts";
+import { type Batcher } from "./batcher.ts";
 import { PostponeDelivery } from "./errors.ts";
 import { type EventLoopWatch } from "./event-loop.ts";
-import { type HandlerCall } from "./handler.ts";
+import { type DeliveryCall, type HandlerCall } from "./handler.ts";
 import { type Lease } from "./leases.ts";
 import { MAX_BATCH } from "./result-queue.ts";
 
@@ -22,18 +23,19 @@ const QUICK_MS = 20;
 const MAX_UNSENT = 2 * MAX_BATCH;
 /** Further abandoned handlers keep their slots, so that they cannot fill the memory. */
 const MAX_ABANDONED = 100;
+const MAX_ABANDONED_BATCHES = 10;
 
 /** A pulled delivery. */
 export interface Task {
   readonly name: string;
   readonly isIsolated: boolean;
-  /** It may begin only after the task before it has succeeded. */
+  /** It may begin only after the task before it has succeeded, or in the same batch. */
   readonly continuesRun: boolean;
   readonly mayRelease: boolean;
   /** By `performance.now()`. */
   readonly receivedAt: number;
   readonly lease: Lease;
-  readonly call: HandlerCall;
+  readonly call: DeliveryCall;
 }
 
 /** How many deliveries to pull. */
@@ -67,21 +69,25 @@ export interface SchedulerOptions extends Pick<EventLoopWatch, "blockedMs"> {
   readonly concurrency: number | undefined;
   readonly prefetch: boolean | undefined;
   readonly maxLeaseMs: number;
+  /** Without it, each call of the handler has one delivery. */
+  readonly batcher?: Batcher | undefined;
   /** Called whenever `demand`, `awaitsResults` or `isIdle` may have changed. */
   readonly onChange: () => void;
 }
 
 export function createScheduler(options: SchedulerOptions): Scheduler {
-  const { concurrency, maxLeaseMs, blockedMs, onChange } = options;
+  const { concurrency, maxLeaseMs, blockedMs, onChange, batcher } = options;
   const prefetches = options.prefetch ?? concurrency === undefined;
   const slots = concurrency ?? DEFAULT_CONCURRENCY;
   /** The tasks that have not begun, each with the one before it in its run. */
-  const waiting = new Map<Task, Task | undefined>();
+  let waiting = new Map<Task, Task | undefined>();
   /** When a task last waited for Weir to confirm its lease. That wait does not count, or a slow network would let none begin. */
   const unconfirmedAt = new WeakMap<Task, number>();
   const succeeded = new WeakSet<Task>();
   /** The tasks that have a slot. */
   const active = new Set<Task>();
+  const activeCalls = new Set<HandlerCall>();
+  const abandonedCalls = new Set<HandlerCall>();
   /** By name, a function that abandons each running handler. */
   const running = new Map<string, (reason: Error) => void>();
   /** The names of the deliveries whose handlers were abandoned, and have not returned. */
@@ -98,41 +104,70 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   let isStopping = false;
   let tick: Timer | undefined;
 
-  const freeSlots = (): number => slots - active.size - Math.max(0, abandoned.size - MAX_ABANDONED);
+  const maxAbandoned = batcher ? MAX_ABANDONED_BATCHES : MAX_ABANDONED;
+  const freeSlots = (): number => slots - activeCalls.size - Math.max(0, abandonedCalls.size - maxAbandoned);
+  const batchSize = (): number => batcher?.size() ?? 1;
+  const mayBegin = (): boolean => freeSlots() > 0 && catchUpUntil === undefined;
   const perHandler = (): number => Math.min(Math.floor(PREFETCH_MS / meanMs!), MAX_BATCH);
   const awaitsResults = (): boolean =>
     isStopping || isolation !== undefined || catchUpUntil !== undefined || unsent.size >= MAX_UNSENT;
 
   function advance(): void {
+    let delayMs = TICK_MS;
+    for (let ready = dispatch(); batcher && ready.size > 0 && mayBegin(); ready = dispatch()) {
+      const next = batcher.next(ready, !isStopping && isolation === undefined && waiting.size < batchSize());
+      if (typeof next === "number") {
+        delayMs = Math.min(delayMs, next);
+        break;
+      }
+      void run(next);
+      checkEventLoop(true);
+    }
+    if (isolation !== undefined && performance.now() >= isolation.until) isolation = undefined;
+    if (waiting.size > 0 || isolation !== undefined || catchUpUntil !== undefined)
+      tick ??= setTimeout(onTick, delayMs);
+    onChange();
+  }
+
+  /** Begins or gives up the waiting tasks whose time has come. Those that could begin in a batch are returned instead. */
+  function dispatch(): Map<Task, Task | undefined> {
+    const ready = new Map<Task, Task | undefined>();
     let now = performance.now();
     checkEventLoop(unsent.size > 0);
     for (const [task, previous] of waiting) {
       const waitedMs =
-        now - (unconfirmedAt.get(task) ?? task.receivedAt) - (task.isIsolated ? ISOLATION_MS : 0);
+        now -
+        (unconfirmedAt.get(task) ?? task.receivedAt) -
+        (task.isIsolated ? ISOLATION_MS : (batcher?.maxWaitMs ?? 0));
+      const unfinished = previous !== undefined && !succeeded.has(previous) ? previous : undefined;
+      // A suspect that was released would come back in a full batch, so the search for the bad event might never end.
+      const shouldRelease = batcher?.isSuspect(task)
+        ? isStopping
+        : task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS);
       const isAlone = waiting.size + active.size + unsent.size === 1;
       // A lease that has run out is released too. Unless Weir has already recorded the expiry, the delivery
       // then loses no attempt.
-      if (task.lease.signal.aborted || (task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS))) {
+      if (task.lease.signal.aborted || shouldRelease) {
         prefetch = 0;
-        void settle(task, task.lease.release());
+        void settle([task], task.lease.release());
       } else if (!task.lease.isConfirmed()) unconfirmedAt.set(task, now);
-      else if (previous !== undefined && !succeeded.has(previous)) {
-        if (!waiting.has(previous) && !active.has(previous)) void settle(task, task.lease.release());
+      else if (unfinished !== undefined && !ready.has(unfinished)) {
+        if (!waiting.has(unfinished) && !active.has(unfinished)) void settle([task], task.lease.release());
       } else if (abandoned.has(task.name)) {
+        if (unfinished !== undefined) continue;
         const error = new Error("The handler of an earlier attempt is still running.");
-        void settle(task, task.lease.fail(error));
+        void settle([task], task.lease.fail(error));
         task.call.giveUp(error);
-      } else if (freeSlots() <= 0 || catchUpUntil !== undefined) break;
-      else if (!running.has(task.name) && (!task.isIsolated || isAlone || waitedMs >= 0)) {
-        void run(task);
+      } else if (!mayBegin()) break;
+      else if (running.has(task.name)) continue;
+      else if (batcher && !task.isIsolated) ready.set(task, unfinished);
+      else if (!task.isIsolated || isAlone || waitedMs >= 0) {
+        void run([task]);
         checkEventLoop(true);
         now = performance.now();
       }
     }
-    if (isolation !== undefined && now >= isolation.until) isolation = undefined;
-    if (waiting.size > 0 || isolation !== undefined || catchUpUntil !== undefined)
-      tick ??= setTimeout(onTick, TICK_MS);
-    onChange();
+    return ready;
   }
 
   /**
@@ -151,8 +186,10 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     advance();
   }
 
-  async function run(task: Task): Promise<void> {
-    const { name, lease, call } = task;
+  async function run(tasks: readonly Task[]): Promise<void> {
+    const first = tasks[0]!;
+    const call = tasks.length === 1 ? first.call : batcher!.combine(tasks.map((task) => task.call));
+    const places = tasks.map((task) => [task, waiting.get(task)] as const);
     const startedAt = performance.now();
     lastStartedAt = startedAt;
     const limit = setTimeout(
@@ -162,42 +199,66 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     );
     function abandon(reason: Error): void {
       clearTimeout(limit);
-      running.delete(name);
-      abandoned.add(name);
-      active.delete(task);
-      lease.abandon(reason);
+      freeSlot();
+      abandonedCalls.add(call);
+      for (const { name, lease } of tasks) {
+        running.delete(name);
+        abandoned.add(name);
+        lease.abandon(reason);
+      }
       call.giveUp(reason);
       advance();
     }
-    waiting.delete(task);
-    active.add(task);
-    running.set(name, abandon);
-    if (task.isIsolated) isolation = { task, until: startedAt + ISOLATION_MS };
+    function freeSlot(): void {
+      activeCalls.delete(call);
+      for (const task of tasks) active.delete(task);
+    }
+    activeCalls.add(call);
+    for (const task of tasks) {
+      waiting.delete(task);
+      active.add(task);
+      running.set(task.name, abandon);
+    }
+    if (first.isIsolated) isolation = { task: first, until: startedAt + ISOLATION_MS };
 
     const failure = await call.run().then(
       () => undefined,
       (error: unknown) => ({ error }),
     );
     clearTimeout(limit);
-    running.delete(name);
-    abandoned.delete(name);
-    const sent = settle(task, failure ? lease.fail(failure.error) : lease.ack());
-    if (failure) {
+    const wasAbandoned = abandonedCalls.delete(call);
+    for (const { name } of tasks) {
+      running.delete(name);
+      abandoned.delete(name);
+    }
+    const pauseMs = batcher?.record(tasks, failure) ?? 0;
+    if (failure === undefined) {
+      void settle(tasks, Promise.all(tasks.map(({ lease }) => lease.ack())));
+      for (const task of tasks) if (!task.lease.signal.aborted) succeeded.add(task);
+    } else if (tasks.length > 1) {
+      call.report(failure.error);
+      // Releasing an abandoned batch would record no attempt, so it could time out again without end.
+      if (!wasAbandoned) waiting = new Map([...places, ...waiting]);
+    } else {
+      const sent = settle(tasks, first.lease.fail(failure.error));
       if (!(failure.error instanceof PostponeDelivery)) call.report(failure.error);
       // Each failure is a call of its own, and keeping the slot limits their number.
       await sent;
-    } else if (!lease.signal.aborted) succeeded.add(task);
-    active.delete(task);
-    adjustPrefetch(task, performance.now() - startedAt);
+      if (pauseMs > 0) await pause(pauseMs);
+    }
+    freeSlot();
+    adjustPrefetch(tasks, performance.now() - startedAt);
     advance();
   }
 
-  async function settle(task: Task, sending: Promise<void>): Promise<void> {
-    waiting.delete(task);
-    unsent.add(task);
+  async function settle(tasks: readonly Task[], sending: Promise<unknown>): Promise<void> {
+    for (const task of tasks) {
+      waiting.delete(task);
+      unsent.add(task);
+    }
     await sending;
-    unsent.delete(task);
-    if (isolation?.task === task) isolation = undefined;
+    for (const task of tasks) unsent.delete(task);
+    if (isolation?.task === tasks[0]) isolation = undefined;
     advance();
   }
 
@@ -205,10 +266,12 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
    * `prefetch` starts at 0 and grows by one for each handled delivery, which about doubles it with each pull.
    * So a consumer that crashes soon after its start costs few deliveries an attempt.
    */
-  function adjustPrefetch({ mayRelease, isIsolated }: Task, durationMs: number): void {
+  function adjustPrefetch(tasks: readonly Task[], durationMs: number): void {
+    const { mayRelease, isIsolated } = tasks[0]!;
     meanMs = 0.9 * (meanMs ?? durationMs) + 0.1 * durationMs;
     if (isIsolated) return;
-    prefetch = prefetches && mayRelease ? Math.min(prefetch + 1, slots * perHandler(), MAX_BATCH) : 0;
+    const limit = Math.min(slots * perHandler() * batchSize(), Math.max(MAX_BATCH, batchSize()));
+    prefetch = prefetches && mayRelease ? Math.min(prefetch + tasks.length, limit) : 0;
   }
 
   return {
@@ -221,14 +284,16 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     },
     demand(ackCount = 0) {
       const unsentCount = Math.max(0, unsent.size - ackCount);
-      const free = freeSlots() - waiting.size - (prefetches ? 0 : unsentCount);
-      if (awaitsResults() || free + prefetch / 2 <= 0) return undefined;
+      const free = freeSlots() * batchSize() - waiting.size - (prefetches ? 0 : unsentCount);
+      if (awaitsResults() || free + prefetch / 2 <= 0 || batcher?.hasRoom(waiting.keys()) === false)
+        return undefined;
       const maxCount = Math.min(Math.max(free, 1), MAX_BATCH);
       const prefetchCount = Math.min(free + prefetch, MAX_BATCH) - maxCount;
       return {
         maxCount,
         prefetchCount,
         ...(options.prefetch && prefetch > 0 && { maxRunLength: perHandler() }),
+        ...(options.prefetch && batcher && { maxRunLength: Math.min(batchSize() + prefetch, MAX_BATCH) }),
       };
     },
     awaitsResults,

@@ -1,5 +1,6 @@
 import type { Transport } from "@connectrpc/connect";
 import {
+  type Attributes,
   type Context,
   context,
   createTraceState,
@@ -37,11 +38,27 @@ export interface AttemptTrace {
 /** Traces an attempt as a child of the span that published its event, or of `outer` if the event has no trace. */
 export function traceAttempt(outer: Context, pulled: PulledDelivery): AttemptTrace {
   const publisher = publisherOf(pulled);
-  let active = publisher === undefined ? outer : trace.setSpanContext(outer, publisher);
+  const { name, attempt, event } = pulled;
+  return traceCall(publisher === undefined ? outer : trace.setSpanContext(outer, publisher), [pulled], {
+    "messaging.message.id": name,
+    "cloudevents.event_id": event?.cloudEvent?.id,
+    "cloudevents.event_type": event?.cloudEvent?.type,
+    "weir.delivery.name": name,
+    "weir.attempt.number": attempt,
+  });
+}
+
+/** Traces a batch as a child of `outer`, with links to the spans that published its events. */
+export function traceBatch(outer: Context, batch: readonly PulledDelivery[]): AttemptTrace {
+  return traceCall(outer, batch, { "messaging.batch.message_count": batch.length });
+}
+
+function traceCall(parent: Context, pulled: readonly PulledDelivery[], details: Attributes): AttemptTrace {
+  let active = parent;
   let span: Span | undefined;
   return {
     start() {
-      span ??= startSpan(pulled, publisher, active);
+      span ??= startSpan(pulled, details, parent);
       if (trace.isSpanContextValid(span.spanContext())) active = trace.setSpan(active, span);
     },
     within: (work) => context.with(active, work),
@@ -66,23 +83,22 @@ function publisherOf({ traceParent, traceState }: PulledDelivery): SpanContext |
   };
 }
 
-function startSpan(pulled: PulledDelivery, publisher: SpanContext | undefined, parent: Context): Span {
-  const { name, attempt, event } = pulled;
+function startSpan(pulled: readonly PulledDelivery[], details: Attributes, parent: Context): Span {
+  const { name } = pulled[0]!;
   const subscription = name.slice(0, name.lastIndexOf("/deliveries/"));
   const attributes = {
     "messaging.system.name": "weir",
     "messaging.operation.name": "process",
     "messaging.operation.type": "process",
     "messaging.destination.name": subscription,
-    "messaging.message.id": name,
-    "cloudevents.event_id": event?.cloudEvent?.id,
-    "cloudevents.event_type": event?.cloudEvent?.type,
     "weir.subscription.name": subscription,
-    "weir.delivery.name": name,
-    "weir.attempt.number": attempt,
+    ...details,
   };
   // The messaging conventions ask for this link even if the same span is the parent.
-  const links = publisher === undefined ? [] : [{ context: publisher }];
+  const links = pulled
+    .map(publisherOf)
+    .filter((publisher) => publisher !== undefined)
+    .map((publisher) => ({ context: publisher }));
   return trace
     .getTracer("@weir/sdk", VERSION)
     .startSpan(`process ${subscription}`, { kind: SpanKind.CONSUMER, attributes, links }, parent);

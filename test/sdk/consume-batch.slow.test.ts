@@ -1,0 +1,236 @@
+import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+
+import {
+  type ConsumeBatchHandler,
+  type ConsumeBatchOptions,
+  createWeirClient,
+  DeliveryState,
+  PostponeDelivery,
+  RejectDelivery,
+  RetryDelivery,
+  type WeirClient,
+} from "../../sdk/index.ts";
+import { createTestClient } from "../../sdk/testing.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../deliveries/fixture.ts";
+
+const HOUR_MS = 3_600_000;
+const retry = { delays: [millis(HOUR_MS)] };
+const idsUpTo = (length: number): string[] => Array.from({ length }, (_, index) => `e${index}`);
+const ofKey = (subject: string, length: number) =>
+  idsUpTo(length).map((id) => ({ id: subject + id, subject }));
+
+let fixture: DeliveryFixture;
+let weir: WeirClient;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture();
+  weir = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
+}, 60_000);
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+/** Consumes until `stop` is called. `calls` has the ids of each call, and `handled` those of the calls that succeeded. */
+function start(
+  { name }: TestSubscription,
+  options: ConsumeBatchOptions,
+  handler: ConsumeBatchHandler = () => {},
+  client = weir,
+) {
+  const calls: string[][] = [];
+  const handled: string[] = [];
+  const onError = vi.fn<() => void>();
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  const stopping = new AbortController();
+  const ended = client.consumeBatch(
+    name,
+    async (events, deliveries) => {
+      const ids = events.map(({ id }) => id);
+      calls.push(ids);
+      const returned = await handler(events, deliveries);
+      if (returned === undefined) handled.push(...ids);
+      return returned;
+    },
+    { maxWaitMs: 0, onError, ...options, signal: stopping.signal },
+  );
+  onTestFinished(() => (stopping.abort(), warn.mockRestore()));
+  return { calls, handled, onError, warn, stop: () => (stopping.abort(), ended) };
+}
+
+/** Waits until the deliveries have these counts by state and attempts, such as `{ "DELIVERED 1": 5, leased: 2 }`. */
+async function expectStates(subscription: TestSubscription, expected: Record<string, number>): Promise<void> {
+  await expect
+    .poll(async () => {
+      const counts: Record<string, number> = {};
+      for (const { leased, state, attemptCount } of await subscription.deliveries()) {
+        const key = leased ? "leased" : `${Object.keys(DeliveryState)[state]} ${attemptCount}`;
+        counts[key] = (counts[key] ?? 0) + 1;
+      }
+      return counts;
+    })
+    .toEqual(expected);
+}
+
+test("fills a batch from several pulls, and gives a partial one back when it stops", async () => {
+  const subscription = await fixture.pull();
+  await subscription.publish(...idsUpTo(610));
+  const { calls, stop } = start(subscription, { maxSize: 600, maxWaitMs: HOUR_MS });
+  await expectStates(subscription, { "DELIVERED 1": 600, leased: 10 });
+  await stop();
+  expect(calls).toEqual([idsUpTo(600)]);
+  await expectStates(subscription, { "DELIVERED 1": 600, "PENDING 0": 10 });
+});
+
+test("waits for longer than the lease, without giving anything back", async () => {
+  const subscription = await fixture.pull({ lease: millis(2_000) });
+  using fetched = vi.spyOn(globalThis, "fetch");
+  const count = (method: string) =>
+    fetched.mock.calls.filter(([url]) => (url as string).endsWith(method)).length;
+  await subscription.publish("a");
+  const { calls } = start(subscription, { maxSize: 2, maxWaitMs: HOUR_MS });
+  await expect.poll(() => count("ExtendLeases")).toBeGreaterThan(3);
+  await subscription.publish("b");
+  await expectStates(subscription, { "DELIVERED 1": 2 });
+  expect([calls, count("ReleaseDeliveries")]).toEqual([[["a", "b"]], 0]);
+});
+
+test.each([
+  ["fetches the next batch while one is handled", false, { leased: 20, "PENDING 0": 10 }],
+  ["holds only one batch of a subscription that coalesces", true, { leased: 10, "PENDING 0": 20 }],
+])("%s", async (_, coalesce, expected) => {
+  const subscription = await fixture.pull({ coalesce });
+  await subscription.publish(...idsUpTo(40));
+  const gate = Promise.withResolvers<void>();
+  start(subscription, { maxSize: 10, maxWaitMs: HOUR_MS }, ([first]) =>
+    first!.id === "e0" ? undefined : gate.promise,
+  );
+  await expectStates(subscription, { "DELIVERED 1": 10, ...expected });
+  gate.resolve();
+  await expectStates(subscription, { "DELIVERED 1": 40 });
+});
+
+test("an error or outcome applies only to the events that cause it", async () => {
+  const subscription = await fixture.pull({}, { retry });
+  await subscription.publish(...idsUpTo(200));
+  const { calls, handled, onError, warn } = start(subscription, { maxSize: 200 }, (events) => {
+    const ids = new Set(events.splice(0).map(({ id }) => id));
+    if (ids.has("e0") || ids.has("e1")) throw new Error("bad");
+    if (ids.has("e50")) throw new RejectDelivery("bad");
+    if (ids.has("e51")) return [undefined, new RejectDelivery("bad")];
+    if (ids.has("e120")) return new RetryDelivery("bad", { delayMs: HOUR_MS });
+    return ids.has("e199") ? new PostponeDelivery({ delayMs: HOUR_MS }) : undefined;
+  });
+  await expectStates(subscription, { "DELIVERED 1": 194, "RETRYING 1": 3, "FAILED 1": 2, "PENDING 0": 1 });
+  expect(handled).toEqual(idsUpTo(200).filter((_, index) => ![0, 1, 50, 51, 120, 199].includes(index)));
+  expect(calls.length).toBeLessThan(70);
+  expect(onError).toHaveBeenCalledTimes(5);
+  expect(warn).toHaveBeenCalledOnce();
+});
+
+test("an outage takes about one call for each attempt, and full batches return after it", async () => {
+  const subscription = await fixture.pull({}, { retry });
+  await subscription.publish(...idsUpTo(48));
+  let isDown = true;
+  const { calls } = start(subscription, { maxSize: 16 }, () => {
+    if (isDown) throw new Error("down");
+  });
+  await expectStates(subscription, { "RETRYING 1": 48 });
+  expect(calls.splice(0).length).toBeLessThan(55);
+  isDown = false;
+  await weir.deliveries.retryWaitingDeliveries({ subscription: subscription.name });
+  await expectStates(subscription, { "DELIVERED 2": 48 });
+  expect(calls.map(({ length }) => length)).toContain(16);
+});
+
+test.each([1, 3])(
+  "at concurrency %d, a key stops at an event that fails or does not fit",
+  async (concurrency) => {
+    const schemas = { counted: z.object({ count: z.number() }) };
+    const typed = createWeirClient({
+      baseUrl: fixture.weir.baseUrl,
+      token: await fixture.weir.token(),
+      schemas,
+    });
+    const subscription = await fixture.pull({}, { ordered: true, retry });
+    await subscription.publish(
+      ...["a", "b", "c"]
+        .flatMap((key) => ofKey(key, 30))
+        .map((event) => ({ ...event, type: "counted", data: event.id === "be7" ? "{}" : '{"count":1}' })),
+    );
+    const handler: Parameters<typeof typed.consumeBatch>[1] = (events) => {
+      expectTypeOf(events[0]!.data).toEqualTypeOf<{ count: number }>();
+      // A call must not see what a failed one has changed.
+      for (const { data } of events) expect(data.count++).toBe(1);
+      if (events.some(({ id }) => id === "ae5")) throw new Error("bad");
+    };
+    const { calls, handled } = start(
+      subscription,
+      { maxSize: 25, concurrency },
+      handler as never,
+      typed as never,
+    );
+    await expectStates(subscription, { "DELIVERED 1": 42, "RETRYING 1": 2, "PENDING 0": 46 });
+    for (const [key, length] of Object.entries({ a: 5, b: 7, c: 30 }))
+      expect(handled.filter((id) => id.startsWith(key))).toEqual(ofKey(key, length).map(({ id }) => id));
+    expect(calls.flat()).not.toContain("be7");
+    expect(calls.flat()).not.toContain("be8");
+    expect((await subscription.delivery("be7")).attempts[0]!.error).toContain("does not fit its schema");
+  },
+);
+
+test("one ordered key fills batches, and its backlog does not wait for more", async () => {
+  const subscription = await fixture.pull({}, { ordered: true });
+  await subscription.publish(...ofKey("a", 45));
+  using _ = vi.spyOn(Date, "now").mockReturnValue(Date.now() + HOUR_MS);
+  const { calls } = start(subscription, { maxSize: 20, maxWaitMs: HOUR_MS });
+  await expectStates(subscription, { "DELIVERED 1": 45 });
+  expect(calls.flat()).toEqual(ofKey("a", 45).map(({ id }) => id));
+  expect(calls.length).toBeLessThan(6);
+});
+
+test("an isolated delivery comes alone", async () => {
+  const subscription = await fixture.pull({ lease: millis(1_000) }, { retry: { delays: [millis(1)] } });
+  await subscription.publish("crashes");
+  await weir.deliveries.pullDeliveries({ subscription: subscription.name });
+  // A lease that expires with no other beside it isolates its delivery.
+  const wait = { subscription: subscription.name, waitOnly: true, wait: millis(20_000) };
+  await weir.deliveries.pullDeliveries(wait);
+  await subscription.until("crashes", "RETRYING");
+  await subscription.publish("a", "b");
+  const { calls } = start(subscription, { maxWaitMs: HOUR_MS });
+  await subscription.until("crashes", "DELIVERED");
+  expect(calls).toContainEqual(["crashes"]);
+});
+
+test("a batch that hangs is abandoned, and the next one takes its place", async () => {
+  const subscription = await fixture.pull();
+  await subscription.publish(...idsUpTo(160));
+  const { onError } = start(subscription, { maxSize: 150, maxLeaseMs: 200 }, ([first]) =>
+    first!.id === "e0" ? new Promise(() => {}) : undefined,
+  );
+  await expectStates(subscription, { "DELIVERED 1": 10, leased: 150 });
+  expect(onError).toHaveBeenCalledTimes(150);
+});
+
+test("large payloads fill a batch early", async () => {
+  const subscription = await fixture.pull();
+  const data = "x".repeat(2 ** 17);
+  await Promise.all(
+    idsUpTo(130).map((id) => weir.publish({ source: subscription.source, type: "t", id, data })),
+  );
+  start(subscription, { maxSize: 1_000, maxWaitMs: HOUR_MS });
+  await expectStates(subscription, { "DELIVERED 1": 128, leased: 2 });
+});
+
+test.each([
+  [{ maxSize: 0 }, "maxSize must be"],
+  [{ maxSize: "5" }, 'not "5"'],
+  [{ maxWaitMs: Infinity }, "maxWaitMs must be"],
+  [{ batchSize: 5 }, "any of: maxSize"],
+  [{}, "The test client supports only"],
+])("the test client rejects %o", async (options, message) => {
+  await expect(createTestClient().consumeBatch("any", () => {}, options as never)).rejects.toThrow(message);
+});
