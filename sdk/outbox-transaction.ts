@@ -68,6 +68,7 @@ const ALTERNATIVES = {
   "The outbox": "run recordEventStatement(event)",
   recordEvent: "run recordEventStatement(event)",
   markHandled: "call weir.mark_handled in SQL",
+  markAllHandled: "call weir.mark_handled in SQL",
 } as const;
 
 type Caller = keyof typeof ALTERNATIVES;

@@ -9,6 +9,7 @@ import { PostponeDelivery } from "../../sdk/deliveries/errors.ts";
 import { trackHandler } from "../../sdk/deliveries/running-handlers.ts";
 import {
   createOutbox,
+  markAllHandled,
   markHandled,
   type OutboxEvent,
   recordEvent,
@@ -117,6 +118,18 @@ describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
       );
   });
 
+  it("marks a batch, and returns each new event once, in the given order", async () => {
+    const [old, b, a] = ["old", 'b"$1?', "a"].map((id) => ({ ...RECEIVED, id }));
+    const timeless = { ...a!, time: undefined };
+    const events = [b!, old!, timeless, a!, { ...b!, time: "2026-11-01T23:30:00.123456+23:00" }, timeless];
+    await library.transaction(async (tx) => {
+      await markHandled(tx, consumer, old!);
+      expect(await markAllHandled(tx, consumer, events)).toEqual([b, timeless, a]);
+      expect(await markAllHandled(tx, consumer, events)).toEqual([]);
+      expect(await markAllHandled(tx, consumer, [])).toEqual([]);
+    });
+  });
+
   it("rejects the pool, also while a transaction is open", async () => {
     await library.transaction(async () => {
       for (const pool of library.pools)
@@ -209,8 +222,27 @@ it("markHandled marks nothing outside a transaction, whatever the object looks l
   }));
   for (const tx of [client, ...wrappers])
     await expect(markHandled(tx, "careless", RECEIVED)).rejects.toThrow(TypeError);
+  for (const tx of wrappers)
+    await expect(markAllHandled(tx, "careless", [RECEIVED])).rejects.toThrow("Run BEGIN");
   await committed;
   expect((await shop.owner.query("select from weir.handled where consumer = 'careless'")).rowCount).toBe(0);
+});
+
+it("markAllHandled does not deadlock on batches in opposite orders", async () => {
+  const events = ["a", "b", "c"].map((id) => ({ ...RECEIVED, id }));
+  // Holding the middle event stops both batches halfway.
+  using blocker = await begin(shop.app);
+  await markHandled(blocker, "overlapping", events[1]!);
+  const marked = Promise.all(
+    [events, events.toReversed()].map((batch) =>
+      inTransaction(shop.app, (tx) => markAllHandled(tx, "overlapping", batch)),
+    ),
+  );
+  const waiters =
+    "select from pg_stat_activity where datname = current_database() and pg_blocking_pids(pid) <> '{}'";
+  await expect.poll(async () => (await shop.owner.query(waiters)).rowCount).toBe(2);
+  await blocker.query("rollback");
+  expect((await marked).flat()).toHaveLength(3);
 });
 
 it("markHandled warns once of transactions that share a connection, but not of a batch", async () => {
@@ -218,6 +250,12 @@ it("markHandled warns once of transactions that share a connection, but not of a
   const ids = ["a", "b", "c"];
   const mark = (tx: Transaction, id: string) => markHandled(tx, "sharing", { ...RECEIVED, id });
   const pooled = drizzle(shop.app);
+  const batch = ids.map((id) => ({ ...RECEIVED, id }));
+  await trackHandler(batch, () =>
+    pooled.transaction(async (tx) => {
+      for (const event of batch) await markHandled(tx, "batch", event);
+    }),
+  );
   await Promise.all(ids.map((id) => pooled.transaction((tx) => mark(tx, id))));
   await pooled.transaction(async (tx) => {
     await Promise.all(ids.map((id) => mark(tx, id)));
@@ -234,11 +272,11 @@ it("warns if a handler returns a postponement that lets its mark commit, but not
   using warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   const later = new PostponeDelivery({ delayMs: 1_000 });
   const handle = (end: () => unknown) =>
-    trackHandler(RECEIVED, () =>
+    trackHandler([RECEIVED], () =>
       drizzle(shop.app).transaction((tx) => markHandled(tx, "returning", RECEIVED).then(end)),
     );
   await expect(handle(() => Promise.reject(later))).rejects.toBe(later);
-  await trackHandler(RECEIVED, () => later);
+  await trackHandler([RECEIVED], () => later);
   expect(warn).not.toHaveBeenCalled();
   await handle(() => later);
   expect(warn.mock.calls).toEqual([
