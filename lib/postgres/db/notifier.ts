@@ -38,6 +38,8 @@ export function createNotifier(
 
   async function sendWaiting(): Promise<void> {
     isSending = true;
+    // Lets a caller's other payloads join the first statement.
+    await Promise.resolve();
     while (waiting.size > 0) {
       const statement = notifyingOthers([...waiting.values()]);
       waiting.clear();
