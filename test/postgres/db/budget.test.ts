@@ -191,6 +191,19 @@ test("a borrowed connection has the settings and the plans of its pool, and none
   expect(await sessions()).toHaveLength(1);
 });
 
+test("other work leaves appends, storing and pulls their connections, however long ago they used them", async () => {
+  await using budget = openBudget();
+  const backendsOf = (...names: readonly PoolName[]): Promise<unknown[]> =>
+    Array.fromAsync(names, async (name) => {
+      const { rows } = await budget.open(name).pool.query<{ pid: number }>("select pg_backend_pid() as pid");
+      return rows[0]!.pid;
+    });
+  const urgent = await backendsOf("append", "write", "pull");
+  const others = await backendsOf("log", "deliver", "admin", "read", "progress", "log");
+  expect(others.filter((pid) => urgent.includes(pid))).toEqual([]);
+  expect(await backendsOf("append", "write", "pull")).toEqual(urgent);
+});
+
 test("one connection listens, probes and shows the process, and listens again when it is replaced", async () => {
   await using budget = openBudget();
   const { listener, probes } = budget.open("admin");

@@ -12,7 +12,7 @@ import { SLOTS_REMEDY } from "./slots.ts";
 export interface Borrower extends PoolPlan {
   readonly name: PoolName;
   /** Its parent pool, or this pool if it has no parent. */
-  readonly whole: { readonly name: PoolName; readonly poolSize: number };
+  readonly whole: PoolPlan & { readonly name: PoolName };
   readonly session: Session;
 }
 
@@ -103,8 +103,16 @@ export function createAllocator({
     return (
       idle.find(({ lastUser }) => lastUser === undefined || lastUser.whole.name === borrower.whole.name) ??
       (isBackingOff ? undefined : free.find((each) => !isOpen(each))) ??
+      idle.findLast(isSpare) ??
+      idle.findLast(({ lastUser }) => !lastUser?.whole.isUrgent) ??
       idle.at(-1)
     );
+  }
+
+  /** Whether the pool that used a connection last has another, which it has used since. */
+  function isSpare(connection: Connection): boolean {
+    const pool = connection.lastUser?.whole.name;
+    return connections.find((each) => isOpen(each) && each.lastUser?.whole.name === pool) !== connection;
   }
 
   function serveWaiters(): void {

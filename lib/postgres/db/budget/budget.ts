@@ -98,7 +98,7 @@ function openServer(
       queryTimeoutMs: plan.statementTimeoutMs + CLIENT_GRACE_MS,
       pipeline: plan.pipeline === true,
     };
-    return { ...plan, name, whole: { name: whole, poolSize: pools[whole]!.poolSize }, session };
+    return { ...plan, name, whole: { ...pools[whole]!, name: whole }, session };
   }
 
   return {

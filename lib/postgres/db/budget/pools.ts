@@ -31,6 +31,11 @@ export interface PoolPlan extends Pick<
    * but at least one. Its callers wait for a connection for the statement timeout on top of the connect timeout.
    */
   readonly isSlow?: boolean;
+  /**
+   * Whether each event waits for its statements. Other pools take its last connection only if no other is free, so that the
+   * event need not also wait for settings to be changed and statements to be prepared.
+   */
+  readonly isUrgent?: boolean;
   /** Whether the operator has set `poolSize`. */
   readonly isSizeSet?: boolean;
 }
@@ -68,7 +73,13 @@ export function serverPools(config: ServerSettings): PoolPlans & Readonly<Record
       reservation: "admin",
     },
     // Separate, so that busy pull clients cannot lock operators out.
-    pull: { ...primary, applicationName: "weir server pull", poolSize: 3, reservation: "deliveries" },
+    pull: {
+      ...primary,
+      applicationName: "weir server pull",
+      poolSize: 3,
+      reservation: "deliveries",
+      isUrgent: true,
+    },
     read: {
       ...reading,
       applicationName: "weir server",
@@ -110,7 +121,13 @@ export function workerPools(config: WorkerSettings): PoolPlans {
   const applicationName = workers?.roles.includes("maintain") === false ? WITHOUT_MAINTAIN : "weir workers";
   const primary = { url, connectTimeoutMs, statementTimeoutMs, applicationName };
   return {
-    write: { ...primary, poolSize, isSizeSet: database.isPoolSizeSet, reservation: "storing" },
+    write: {
+      ...primary,
+      poolSize,
+      isSizeSet: database.isPoolSizeSet,
+      reservation: "storing",
+      isUrgent: true,
+    },
     maintain: { ...primary, poolSize: Math.max(1, poolSize - 1), partOf: "write", isSlow: true },
     deliver: {
       ...primary,
@@ -126,6 +143,7 @@ export function workerPools(config: WorkerSettings): PoolPlans {
       applicationName: "weir relay",
       poolSize: OUTBOX_POOLS.relay * countOwnOutboxes(config),
       reservation: "storing",
+      isUrgent: true,
     },
     ...(eventLogKind(config) === "postgres" && eventLogPools(config)),
   };
@@ -147,7 +165,7 @@ export function eventLogPools({ database }: Pick<Config, "database">): Readonly<
     reservation: "log",
   } as const;
   return {
-    append: { ...plan, applicationName: "weir log append", pipeline: true },
+    append: { ...plan, applicationName: "weir log append", pipeline: true, isUrgent: true },
     log: { ...plan, applicationName: "weir log" },
   };
 }
