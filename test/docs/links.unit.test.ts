@@ -45,6 +45,13 @@ test("every link in the installed manual leads to a file of the package", () => 
   expect(links.filter(({ target }) => !isShipped(target.split("#")[0]!))).toEqual([]);
 });
 
+test("every source file that a walk-through names exists", () => {
+  const pages = PAGES.filter((page) => dirname(page) === "docs/internals/walkthroughs");
+  const named = pages.flatMap((page) => proseOf(page).match(/(?<=`)[\w/.-]+\.(ts|py)(?=`)/g) ?? []);
+  expect(named.length).toBeGreaterThan(20);
+  expect(named.filter((file) => !FILES.includes(file))).toEqual([]);
+});
+
 test("every page that a file cites by its path exists, with the cited section", () => {
   // A released migration cannot be edited.
   const files = FILES.filter((file) => !file.startsWith("migrations/") && !file.endsWith(".png"));
@@ -62,7 +69,7 @@ test("what earlier releases cite still leads somewhere, and no page links to tho
 });
 
 test.each([
-  ...["getting-started", "guides", "operating", "reference", "internals"].map(
+  ...["getting-started", "guides", "operating", "reference", "internals", "internals/walkthroughs"].map(
     (part) => ["docs/README.md", `docs/${part}`] as const,
   ),
   ["docs/internals/decisions/README.md", "docs/internals/decisions"] as const,

@@ -19,6 +19,22 @@ import { createReader } from "./reader.ts";
 import { createRecorder } from "./recorder.ts";
 import { createSender, type SenderOptions } from "./sender.ts";
 
+// This folder sends the deliveries of webhooks and SQS queues. One worker at a time leases a whole subscription, so it
+// can apply that subscription's limits in memory. A delivery's row changes only after its request has ended, so a crash
+// can repeat a request but cannot lose one. docs/internals/walkthroughs/webhook.md follows one attempt.
+//
+// The scheduler in this file learns which subscriptions have due deliveries: from storing, from notifications, and from a
+// periodic query, the "sweep". For each that is this worker's (assignment.ts), it runs a dispatcher (dispatcher.ts),
+// which moves every delivery through three stages:
+//
+// - It has been read, and waits to be sent (prefetch.ts).
+// - Its request is in flight (sender.ts). A driver in lib/destinations/ makes the request.
+// - Its outcome waits to be recorded (write-buffer.ts).
+//
+// Dispatchers run no SQL. One reader (reader.ts), one recorder (recorder.ts) and one heartbeat that renews the leases
+// (heartbeat.ts) serve all of them, many with each statement. They also share the worker's limits on memory
+// (memory-budget.ts), on requests in flight (slots.ts), and on requests to one server (origins.ts).
+
 export interface SchedulerOptions extends SenderOptions, Claimant {
   readonly db: Database;
   readonly store: EventSource;

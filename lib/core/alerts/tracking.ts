@@ -1,8 +1,3 @@
-// Decides what to announce, so that the last message about each resource is true. Times are milliseconds since 1970.
-//
-// For example, a subscription starts to fail at 12:00, and is repaired at 12:10. Its finding is pending until 12:01, open
-// until 12:11, and then resolved. If it fails again within an hour, it must be gone for two minutes to be resolved.
-
 import { isSummary, summarizeFloods } from "./floods.ts";
 import {
   type Announcement,
@@ -16,6 +11,22 @@ import {
   type TrackedFinding,
   type Tracking,
 } from "./state.ts";
+
+// This folder decides which alerts to send, so that the last message about each resource is true. It does no I/O:
+// server/alerts/watch.ts supplies what the status checks have found, and lib/postgres/alerts/tracking.ts stores the
+// result. docs/internals/walkthroughs/alert.md follows one alert. Times are milliseconds since 1970.
+//
+// An "observation" is what one server found in one round of checks. `track` applies it to the findings that are
+// remembered from earlier rounds (state.ts), in three steps:
+//
+// - `observe` notes which findings are present, and since when.
+// - `decide` announces the changes that have lasted long enough, for one resource at a time.
+// - `summarizeFloods` replaces many announcements that have the same code with one summary (floods.ts).
+//
+// A worker later publishes each announcement as an event (event.ts).
+//
+// For example, a subscription starts to fail at 12:00, and is repaired at 12:10. Its finding is pending until 12:01, open
+// until 12:11, and then resolved. If it fails again within an hour, it must be gone for two minutes to be resolved.
 
 /** A problem or warning that a check has found. */
 export interface ObservedFinding extends PublishedFinding {
