@@ -131,5 +131,7 @@ async function takeDue(
     });
   }
   if (taken === 0 && !signal.aborted)
-    process.stderr.write("No deliveries are due. To wait for some, add --follow.\n");
+    process.stderr.write(
+      "No deliveries are due, or a limit holds them back. To wait for some, add --follow.\n",
+    );
 }

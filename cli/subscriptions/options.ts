@@ -2,6 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { Option } from "commander";
 
 import { Signature, type Subscription, WebhookFormat } from "../../sdk/deliveries.ts";
+import { describeLimits } from "../../lib/frontend/deliveries/limits.ts";
 import { duration, integer, repeated } from "../command/arguments.ts";
 import { formatDuration, fromMillis } from "../command/duration.ts";
 import { choicesOf, excerpt, type Field, nameOf, valueOf } from "../command/layout.ts";
@@ -16,7 +17,7 @@ import { readSmallFile, readVariable } from "./option-values.ts";
 
 /** An option, and the field of a Subscription that it sets. */
 export interface Setting {
-  /** One that starts with "push." is a field of every destination that Weir sends to. */
+  /** "destination." at its start stands for any kind of destination, and "push." for any that Weir sends to. */
   readonly path: string;
   readonly option: Option;
   /** Turns the option's value into the field's. Undefined leaves the field empty. */
@@ -153,12 +154,20 @@ export const SETTINGS: readonly Setting[] = [
     fromMillis,
   ),
   setting(
-    "push.max_in_flight",
-    flag("--max-in-flight <n>", "the most concurrent requests (initially 50)", integer(1, 1_000)),
+    "destination.max_in_flight",
+    flag(
+      "--max-in-flight <n>",
+      "the most concurrent requests, or leased deliveries of a pull subscription (0: the default, which is 50 requests or unlimited leases)",
+      integer(0, 10_000),
+    ),
   ),
   setting(
-    "push.max_per_second",
-    flag("--max-per-second <n>", "the most requests per second (0: unlimited)", integer(0, 100_000)),
+    "destination.max_per_second",
+    flag(
+      "--max-per-second <n>",
+      "the most requests or pulled deliveries per second (0: unlimited)",
+      integer(0, 100_000),
+    ),
   ),
   {
     ...setting(
@@ -171,6 +180,21 @@ export const SETTINGS: readonly Setting[] = [
     "pull.lease",
     flag("--lease <duration>", "how long a pull client may hold a delivery (initially 30s)", duration),
     fromMillis,
+  ),
+  setting(
+    "pull.fair_by",
+    flag(
+      "--fair-by <field>",
+      "group a pull subscription's deliveries by an attribute or extension, such as ext.tenant, and let the groups take turns (empty: no groups)",
+    ),
+  ),
+  setting(
+    "pull.max_in_flight_per_group",
+    flag(
+      "--max-in-flight-per-group <n>",
+      "the most leased deliveries of one group (0: unlimited)",
+      integer(0, 10_000),
+    ),
   ),
   setting("webhook.format", FORMAT_OPTIONS.format, combined),
   setting("webhook.template", FORMAT_OPTIONS.template, combined),
@@ -285,7 +309,11 @@ export function describeDestination({ ordered, destination: { case: kind, value 
     case undefined:
       return [];
     case "pull":
-      return [["Pull", `lease ${formatDuration(value.lease)}${value.coalesce ? ", coalescing" : ""}`]];
+      return [
+        ["Pull", `lease ${formatDuration(value.lease)}${value.coalesce ? ", coalescing" : ""}`],
+        ["Fair by", value.fairBy],
+        ["Limits", describeLimits(value)],
+      ];
     case "webhook":
       return describeWebhook(value);
     case "sqs":

@@ -80,7 +80,7 @@ export async function toSubscription(
 }
 
 function pathIn(kind: Kind, path: string): string {
-  return path.replace(/^push\./, `${kind}.`);
+  return path.replace(/^(?:push|destination)\./, `${kind}.`);
 }
 
 function given(settings: Settings): Setting[] {

@@ -76,10 +76,7 @@ test.each([
   [["publish", "--source", "/a", "--type", "t", "--data", "{a:1}"], "--data is not valid JSON"],
   [["publish", "--source", "/a", "--type", "t", "--ext", "id=1"], "id is a standard attribute"],
   [["subscriptions", "create", "a"], "--webhook URL, --sqs URL or --pull"],
-  [
-    ["subscriptions", "create", "a", "--pull", "--max-in-flight", "5"],
-    "--max-in-flight does not apply to a pull",
-  ],
+  [["subscriptions", "create", "a", "--pull", "--timeout", "5s"], "--timeout does not apply to a pull"],
   [["subscriptions", "update", "a"], "at least one setting"],
   [["deliveries", "recover", "a"], "--failed-since TIME, or --since TIME"],
   [["deliveries", "recover", "a", "--failed-since", "now", "--mode", "all"], "Use --since instead"],

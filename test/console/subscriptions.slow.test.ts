@@ -283,7 +283,7 @@ describe("a subscription that misses events", () => {
   });
 });
 
-it("starts one in the past with a delay and late_after, which an edit keeps, and counts what is scheduled", async () => {
+it("starts one in the past with a delay, late_after and limits, which an edit keeps, and counts what is scheduled", async () => {
   await send("/reminders", "past");
   const page = await suite.open("subscriptions");
   await button(page, "New subscription").click();
@@ -293,6 +293,10 @@ it("starts one in the past with a delay and late_after, which an edit keeps, and
   await page.getByLabel("Delay", { exact: true }).fill("48h");
   await page.getByLabel("Late after").fill("2h");
   await button(page, "Pull").click();
+  await page.getByLabel("Deliveries per second").fill("100");
+  await page.getByLabel("Deliveries in flight").fill("20");
+  await page.getByLabel("Fair by").fill("ext.tenant");
+  await page.getByLabel("In flight per group").fill("5");
   await page.getByLabel("Maximum age").fill("1h");
   await button(page, "Create subscription").click();
   await expectText(page, "New events wait behind past ones");
@@ -304,6 +308,12 @@ it("starts one in the past with a delay and late_after, which an edit keeps, and
   const { subscription } = await clients.subscriptions.getSubscription({ name: "subscriptions/reminders" });
   expect(subscription?.delay?.seconds).toBe(172_800n);
   expect(subscription?.lateAfter?.seconds).toBe(7_200n);
+  expect(subscription?.destination.value).toMatchObject({
+    maxPerSecond: 100,
+    maxInFlight: 20,
+    fairBy: "ext.tenant",
+    maxInFlightPerGroup: 5,
+  });
   await screenshot(page, "subscription-scheduled");
   await button(page, "More actions").click();
   await page.getByRole("menuitem", { name: "Delete…" }).click();

@@ -1,4 +1,5 @@
-import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { type Sharing, SHARING_SETTINGS } from "#core/subscriptions/sharing.ts";
+import { PullSchema, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "#sdk/rpc/error.ts";
 
 // An older server silently ignores a setting that it does not know in a new subscription, and rejects it in an update mask.
@@ -7,23 +8,30 @@ import { weirErrorOf } from "#sdk/rpc/error.ts";
 const TIMES_NEED_UPGRADE = "A delay or a start time needs Weir 0.7 or newer. Upgrade the server.";
 const LATE_AFTER_NEEDS_UPGRADE =
   "Setting when a delivery is late needs Weir 0.8 or newer. Upgrade the server.";
+const SHARING_NEEDS_UPGRADE =
+  "Limits and groups of a pull subscription need Weir 0.8 or newer. Upgrade the server.";
 
 /** The part of a CreateSubscriptionRequest that an older server may ignore. */
 export interface NewerSettings {
-  readonly subscription: { readonly delay?: unknown; readonly lateAfter?: unknown };
+  readonly subscription: {
+    readonly delay?: unknown;
+    readonly lateAfter?: unknown;
+    readonly destination?: { readonly case: string | undefined; readonly value?: unknown } | undefined;
+  };
   readonly startTime?: unknown;
 }
 
 /** Whether a creation needs a dry run first, for {@link describeIgnoredSetting}. */
 export function hasNewerSettings({ subscription, startTime }: NewerSettings): boolean {
-  return Boolean(subscription.delay || subscription.lateAfter || startTime);
+  return Boolean(subscription.delay || subscription.lateAfter || startTime) || hasSharing(subscription);
 }
 
-/** What to tell the user if the result of a creation's dry run lacks a requested setting. Otherwise undefined. */
+/** What to tell the user if the result of a dry run lacks a requested setting. Otherwise undefined. */
 export function describeIgnoredSetting(
   { subscription, startTime }: NewerSettings,
-  { delay, lateAfter, health }: Subscription,
+  { delay, lateAfter, health, destination }: Subscription,
 ): string | undefined {
+  if (hasSharing(subscription) && !hasSharing({ destination })) return SHARING_NEEDS_UPGRADE;
   if (subscription.lateAfter && !lateAfter) return LATE_AFTER_NEEDS_UPGRADE;
   return (subscription.delay && !delay) || (startTime && !health?.catchUp) ? TIMES_NEED_UPGRADE : undefined;
 }
@@ -35,6 +43,14 @@ export function describeRejectedSetting(error: unknown): string | undefined {
     violations.some(
       ({ field, description }) => field.startsWith("update_mask") && description.includes(`"${path}"`),
     );
+  if (SHARING_SETTINGS.some((name) => rejects(`pull.${PullSchema.field[name].name}`)))
+    return SHARING_NEEDS_UPGRADE;
   if (rejects("late_after")) return LATE_AFTER_NEEDS_UPGRADE;
   return rejects("delay") ? TIMES_NEED_UPGRADE : undefined;
+}
+
+function hasSharing({ destination }: NewerSettings["subscription"]): boolean {
+  return (
+    destination?.case === "pull" && SHARING_SETTINGS.some((name) => (destination.value as Sharing)[name])
+  );
 }

@@ -11,6 +11,8 @@ export type Draft = Readonly<ReturnType<typeof draftOf>>;
 export interface FieldsProps {
   readonly draft: Draft;
   readonly isNew: boolean;
+  /** The subscription that is being edited belongs to a tenant. */
+  readonly isForTenant: boolean;
   /** The webhook as it was before this edit. */
   readonly stored: Webhook | undefined;
   readonly change: (changes: Partial<Draft>) => void;
@@ -31,7 +33,7 @@ export function draftOf(subscription?: Subscription) {
   const webhook = destination?.case === "webhook" ? destination.value : undefined;
   const queue = destination?.case === "sqs" ? destination.value : undefined;
   const pull = destination?.case === "pull" ? destination.value : undefined;
-  const limits = destination?.case === "pull" ? undefined : destination?.value;
+  const limits = destination?.value;
   return {
     id: idOf(name),
     description,
@@ -77,12 +79,14 @@ export function draftOf(subscription?: Subscription) {
     secretAccessKey: "",
     storedQueue: queue,
 
-    timeout: formatExact(limits?.timeout),
+    timeout: formatExact(destination?.case === "pull" ? undefined : destination?.value?.timeout),
     maxInFlight: String(limits?.maxInFlight || ""),
     maxPerSecond: String(limits?.maxPerSecond || ""),
 
     lease: formatExact(pull?.lease),
     coalesce: pull?.coalesce ?? false,
+    fairBy: pull?.fairBy ?? "",
+    maxInFlightPerGroup: String(pull?.maxInFlightPerGroup || ""),
   };
 }
 

@@ -1,4 +1,5 @@
 import { type Pull } from "#gen/weir/v1/subscription_pb.ts";
+import { describeLimits } from "#frontend/deliveries/limits.ts";
 import { Checkbox, TextField } from "../../ui/fields.tsx";
 import type { FieldsProps } from "./draft.ts";
 import { formatExact } from "./values.ts";
@@ -11,18 +12,31 @@ export const PULL: DestinationKind<Pull> = {
   address: () => "Pull",
   addressInPortal: () => "Pulled by your own client",
   missingCredentials: () => [],
-  details: ({ lease, coalesce }) => [
+  details: ({ lease, coalesce, fairBy, ...limits }) => [
     ["Lease", formatExact(lease)],
     ["Coalescing", coalesce ? "Only the latest event of each source and subject" : "Off"],
+    ["Fair by", fairBy],
+    ["Limits", describeLimits(limits)],
   ],
-  read: ({ lease, coalesce }, { duration }) => ({
+  read: (
+    { lease, coalesce, maxPerSecond, maxInFlight, fairBy, maxInFlightPerGroup },
+    { duration, integer },
+  ) => ({
     case: "pull",
-    value: { coalesce, ...(lease !== "" && { lease: duration("pull.lease", lease) }) },
+    value: {
+      coalesce,
+      maxPerSecond: integer("pull.max_per_second", maxPerSecond),
+      maxInFlight: integer("pull.max_in_flight", maxInFlight),
+      fairBy: fairBy.trim(),
+      maxInFlightPerGroup: integer("pull.max_in_flight_per_group", maxInFlightPerGroup),
+      ...(lease !== "" && { lease: duration("pull.lease", lease) }),
+    },
   }),
   Fields: PullFields,
 };
 
-function PullFields({ draft, isNew, change, errorAt }: FieldsProps) {
+function PullFields(props: FieldsProps) {
+  const { draft, isNew, isForTenant, change, errorAt } = props;
   return (
     <>
       <TextField
@@ -33,6 +47,7 @@ function PullFields({ draft, isNew, change, errorAt }: FieldsProps) {
         onChange={(lease) => change({ lease })}
         error={errorAt("pull.lease")}
       />
+      {!isForTenant && <SharingFields {...props} />}
       {isNew && (
         <Checkbox
           label="Deliver only the latest waiting event of each source and subject"
@@ -40,6 +55,49 @@ function PullFields({ draft, isNew, change, errorAt }: FieldsProps) {
           onChange={(coalesce) => change({ coalesce })}
         />
       )}
+    </>
+  );
+}
+
+function SharingFields({ draft, change, errorAt }: FieldsProps) {
+  return (
+    <>
+      <div className="field-row">
+        <TextField
+          label="Deliveries per second"
+          placeholder="Unlimited"
+          hint="For all consumers together."
+          value={draft.maxPerSecond}
+          onChange={(maxPerSecond) => change({ maxPerSecond })}
+          error={errorAt("pull.max_per_second")}
+        />
+        <TextField
+          label="Deliveries in flight"
+          placeholder="Unlimited"
+          hint="How many all consumers may hold at once."
+          value={draft.maxInFlight}
+          onChange={(maxInFlight) => change({ maxInFlight })}
+          error={errorAt("pull.max_in_flight")}
+        />
+      </div>
+      <div className="field-row">
+        <TextField
+          label="Fair by"
+          placeholder="No groups"
+          hint="A field such as ext.tenant. Each value is a group, and the groups take turns."
+          value={draft.fairBy}
+          onChange={(fairBy) => change({ fairBy })}
+          error={errorAt("pull.fair_by")}
+        />
+        <TextField
+          label="In flight per group"
+          placeholder="Unlimited"
+          hint="Keeps one group from occupying every handler."
+          value={draft.maxInFlightPerGroup}
+          onChange={(maxInFlightPerGroup) => change({ maxInFlightPerGroup })}
+          error={errorAt("pull.max_in_flight_per_group")}
+        />
+      </div>
     </>
   );
 }

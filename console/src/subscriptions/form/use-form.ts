@@ -7,7 +7,7 @@ import {
   describeRejectedSetting,
   hasNewerSettings,
 } from "#frontend/deliveries/older-server.ts";
-import { weirErrorOf } from "#sdk/index.ts";
+import { tenantIdIn, weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { fromTimeInput } from "../../admin/plan.tsx";
 import { useIsUnedited } from "../../ui/form-error.tsx";
@@ -79,6 +79,10 @@ export function useSubscriptionForm(options: FormOptions) {
       };
       // The update itself reports any error.
       const validated = await api.subscriptions.validateSubscriptionUpdate(update).catch(() => undefined);
+      // The mask names the destination as a whole, so an older server does not reject its newer settings.
+      const requested = { subscription: { destination: subscription.destination } };
+      const ignored = validated && describeIgnoredSetting(requested, validated.subscription!);
+      if (ignored !== undefined) throw new Error(ignored);
       if (showWarnings(validated?.warnings ?? [])) return undefined;
       await api.subscriptions.updateSubscription(update).catch((error: unknown) => {
         const rejected = describeRejectedSetting(error);
@@ -102,11 +106,12 @@ export function useSubscriptionForm(options: FormOptions) {
   const fields: FieldsProps = {
     draft,
     isNew: original === undefined,
+    isForTenant: original !== undefined && tenantIdIn(original.name) !== undefined,
     stored: webhookOf(original),
     change: (changes) => setDraft((current) => ({ ...current, ...changes })),
     errorAt: (path) =>
       (isChecked ? problems.get(path) : undefined) ??
-      violations.find((each) => each.path.startsWith(path))?.description,
+      violations.find((each) => isWithin(each.path, path))?.description,
   };
   return {
     fields,
@@ -144,6 +149,11 @@ function readDraft(draft: Draft) {
   const startTime = fromTimeInput(draft.startTime);
   if (draft.startTime !== "" && !startTime) parser.problems.set("start_time", "Enter a valid date and time.");
   return { subscription, startTime, secret: kind.secretOf?.(draft) ?? "", problems: parser.problems };
+}
+
+/** Whether a field path is `parent` or leads into it. "pull.max_in_flight_per_group" is not within "pull.max_in_flight". */
+function isWithin(path: string, parent: string): boolean {
+  return path === parent || path.startsWith(`${parent}.`) || path.startsWith(`${parent}[`);
 }
 
 /** The value at a field path such as "webhook.max_in_flight" or "retry.delays[2]", or the nearest one that contains it. */
