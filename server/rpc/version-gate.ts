@@ -2,6 +2,8 @@ import { Code, type HandlerContext } from "@connectrpc/connect";
 
 import { countConditions } from "#core/filter/cost.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
+import { SHARING_SETTINGS, sharingOf } from "#core/subscriptions/sharing.ts";
+import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { findOlderProcesses, type GatedFeature, listProcesses } from "#postgres/db/version-gate.ts";
 
 import { tenantIdOf } from "../auth/auth.ts";
@@ -47,5 +49,26 @@ export function createFilterGate(context: ServerContext): FilterGate {
     const filter = valueOf(parseStoredFilter(text));
     if (filter !== undefined && countConditions(filter, ({ kind }) => kind === "numeric") > 0)
       await requireFeature(context, "number() in a stored filter", call);
+  };
+}
+
+/**
+ * Refuses settings of a subscription that a running process would mishandle, as {@link requireFeature} does. An update
+ * may always keep or remove what the subscription had `before`.
+ */
+export type SubscriptionGate = (
+  spec: SubscriptionSpec,
+  call: HandlerContext,
+  before?: SubscriptionSpec,
+) => Promise<void>;
+
+/** Creates the {@link SubscriptionGate}. */
+export function createSubscriptionGate(context: ServerContext): SubscriptionGate {
+  const gateFilter = createFilterGate(context);
+  return async ({ filter, destination }, call, before) => {
+    if (filter !== before?.filter) await gateFilter(filter, call);
+    const [wanted, stored] = [sharingOf(destination), before && sharingOf(before.destination)];
+    if (SHARING_SETTINGS.some((name) => wanted[name] !== undefined && wanted[name] !== stored?.[name]))
+      await requireFeature(context, "limits or groups on a pull subscription", call);
   };
 }

@@ -5,7 +5,7 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createHoldCheck } from "../restores/check.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { createFilterGate } from "../rpc/version-gate.ts";
+import { createSubscriptionGate } from "../rpc/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
@@ -22,7 +22,7 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
   const service = createSubscriptionService({
     database: context.queueDatabase,
     withPermit: adminLimiter,
-    gateFilter: createFilterGate(context),
+    gate: createSubscriptionGate(context),
     outboundFor: destinations.outboundFor,
     tenantLimits,
     webhookDefaults: context.webhookDefaults,

@@ -38,7 +38,7 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
-import { type FilterGate } from "../rpc/version-gate.ts";
+import { type SubscriptionGate } from "../rpc/version-gate.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { checkCreation, checkUpdate } from "./conflicts.ts";
@@ -63,7 +63,7 @@ import { fillDefaults } from "./webhook-defaults.ts";
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits" | "webhookDefaults"> {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
-  readonly gateFilter: FilterGate;
+  readonly gate: SubscriptionGate;
   readonly outboundFor: Destinations["outboundFor"];
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
@@ -78,7 +78,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, gateFilter, outboundFor, setup, findSample, tenantLimits } = options;
+  const { database, withPermit, gate, outboundFor, setup, findSample, tenantLimits } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -124,7 +124,7 @@ export function createSubscriptionService(
     );
     const spec = valueOf(violations.result(() => read.spec));
     return withPermit(context, async () => {
-      if (spec.filter !== filter) await gateFilter(spec.filter, context);
+      await gate(spec, context, current);
       return { read, before, warnings: await checkUpdate(database, current, spec) };
     });
   }
@@ -164,7 +164,7 @@ export function createSubscriptionService(
       valueOf(violations.result(() => spec));
       const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
-        await gateFilter(spec.filter, context);
+        await gate(spec, context);
         return checkCreation(database, spec, since);
       });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);

@@ -224,6 +224,18 @@ function declareTests(version: Release): void {
       await expect(call()).rejects.toThrow("The field data is not supported here");
   });
 
+  test("beside the release, neither version's server accepts limits or groups", async () => {
+    const { name } = await current!.pull();
+    for (const [{ weir }, refusal] of [
+      [current!, "Cannot use limits or groups on a pull subscription while an older version"],
+      [previous!, "need Weir 0.8 or newer"],
+    ] as const) {
+      const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
+      for (const words of ["create limited --pull --max-in-flight 1", `update ${name} --fair-by source`])
+        expect((await runWithEnv(env, ["subscriptions", ...words.split(" ")])).stderr).toContain(refusal);
+    }
+  });
+
   test.each(["binary", "JSON"])(
     "a consumer whose calls in %s reach both versions in turn loses no acknowledgement",
     async (format) => {
@@ -276,6 +288,42 @@ function declareTests(version: Release): void {
       subscription: { name: queue.name, filter: "data.cents:*" },
     });
   });
+
+  test(
+    "a server of the release that starts later neither exceeds nor drops a limit",
+    { timeout: SLOW },
+    async () => {
+      const limited = await current!.pull({ maxInFlight: 1, lease: { seconds: 600n } });
+      const { name } = limited;
+      await limited.publish("a", "b");
+      await limited.until("b", "PENDING");
+      const pull = async ({ clients }: DeliveryFixture, subscription = name) =>
+        (await clients.deliveries.pullDeliveries({ subscription })).deliveries.map(({ ackId }) => ackId);
+      const ackIds = await pull(current!);
+      const { databaseUrl, env, released } = installation;
+      await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+
+      await old.clients.subscriptions.updateSubscription({ subscription: { name, description: "New" } });
+      const { subscription } = await current!.clients.subscriptions.getSubscription({ name });
+      expect(subscription).toMatchObject({ description: "New", destination: { value: { maxInFlight: 1 } } });
+
+      await expect(pull(old)).rejects.toThrow("[internal]");
+      const unlimited = await current!.pull();
+      await unlimited.publish("c");
+      await unlimited.until("c", "PENDING");
+      expect(await pull(old, unlimited.name)).toHaveLength(1);
+      expect(await old.clients.deliveries.ackDeliveries({ subscription: name, ackIds })).toMatchObject({
+        expiredAckIds: [],
+      });
+
+      // The manual's step before a rollback.
+      await current!.clients.subscriptions.updateSubscription({
+        subscription: { name },
+        updateMask: { paths: ["pull.max_in_flight"] },
+      });
+      expect(await pull(old)).toHaveLength(1);
+    },
+  );
 
   test(
     "the release starts again on the new schema, and takes everything back",

@@ -15,6 +15,7 @@ export const MINIMUM = { version: "0.7.0", level: 24 } as const;
  */
 const FEATURES = [
   "number() in a stored filter", // level 25
+  "limits or groups on a pull subscription", // level 26
 ] as const;
 
 /** A feature that needs every process to know it. */
