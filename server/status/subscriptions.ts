@@ -161,7 +161,7 @@ function adviceFor(view: SubscriptionView): string {
     hasRetries &&
       `Once the cause is fixed, \`weir subscriptions retry-now ${id}\` makes the waiting retries due.`,
     mayBeNormal &&
-      `If long handlers, a periodic job or a rate limit make this normal, allow more time with \`weir subscriptions update ${id} --late-after DURATION\`.`,
+      `If long handlers, a periodic job or a limit make this normal, allow more time with \`weir subscriptions update ${id} --late-after DURATION\`.`,
     nextCommandFor(view),
   ];
   return sentences.filter(Boolean).join(" ");

@@ -1,5 +1,7 @@
+import { hasLimits } from "#core/deliveries/pull-limits.ts";
 import { formatMillis } from "#core/duration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
+import { describeLimits, type Sharing, sharingOf } from "#core/subscriptions/sharing.ts";
 import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
 import { type Lateness, type LatePlace } from "#postgres/subscriptions/lateness.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
@@ -20,18 +22,40 @@ export function describeCondition({
   lateness,
   vanishedAt,
 }: SubscriptionView): string {
+  const sharing = sharingOf(subscription.destination);
+  const isBehind = condition === "FALLING_BEHIND";
+  // With a limit, the receiver may well be fast enough.
+  const mayWaitForLimit = isBehind && hasLimits(sharing);
+  const mayHang = isBehind
+    ? lateness!.hasHangingHandler
+    : condition === "LATE" && lateness!.places.withConsumer > 0;
   const sentences = [
-    CONDITIONS[condition].detail,
+    !mayWaitForLimit && CONDITIONS[condition].detail,
     condition === "NO_CONSUMER" && `The consumer was last seen at ${formatTime(vanishedAt!)}.`,
     lateness && describeLateness(lateness, subscription.lateAfterMs ?? DEFAULT_LATE_AFTER_MS),
-    condition === "LATE" &&
-      lateness!.places.withConsumer > 0 &&
-      "Look for a handler that hangs, and restart its consumer.",
+    (isBehind || condition === "LATE") && adviseOnLimits(sharing, lateness!),
+    isBehind &&
+      sharing.fairBy !== undefined &&
+      `Groups take turns by ${sharing.fairBy}, so a large group can be late while the others are on time.`,
+    mayHang && "Look for a handler that hangs, and restart its consumer.",
     lateness?.blockedBy && `Delivery ${lateness.blockedBy} holds up the later ones with its key.`,
     lateness?.awaitsRecovery &&
       "A cancellation, undo or catch-up is still running, and can hold deliveries back.",
   ];
   return sentences.filter(Boolean).join(" ");
+}
+
+function adviseOnLimits(sharing: Sharing, { code, reachedLimit }: Lateness): string {
+  if (reachedLimit !== null) {
+    const remedy =
+      reachedLimit === "maxPerSecond" ? "Raise it if you can." : "Raise it, or make the handler faster.";
+    return `Deliveries wait for the limit of ${describeLimits(sharing, [reachedLimit])}, so more consumers would not help. ${remedy}`;
+  }
+  // A limit that sets the pace is not reached at every moment, so this cannot rule one out.
+  const limits = describeLimits(sharing);
+  return code === "FALLING_BEHIND" && limits !== ""
+    ? `The subscription is limited to ${limits}. If the consumers have capacity to spare, allow more. Otherwise they do not keep up.`
+    : "";
 }
 
 function describeLateness({ count, isCapped, places, since }: Lateness, lateAfterMs: number): string {

@@ -16,7 +16,7 @@ export interface Usage {
 }
 
 /** An unused rate is saved up for this long, so that the time between two pulls is not lost. */
-const SAVED_MS = 100;
+export const SAVED_MS = 100;
 
 /** Whether a subscription has any limit. */
 export function hasLimits(limits: PullLimits): boolean {

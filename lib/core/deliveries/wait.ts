@@ -1,4 +1,5 @@
 import { formatChildName } from "../subscriptions/name.ts";
+import { describeLimits, type PullLimit, type Sharing } from "../subscriptions/sharing.ts";
 import { type DeliveryState, type FailureReason } from "./delivery.ts";
 
 // Says why a delivery waits, and what a retry would do. The server sends these sentences, so that the CLI and the console agree.
@@ -42,6 +43,9 @@ export interface Circumstances {
   /** It is a tenant's delivery, and its event's type is no longer public. */
   readonly isPrivate: boolean;
   readonly isSubscriptionDeleted: boolean;
+  readonly sharing: Sharing;
+  /** The limit that its pull subscription or its group has reached. */
+  readonly reachedLimit: PullLimit | null;
 }
 
 /** A delivery in its circumstances. Times are in microseconds since 1970. */
@@ -75,9 +79,20 @@ export function describeWait(delivery: DeliverySituation): string {
     describeObstacle(obstacle),
   );
   if (reasons !== "") return reasons;
-  return isPull
-    ? "It is due, and waits for a consumer to pull it."
-    : "It is due, and is being sent or waits for its turn.";
+  return isPull ? describeWaitForPull(delivery) : "It is due, and is being sent or waits for its turn.";
+}
+
+function describeWaitForPull({ sharing, reachedLimit }: Circumstances): string {
+  if (reachedLimit !== null)
+    return `It is due, and waits for the subscription's limit of ${describeLimits(sharing, [reachedLimit])}.`;
+  // A limit that sets the pace is not reached at every moment, for example between an acknowledgement and the next pull.
+  const limits = describeLimits(sharing);
+  return join(
+    sharing.fairBy === undefined
+      ? "It is due, and waits for a consumer to pull it."
+      : `It is due, and waits for a consumer to pull it in its turn. Groups take turns by ${sharing.fairBy}.`,
+    limits !== "" && `The subscription is limited to ${limits}.`,
+  );
 }
 
 /** Says whether a retry would achieve anything, and what. For a finished delivery that cannot be sent again, it says why. */

@@ -1,8 +1,10 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
+import { hasLimits } from "#core/deliveries/pull-limits.ts";
 import { type Circumstances, type Obstacle } from "#core/deliveries/wait.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
+import { type PullLimit, type Sharing } from "#core/subscriptions/sharing.ts";
 
 import { microsSql } from "../db/encoding/columns.ts";
 import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
@@ -26,6 +28,7 @@ import {
 import { eventHash } from "../schema/keys.ts";
 import { SCHEDULED_UNTIL } from "../subscriptions/backlog.ts";
 import { OBSTACLE } from "../subscriptions/obstacle.ts";
+import { readReachedLimits } from "../subscriptions/reached-limits.ts";
 import { MAX_ATTEMPTS_KEPT } from "./attempt-history.ts";
 import { FIRST_AHEAD } from "./ordering.ts";
 
@@ -229,10 +232,10 @@ async function selectViews(
     .where(condition)
     .orderBy(...order)
     .limit(limit);
-  return rows.map(toView);
+  return toViews(db, rows, signal);
 }
 
-/** What to select for {@link toView}, from deliveries joined with their subscriptions. */
+/** What to select for {@link toViews}, from deliveries joined with their subscriptions. */
 export const VIEW_FIELDS = {
   delivery: deliveries,
   names: {
@@ -246,6 +249,7 @@ export const VIEW_FIELDS = {
     blockedBy: sql.raw(FIRST_AHEAD).mapWith(deliveries.id),
     isPrivate: sql<boolean>`${sql.raw(IS_PRIVATE)}`,
     isSubscriptionDeleted: sql<boolean>`${subscriptions.deletedAt} is not null`,
+    sharing: sql<Sharing>`case when ${subscriptions.destination} ->> 'kind' = 'pull' then ${subscriptions.destination} else '{}' end`,
   },
   scheduledUntil: sql.raw(SCHEDULED_UNTIL).mapWith(deliveries.notBefore),
   deletedAt: subscriptions.deletedAt,
@@ -254,13 +258,29 @@ export const VIEW_FIELDS = {
 interface ViewRow extends Pick<DeliveryView, "scheduledUntil"> {
   readonly delivery: typeof deliveries.$inferSelect;
   readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull">;
-  readonly circumstances: Circumstances;
+  readonly circumstances: Omit<Circumstances, "reachedLimit">;
   readonly deletedAt: bigint | null;
 }
 
+/** Completes rows of {@link VIEW_FIELDS}. Limits are read separately, so that leases are counted once for a subscription. */
+export async function toViews(
+  db: Database,
+  rows: readonly ViewRow[],
+  signal: AbortSignal | undefined,
+): Promise<DeliveryView[]> {
+  const limited = rows
+    .filter(({ delivery, circumstances }) => delivery.dueAt !== null && hasLimits(circumstances.sharing))
+    .map(({ delivery }) => delivery.subscription);
+  const reachedLimitOf = await readReachedLimits(db, limited, signal);
+  return rows.map((row) => toView(row, reachedLimitOf(row.delivery)));
+}
+
 /** Workers cancel a deleted subscription's deliveries in batches. Until then they are shown as they will be. */
-export function toView({ delivery, names, circumstances, scheduledUntil, deletedAt }: ViewRow): DeliveryView {
-  const view = { ...delivery, ...names, ...circumstances, scheduledUntil };
+function toView(
+  { delivery, names, circumstances, scheduledUntil, deletedAt }: ViewRow,
+  reachedLimit: PullLimit | null,
+): DeliveryView {
+  const view = { ...delivery, ...names, ...circumstances, reachedLimit, scheduledUntil };
   if (deletedAt === null || delivery.finishedAt !== null) return view;
   return {
     ...view,

@@ -6,7 +6,7 @@ import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { ITS_SUBSCRIPTION } from "../schema/delivery-lookups.ts";
 import { eventHash } from "../schema/keys.ts";
-import { type DeliveryView, readAttempts, toView, VIEW_FIELDS } from "../deliveries/read.ts";
+import { type DeliveryView, readAttempts, toViews, VIEW_FIELDS } from "../deliveries/read.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { allowedBy, type Restriction } from "../subscriptions/restriction.ts";
 import { MAX_ROWS } from "./facts.ts";
@@ -58,13 +58,13 @@ export async function deliveriesOf(
   const [first] = rows;
   if (first === undefined) return { deliveries: [], unsuccessful, fanOut: undefined, truncated };
 
-  const shown = rows.slice(0, MAX_ROWS);
-  const ids = shown.map(({ delivery }) => delivery.id);
+  const shown = await toViews(db, rows.slice(0, MAX_ROWS), signal);
+  const ids = shown.map(({ id }) => id);
   const attempts = await readAttempts(db, ids, { limit: MAX_ATTEMPTS + 1, signal });
   return {
-    deliveries: shown.map((row) => ({
-      ...toView(row),
-      attempts: attempts.get(row.delivery.id)?.slice(-MAX_ATTEMPTS) ?? [],
+    deliveries: shown.map((view) => ({
+      ...view,
+      attempts: attempts.get(view.id)?.slice(-MAX_ATTEMPTS) ?? [],
     })),
     unsuccessful,
     fanOut: first.fannedOut === 0 ? undefined : { time: first.delivery.storedAt, count: first.fannedOut },

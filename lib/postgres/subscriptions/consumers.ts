@@ -74,7 +74,8 @@ export const HAS_CONSUMER: string = `(exists (select from ${CONSUMERS} and not $
 /** SQL: when a vanished consumer of the row `subscription` was last seen. */
 export const VANISHED_AT: string = `(select max(last_seen_at) from ${CONSUMERS} and has_vanished)`;
 
-const LIVE_LEASES = `${leasesOf("subscription.key")} where due_at > now()`;
+/** SQL: what follows `from` to select the deliveries of the row `subscription` whose leases have not expired. */
+export const LIVE_LEASES: string = `${leasesOf("subscription.key")} where due_at > now()`;
 
 /** SQL: a delivery of the row `subscription` has a lease that has not expired. */
 export const HAS_LIVE_LEASE: string = `exists (select from ${LIVE_LEASES})`;

@@ -1,6 +1,7 @@
 import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
 
 import { IS } from "../schema/delivery-states.ts";
+import { NO_GROUP } from "../schema/keys.ts";
 import { FIRST_OF_KEY, ITS_DELIVERIES, oldestUnfinished } from "./backlog.ts";
 
 // Decides which deliveries are late. A delivery is late if it is still unfinished `late_after` after its clock started,
@@ -47,7 +48,7 @@ const HISTORY = `
 export const HAS_UNEXAMINED: string = `(select count(*) = ${MAX_OLDEST} from oldest)`;
 
 const COLUMNS =
-  "id, subscription, order_key, state, created_at, queued_at, not_before, due_at, leased_at, source";
+  "id, subscription, order_key, group_key, state, created_at, queued_at, not_before, due_at, leased_at, source";
 const firstOf = (condition: string, order: string): string =>
   `(select ${COLUMNS} from ${ITS_DELIVERIES} and ${condition} order by ${order} limit ${MAX_PER_STATE})`;
 
@@ -85,16 +86,21 @@ const newestDelivered = (createdBy: string, limit: number): string => `(
 
 // No index finds the deliveries that finished recently, so the progress of a backlog is told from two signs. Either something
 // has succeeded, and the queue has not reached newer events yet. Or the deliveries just before the oldest one have succeeded, as
-// when one busy key takes longer than the others.
+// when one busy key or group takes longer than the others.
 const QUEUE_REACHED = `(select greatest(created_at, not_before) from ${newestDelivered("now()", 1)})`;
 const IS_OVERTAKEN = `(${QUEUE_REACHED} > greatest(restarted_at, delivery.queued_at)) is true`;
+const OLDEST_CREATED_AT = "(select created_at from oldest limit 1)";
 const OLDEST_ARE_MOVING = `exists (
-  select from ${newestDelivered("(select created_at from oldest limit 1)", MAX_PER_STATE)} where finished_at >= ${LATE_CUTOFF})`;
+  select from ${newestDelivered(OLDEST_CREATED_AT, MAX_PER_STATE)} where finished_at >= ${LATE_CUTOFF})`;
 const MAKES_PROGRESS = `queue.last_success_at >= ${LATE_CUTOFF} and (not ${IS_OVERTAKEN} or ${OLDEST_ARE_MOVING})`;
 
 // The events that came after a restart have to wait for its backlog. They get until `late_after` after its newest delivery.
-const IS_CLEARING_RESTART = `(
-  select finished_at >= ${LATE_CUTOFF} and greatest(queued_at, not_before) <= restarted_at from ${newestDelivered("restarted_at", 1)})`;
+// If groups take turns, the newest can be among the first to finish. The deliveries just before the oldest one then show
+// whether the backlog still moves.
+const clearsRestart = (createdBy: string, limit: number): string => `exists (
+  select from ${newestDelivered(createdBy, limit)} where finished_at >= ${LATE_CUTOFF} and greatest(queued_at, not_before) <= restarted_at)`;
+const IS_CLEARING_RESTART = `(${clearsRestart("restarted_at", 1)}
+  or subscription.destination -> 'fairBy' is not null and ${clearsRestart(`least(restarted_at, ${OLDEST_CREATED_AT})`, MAX_PER_STATE)})`;
 
 const WAS_BUILT_UP = `(${READY_AT} <= restarted_at or delivery.queued_at <@ recovery_periods)`;
 const IS_EXCUSED = `(${WAS_BUILT_UP} and ${MAKES_PROGRESS} or ${IS_CLEARING_RESTART}) and (${HANGS} or ${STILL_FAILS}) is not true`;
@@ -117,7 +123,8 @@ with history as materialized (
 ), late as materialized (
   select found.* from history, lateral (
     select delivery.source, delivery.due_at, ${PLACE} as place, ${CLOCK_START} as clock_start,
-      first.id as first_id, first.state as first_state, first.due_at as first_due_at
+      first.id as first_id, first.state as first_state, first.due_at as first_due_at,
+      coalesce(first.group_key, ${NO_GROUP}) as first_group, ${HANGS} as first_hangs
     from (${EXAMINED}) as delivery, lateral (${FIRST}) as first
     where ${CLOCK_START} < ${LATE_CUTOFF} and (${IS_EXCUSED}) is not true offset 0) as found
 )`;

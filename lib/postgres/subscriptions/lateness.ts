@@ -1,4 +1,5 @@
 import { WEIR_SOURCE } from "#core/own-events.ts";
+import { type PullLimit } from "#core/subscriptions/sharing.ts";
 
 import { microsSql } from "../db/encoding/columns.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
@@ -9,6 +10,7 @@ import {
   MAY_BE_LATE,
   WITH_LATE_DELIVERIES,
 } from "./late-deliveries.ts";
+import { FULL_GROUPS, REACHED_LIMIT } from "./reached-limits.ts";
 
 // Counts a subscription's late deliveries, and names the reason if it is a known one. Every expression here is about a row
 // `subscription`, joined to its `queue`.
@@ -33,6 +35,10 @@ export interface Lateness {
   readonly hasRecentSuccess: boolean;
   /** Whether a running cancellation, undo or catch-up may be holding them back. */
   readonly awaitsRecovery: boolean;
+  /** Whether a consumer has held one of them for all of `late_after`. */
+  readonly hasHangingHandler: boolean;
+  /** The limit of a pull subscription that holds some of them back at this moment. */
+  readonly reachedLimit: PullLimit | null;
 }
 
 const MIN_OWN_EVENTS = 100;
@@ -87,6 +93,10 @@ export function selectLateness(limit: number): string {
       'places', json_build_object(${places.join(", ")}),
       'since', ${microsSql(`min(clock_start) + ${LATE_AFTER}`)}::text,
       'hasRecentSuccess', (queue.last_success_at >= ${LATE_CUTOFF}) is true,
+      'hasHangingHandler', bool_or(first_hangs) is true,
+      'reachedLimit', case
+        when bool_or(first_due_at <= now() and first_group in (${FULL_GROUPS})) then 'maxInFlightPerGroup'
+        when bool_or(first_due_at <= now()) then ${REACHED_LIMIT} end,
       'awaitsRecovery', ${AWAITED_RECOVERY} is not null)
     from (select * from late limit ${limit}) as counted)`);
 }

@@ -1,12 +1,15 @@
 import { beforeEach, expect, test } from "vitest";
 
+import { describeWait } from "#core/deliveries/wait.ts";
+import { type Sharing } from "#core/subscriptions/sharing.ts";
 import { type Destination } from "#core/subscriptions/subscription.ts";
+import { getDelivery } from "#postgres/deliveries/read.ts";
 import { countSubscriptions, getSubscription, readTenantHealth } from "#postgres/subscriptions/read.ts";
 import { updateSubscription } from "#postgres/subscriptions/store.ts";
 
 import { isBrokenChannel } from "../../../server/alerts/watch.ts";
 import { checkSubscriptions, checkTenants } from "../../../server/status/subscriptions.ts";
-import { createQueue, MINUTE, type QueueOptions } from "../deliveries/queue.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "../deliveries/queue.ts";
 import { useDatabase } from "../fixture.ts";
 
 // The cases that the random histories in test/deliveries/lateness/ do not reach.
@@ -28,7 +31,7 @@ function pass(minutes: number) {
   const back = (columns: string) => columns.replaceAll(/\w+/g, `$& = $& - interval '${minutes} min'`);
   return run(`
     update delivery.delivery set ${back("created_at, queued_at, due_at, leased_at, not_before, finished_at")};
-    update delivery.queue set ${back("last_success_at")};
+    update delivery.queue set ${back("last_success_at, resumed_at, next_lease_at")};
     update delivery.failure_summary set ${back("last_error_at")};
     update delivery.recovery set ${back("started_at, updated_at, ended_at")};
     update admin.restore set ${back("released_at")}`);
@@ -152,4 +155,76 @@ test("LATE needs the operator's attention, but neither breaks a channel for aler
   expect(await checkTenants(suite.db, signal)).toHaveLength(1);
   await rename("alerts");
   expect((await findings()).map(isBrokenChannel)).toEqual([true]);
+});
+
+/** A pull subscription with long leases. The subject of each event is the first letter of its id. */
+async function startShared(sharing: Sharing) {
+  const queue = await start({ destination: { ...PULL, leaseMs: 60 * MINUTE, ...sharing } });
+  return {
+    ...queue,
+    async add(...ids: string[]) {
+      for (const id of ids) {
+        const stored = queue.event(id);
+        await queue.persist({ ...stored, event: { ...stored.event, subject: id[0]! } });
+      }
+    },
+    handle: async (count: number) => queue.end(await queue.pull({ count }), "SUCCEEDED"),
+    async waitOf(event: string) {
+      const [{ id }] = (await run(`select id from delivery.delivery where event_id = '${event}'`)).rows;
+      return describeWait(
+        (await getDelivery(suite.db, { id: BigInt(id), subscription: queue.topic, restriction }))!,
+      );
+    },
+  };
+}
+
+test.each([
+  [{ maxInFlight: 1 }, "1 in flight"],
+  [{ maxPerSecond: 1 }, "1 per second"],
+  [{ fairBy: "subject", maxInFlightPerGroup: 1 }, "1 in flight per group"],
+  [{ fairBy: "ext.absent", maxInFlightPerGroup: 1 }, "1 in flight per group"],
+])("with %o, a delivery and the finding blame the limit only while it is reached", async (sharing, limit) => {
+  const queue = await startShared(sharing);
+  await queue.add("a1", "a2", "a3");
+  await pass(16);
+  await queue.handle(1);
+  await pass(1);
+  expect(await queue.waitOf("a3")).toContain("waits for a consumer");
+  expect((await findings())[0]!.detail).toContain(`is limited to ${limit}. If the consumers`);
+
+  await queue.pull();
+  // The rate stays used up, however slowly this test runs.
+  await run("update delivery.queue set next_lease_at = next_lease_at + '1 min'");
+  expect(await queue.waitOf("a3")).toBe(`It is due, and waits for the subscription's limit of ${limit}.`);
+  const [finding] = await findings();
+  expect(finding!.code).toBe("SUBSCRIPTION_FALLING_BEHIND");
+  expect(finding!.detail).toContain(`the limit of ${limit}, so more consumers would not help`);
+  expect(finding!.detail).not.toMatch(/keep up|hangs/);
+});
+
+test("a handler that hangs and fills its group is reported after a resume, while other groups take their turns", async () => {
+  const queue = await startShared({ fairBy: "subject", maxInFlightPerGroup: 1 });
+  await queue.add("a1", "a2");
+  await run("update delivery.queue set resumed_at = now()");
+  await queue.pull();
+  await pass(16);
+  await queue.add("b1", "b2");
+  await queue.handle(1);
+  expect(await queue.waitOf("b2")).toContain("in its turn. Groups take turns by subject.");
+  expect((await findings())[0]!.detail).toMatch(
+    /^2 deliveries .*limit of 1 in flight per group.*a handler that hangs/,
+  );
+});
+
+test("with turns, a pause's backlog and the events behind it are late only once it stops moving", async () => {
+  const queue = await startShared({ fairBy: "subject" });
+  await queue.add("a1", "a2", "a3", "b1");
+  await run("update delivery.queue set resumed_at = now()");
+  await queue.add("a4", "c1");
+  await queue.handle(3);
+  await pass(16);
+  await queue.handle(1);
+  expect(await findings()).toEqual([]);
+  await pass(16);
+  expect((await queue.view()).lateness).toMatchObject({ count: 2 });
 });
