@@ -1,5 +1,6 @@
 import { CLIENT_EXAMPLES } from "./client-examples.ts";
 import { type Example, notRun, runBy } from "./example.ts";
+import { PULL_EXAMPLES } from "./pull-examples.ts";
 
 const SETTINGS = "set -a; . .weir/env; set +a";
 const STRIPE_SECRET = "export STRIPE_WEBHOOK_SECRET=whsec_only_for_this_guide";
@@ -189,17 +190,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     "weir import svix",
   ),
   "docs/guides/deliveries.md": [{ has: "--failing", prints: /No deliveries|DELIVERY/ }],
-  "docs/guides/pulling.md": [
-    {
-      has: "deliveries pull",
-      after: "weir subscriptions delete parcels --yes",
-      prints: /"type":"com\.acme\.parcel\.packed"/,
-    },
-  ],
-  "docs/guides/delivering-later.md": [
-    { has: "--delay", after: "weir subscriptions delete reminders --yes", prints: /^Delay +1d$/m },
-    ...notRun("It needs the reader's orders, and a day.", "PostponeDelivery"),
-  ],
+  ...PULL_EXAMPLES,
   "docs/guides/recovery.md": [
     { has: "order-history", after: "weir subscriptions delete order-history --yes", prints: /^Catch-up /m },
     { has: "--mode missing", prints: /--yes/ },
