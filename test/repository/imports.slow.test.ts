@@ -3,6 +3,7 @@ import {
   copyFileSync,
   cpSync,
   existsSync,
+  globSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -11,9 +12,12 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { LAYERS } from "../../dev/layers.ts";
+import lintConfig from "../../oxlint.config.ts";
 
 // Verifies which folders may import which folders and libraries. A temporary tree with the repository's configuration
 // has a file for every pair, and the compiler and the linter must reject exactly the forbidden ones.
@@ -33,6 +37,8 @@ const FOLDERS = [
   "cli",
   "server",
   "workers",
+  "serve",
+  "frontend",
   "dev",
   "test",
 ] as const;
@@ -50,9 +56,11 @@ const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
   destinations: ["core", "runtime", "sdk"],
   "json-schema": ["core"],
   sdk: ["core"],
-  cli: ["sdk", "json-schema", "postgres-client"],
+  frontend: ["core", "sdk"],
+  cli: ["sdk", "frontend", "json-schema", "postgres-client"],
   server: ["core", "runtime", "event-log", "postgres", "event-store", "destinations", "json-schema", "sdk"],
   workers: ["core", "runtime", "event-log", "postgres", "postgres-client", "event-store", "destinations"],
+  serve: ["core", "runtime", "event-log", "postgres", "event-store", "destinations", "server", "workers"],
   dev: ["core", "runtime"],
   test: [
     "postgres-client",
@@ -64,9 +72,11 @@ const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
     "destinations",
     "json-schema",
     "sdk",
+    "frontend",
     "cli",
     "server",
     "workers",
+    "serve",
     "dev",
   ],
 };
@@ -82,6 +92,7 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
     "event-log",
     "postgres",
     "event-store",
+    "serve",
     "server",
     "workers",
     "dev",
@@ -94,14 +105,15 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
     "event-log",
     "postgres",
     "event-store",
+    "serve",
     "server",
     "workers",
     "dev",
   ],
   fs: [],
-  kafkajs: ["event-log"],
-  "@platformatic/kafka": ["event-log"],
-  pg: ["postgres-client", "postgres", "event-store", "cli"],
+  kafkajs: [],
+  "@platformatic/kafka": [],
+  pg: ["postgres-client", "postgres", "cli"],
   "@opensearch-project/opensearch": [],
   undici: [],
   "ipaddr.js": ["destinations"],
@@ -114,17 +126,18 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   "pino-pretty": ["runtime"],
   "@opentelemetry/sdk-metrics": ["runtime"],
   "@opentelemetry/api": ["runtime", "server", "sdk"],
-  "@connectrpc/connect": ["sdk", "server"],
+  "@connectrpc/connect": ["sdk", "frontend", "server"],
   // Private to Connect. The server's version is pinned, but the SDK gets the application's.
   "@connectrpc/connect/protocol": ["server"],
   "@connectrpc/connect/protocol-connect": ["server"],
   "@connectrpc/connect-web": ["sdk"],
   "@connectrpc/connect-node": ["server"],
-  "@bufbuild/protobuf": ["sdk", "server", "destinations", "json-schema", "cli", "dev"],
-  "@bufbuild/protobuf/wkt": ["sdk", "server", "destinations", "json-schema", "cli", "dev"],
+  "@bufbuild/protobuf": ["sdk", "frontend", "server", "destinations", "json-schema", "cli", "dev"],
+  "@bufbuild/protobuf/wkt": ["sdk", "frontend", "server", "destinations", "json-schema", "cli", "dev"],
   jose: ["server", "dev"],
   cors: ["server"],
   ajv: ["json-schema"],
+  vitest: [],
   yaml: ["cli"],
 };
 
@@ -148,18 +161,15 @@ beforeAll(() => {
   // The compiler's cache is in node_modules, so the tree needs its own.
   mkdirSync(join(tree, "node_modules"));
   symlinkSync(join(root, "node_modules/@types"), join(tree, "node_modules/@types"));
-  const lint = JSON.parse(readFileSync(join(root, ".oxlintrc.json"), "utf8")) as {
-    options: { typeAware: boolean };
-  };
-  lint.options.typeAware = false;
-  write(".oxlintrc.json", JSON.stringify(lint));
+  write(
+    ".oxlintrc.json",
+    JSON.stringify({ ...lintConfig, options: { ...lintConfig.options, typeAware: false } }),
+  );
   for (const folder of FOLDERS.map(pathOf)) {
     mkdirSync(join(tree, folder), { recursive: true });
     cpSync(join(root, folder, "tsconfig.json"), join(tree, folder, "tsconfig.json"));
     write(`${folder}/x.ts`, "export const x = 1;\n");
   }
-  write("lib/frontend/x.ts", "export const x = 1;\n");
-  cpSync(join(root, "lib/frontend/tsconfig.json"), join(tree, "lib/frontend/tsconfig.json"));
   write("sdk/gen/x.ts", "export const x = 1;\n");
 });
 afterAll(() => rmSync(tree, { recursive: true, force: true }));
@@ -208,9 +218,16 @@ const isByName = ({ specifier }: (typeof PAIRS)[number]): boolean => specifier.s
 const fileOf = (pair: (typeof PAIRS)[number]): string =>
   `${pathOf(pair.from)}/to-${pair.to}-by-${isByName(pair) ? "name" : "path"}.ts`;
 
-/** Our convention: import by name, except in tests and in packages, which have their own package.json. */
+/** Our convention: import by name if there is one, except in tests and in packages, which have their own package.json. */
 const followsConvention = (pair: (typeof PAIRS)[number]): boolean =>
-  pair.from === "test" || isByName(pair) !== PACKAGES.includes(pair.from);
+  pair.from === "test" ||
+  specifiers(pair.from, pair.to).length === 1 ||
+  isByName(pair) !== PACKAGES.includes(pair.from);
+
+it("every folder of the product is a layer", () => {
+  const folders = globSync("{,lib/}*/tsconfig.json", { cwd: root }).map(dirname);
+  expect(folders.filter((folder) => !(folder in LAYERS)).toSorted()).toEqual(["bench", "examples", "test"]);
+});
 
 describe("between folders", () => {
   let compiled: readonly string[];
@@ -305,6 +322,10 @@ describe("globals and other restrictions", () => {
     "workers/imports-kafka.ts": 'export * from "#event-log/kafka/admin/topics.ts";\n',
     "server/imports-postgres-log.ts": 'export * from "#event-log/postgres/index.ts";\n',
     "workers/imports-postgres-log.ts": 'export * from "#event-log/postgres/index.ts";\n',
+    "lib/event-log/postgres/imports-client.ts": 'export * from "kafkajs";\n',
+    "lib/event-log/kafka/admin/imports-client.ts": 'export * from "kafkajs";\n',
+    "serve/imports-kafka.ts": 'export * from "#event-log/kafka/client.ts";\n',
+    "server/a/b/c/d/imports-workers.ts": 'export { x } from "../../../../../workers/x.ts";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
   let errors: readonly string[];
@@ -332,6 +353,9 @@ describe("globals and other restrictions", () => {
     ["workers/imports-kafka.ts", "no-restricted-imports"],
     ["server/imports-postgres-log.ts", "no-restricted-imports"],
     ["workers/imports-postgres-log.ts", "no-restricted-imports"],
+    ["lib/event-log/postgres/imports-client.ts", "no-restricted-imports"],
+    ["serve/imports-kafka.ts", "no-restricted-imports"],
+    ["server/a/b/c/d/imports-workers.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
   ])("%s is rejected with %s", (file, rule) => {
     expect(errors).toContain(`${file} ${rule}`);
@@ -345,7 +369,8 @@ describe("globals and other restrictions", () => {
     expect(errors.filter((error) => error.startsWith("console/src/imports-filter.ts "))).toEqual([]);
   });
 
-  it("the OpenSearch store may import its client", () => {
+  it("the OpenSearch store and the Kafka log may import their clients", () => {
+    expect(errors).not.toContain("lib/event-log/kafka/admin/imports-client.ts no-restricted-imports");
     expect(errors).not.toContain("lib/event-store/opensearch/imports-client.ts no-restricted-imports");
   });
 
