@@ -1,4 +1,4 @@
-// How the CLI and the console both read durations. These are not exports of the package.
+// How the CLI and the console both read durations.
 
 export { DURATION_UNITS, formatMillis, parseDuration } from "#core/duration.ts";
 

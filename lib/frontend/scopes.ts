@@ -7,7 +7,7 @@ import {
   splitScope,
 } from "#core/scope-claims.ts";
 
-// What the CLI and the console both say about scopes. These are not exports of the package.
+// What the CLI and the console both say about scopes.
 
 export { SCOPES, splitScope };
 

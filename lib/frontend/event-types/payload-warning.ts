@@ -12,8 +12,6 @@ import { attributeOf, dataOf } from "#sdk/cloudevents/cloud-event.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type SearchService } from "#gen/weir/v1/search_pb.ts";
 
-// For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
-
 /**
  * Returns a warning if the newest events that a subscription's filter could match have its paths with another JSON type or
  * spelling. Rejects if the events cannot be read.

@@ -4,8 +4,6 @@ import { createGlob } from "#core/filter/strings.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type WeirEventTypeClient } from "#sdk/event-types.ts";
 
-// For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
-
 /** A type that a filter names, in full or with wildcards. */
 export interface NamedType {
   /** As a filter spells it, in quotes. */

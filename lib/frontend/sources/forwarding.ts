@@ -10,8 +10,6 @@ import { type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
-// For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
-
 /** The parts of a CreateSubscriptionRequest with which a handler gets a source's events as its provider sends them. */
 export interface Forwarding {
   /** The subscription's signing secret, or "" for a random one. */

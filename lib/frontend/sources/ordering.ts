@@ -6,8 +6,6 @@ import { SOURCE_PREFIX, sourceIdIn, sourceName } from "#core/sources/name.ts";
 import { type WeirAdminClient } from "#sdk/admin.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 
-// For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
-
 /**
  * Returns a warning for each source that an ordered subscription's filter names, and whose events it cannot order. A source
  * that cannot be read is skipped, because the subscription needs neither it nor the scope sources.read.
