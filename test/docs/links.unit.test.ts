@@ -63,7 +63,7 @@ test("every page that a file cites by its path exists, with the cited section", 
   expect(citations.filter(({ target }) => !resolves(target))).toEqual([]);
 });
 
-test("what earlier releases cite still leads somewhere, and no page links to those forwarding pages", () => {
+test("what earlier releases cite still leads somewhere, and no page links to the runbook's old address", () => {
   expect(RELEASED_LINKS.filter((target) => !resolves(target))).toEqual([]);
   expect(PAGES.flatMap(linksOf).filter((target) => /^docs\/[a-z-]+\.md/.test(target))).toEqual([]);
 });
