@@ -249,7 +249,9 @@ test("pending migrations are reported for an empty database, and none for a migr
 });
 
 test("Weir's migration files have unique numbers", () => {
-  const names = readdirSync(join(import.meta.dirname, "../../../migrations"));
+  const names = readdirSync(join(import.meta.dirname, "../../../migrations")).filter(
+    (name) => name !== "README.md",
+  );
   const numbers = names.map((name) => /^(\d{4})_\w+\.sql$/.exec(name)?.[1]);
   expect(new Set(numbers).size).toBe(names.length);
   expect(numbers).not.toContain(undefined);

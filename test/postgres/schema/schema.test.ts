@@ -14,7 +14,7 @@ test("the schema matches the reviewed snapshot", async () => {
   ).toMatchFileSnapshot(fileURLToPath(new URL("../../../lib/postgres/schema/snapshot.txt", import.meta.url)));
 });
 
-test("the snapshot shows objects of every kind", async () => {
+test("the snapshot shows objects of every kind, and their comments", async () => {
   let before = await renderSchema(suite.db);
   const changes = [
     "create view events.seen as select 1 as one",
@@ -24,6 +24,11 @@ test("the snapshot shows objects of every kind", async () => {
     "alter table events.event alter column data set storage external",
     "create trigger noticed before update on events.event for each row execute function suppress_redundant_updates_trigger()",
     "create index another on consumer.checkpoint (owner)",
+    "comment on table consumer.checkpoint is 'New.'",
+    "comment on column consumer.checkpoint.owner is 'New.'",
+    "comment on index consumer.another is 'New.'",
+    "comment on view events.seen is 'New.'",
+    "comment on function events.one is 'New.'",
   ];
   const unseen: string[] = [];
   for (const change of changes) {
