@@ -15,10 +15,23 @@ const fontLicenses: Plugin = {
   },
 };
 
+/** For `npm start -- --watch`: gives each build an id, and adds the script that reloads a page when the id changes. */
+const reloadOnRebuild: Plugin = {
+  name: "reload-on-rebuild",
+  apply: (_, { mode }) => mode === "watch",
+  transformIndexHtml: {
+    order: "pre",
+    handler: () => [
+      { tag: "meta", attrs: { name: "watch-build", content: String(Date.now()) }, injectTo: "head" },
+      { tag: "script", attrs: { type: "module", src: "./src/shell/reload.ts" }, injectTo: "head" },
+    ],
+  },
+};
+
 export default defineConfig({
   // Relative URLs let the console work under any path prefix.
   base: "./",
-  plugins: [fontLicenses],
+  plugins: [fontLicenses, reloadOnRebuild],
   build: {
     target: "es2024",
     cssTarget: ["chrome123", "firefox128", "safari17.5"],

@@ -22,6 +22,7 @@ import { freePort } from "./process/ports.ts";
 import { createProgress } from "./launcher/progress.ts";
 import { onShutdownRequest } from "./launcher/signals.ts";
 import { createSupervisor, Stopped } from "./launcher/supervisor.ts";
+import { watchSources } from "./launcher/watch.ts";
 import { ALL_SCOPES, devSecret, signDevToken } from "./token.ts";
 
 const TOKEN_LIFE_MS = 24 * 3_600_000;
@@ -37,11 +38,14 @@ await launch().catch(report);
 /** Starts Weir, and stops it when requested or when one of its processes fails. */
 async function launch(): Promise<void> {
   const args = process.argv.slice(2).filter((arg) => arg !== "--relayed");
-  const known = ["--demo", "--no-kafka", "--move-log", "--opensearch"];
+  const known = ["--demo", "--watch", "--no-kafka", "--move-log", "--opensearch"];
   if (args.includes("--opensearch")) known.push("--move");
   if (args.some((arg) => !known.includes(arg)))
-    throw new Error("Usage: npm start -- [--demo] [--no-kafka | --move-log] [--opensearch [--move]]");
+    throw new Error(
+      "Usage: npm start -- [--demo] [--watch] [--no-kafka | --move-log] [--opensearch [--move]]",
+    );
   const isDemo = args.includes("--demo");
+  const watches = args.includes("--watch");
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
   const secretKey = Buffer.from(readOrCreateSecret(join(dataFolder, "secret-key")), "hex").toString("base64");
@@ -82,7 +86,7 @@ async function launch(): Promise<void> {
     const openSearch = runsOpenSearch ? findOpenSearchJava() : undefined;
     const journal = createJournal(journalFile);
     try {
-      const { env, problems } = await progress.step(
+      const { env, problems, startAgain } = await progress.step(
         () =>
           startPlatform({
             dataFolder,
@@ -90,6 +94,7 @@ async function launch(): Promise<void> {
             eventLog,
             openSearch,
             movesEvents: args.includes("--move"),
+            reloadsConsole: watches,
             external,
             env: { ...variables, WEIR_PORT: String(port), WEIR_WORKERS_PORT: String(workersPort) },
             url,
@@ -105,8 +110,11 @@ async function launch(): Promise<void> {
       const token = await signDevToken(secret, { scopes: ALL_SCOPES, subject: "dev", ttlMs: TOKEN_LIFE_MS });
       const logs = join(dataFolder, "log");
       writeEnvFile(envFile, { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl }, overridden);
-      if (isDemo)
-        await startDemo({ dataFolder, journal, supervisor }, { ...env, WEIR_URL: url, WEIR_TOKEN: token });
+      const startAnyDemo = async (): Promise<void> => {
+        if (isDemo)
+          await startDemo({ dataFolder, journal, supervisor }, { ...env, WEIR_URL: url, WEIR_TOKEN: token });
+      };
+      await startAnyDemo();
       const facts: PanelFacts = {
         command: pasteableCommand(),
         isDemo,
@@ -126,6 +134,16 @@ async function launch(): Promise<void> {
         process.env["NODE_ENV"] === "production" &&
         (hasExternalDatabase || Boolean(process.env["DATABASE_URL"]));
       write(isProduction ? productionPanel(facts, hasExternalDatabase) : panel(facts));
+      if (watches)
+        await watchSources({
+          supervisor,
+          progress,
+          journal,
+          async startWeir() {
+            for (const problem of await startAgain()) progress.say(problem);
+            await startAnyDemo();
+          },
+        });
       if (!supervisor.signal.aborted) await once(supervisor.signal, "abort");
       supervisor.signal.throwIfAborted();
     } catch (error) {

@@ -1,30 +1,42 @@
-import { mkdirSync, readdirSync, statSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { runTool, type ToolOptions } from "../process/tool.ts";
 import { root } from "./data-folder.ts";
 import { acquireLock } from "./lock.ts";
+import { modifiedTimes } from "./sources.ts";
 
-const SOURCE_FOLDERS = ["console/src", "sdk", "lib/core", "lib/frontend"];
-const SOURCE_FILES = [
+/** The files and folders that the console and the portal are built from. */
+export const CONSOLE_SOURCES: readonly string[] = [
+  "console/src",
+  "sdk",
+  "lib/core",
+  "lib/frontend",
   "console/index.html",
   "console/portal.html",
   "console/vite.config.ts",
   "package-lock.json",
 ];
+const PAGE = "console/dist/index.html";
 const LOCK_WAIT_MS = 120_000;
 
+interface BuildOptions extends Pick<ToolOptions, "journal" | "signal"> {
+  /** Builds in any case, and makes the pages reload themselves after the next such build. */
+  readonly reloads?: boolean;
+}
+
 /** Builds console/dist unless it is newer than its sources. Several processes may call it at once. */
-export async function buildConsole(options: Pick<ToolOptions, "journal" | "signal"> = {}): Promise<void> {
+export async function buildConsole({ reloads = false, ...options }: BuildOptions = {}): Promise<void> {
   const cache = join(root, "node_modules/.cache");
   mkdirSync(cache, { recursive: true });
   const deadline = Date.now() + LOCK_WAIT_MS;
-  while (isStale()) {
+  const mode = `--mode=${reloads ? "watch" : "production"}`;
+  while (reloads || isStale()) {
     const lock = acquireLock(join(cache, "console-build.lock"), "");
     if ("release" in lock) {
       try {
-        await runTool(process.execPath, ["node_modules/vite/bin/vite.js", "build", "console"], {
+        await runTool(process.execPath, ["node_modules/vite/bin/vite.js", "build", "console", mode], {
           ...options,
           failure: "The console and the portal could not be built",
           cwd: root,
@@ -42,13 +54,8 @@ export async function buildConsole(options: Pick<ToolOptions, "journal" | "signa
 }
 
 function isStale(): boolean {
-  const modified = (path: string): number =>
-    statSync(join(root, path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  const built = modified("console/dist/index.html");
-  const sources = SOURCE_FOLDERS.flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
-      .filter((file) => /\.(tsx?|css|svg)$/.test(file) && !/^(dist|node_modules)\b/.test(file))
-      .map((file) => join(folder, file)),
-  );
-  return [...SOURCE_FILES, ...sources].some((file) => modified(file) >= built);
+  const built = modifiedTimes([PAGE]).get(PAGE);
+  if (built === undefined || readFileSync(join(root, PAGE), "utf8").includes('name="watch-build"'))
+    return true;
+  return [...modifiedTimes(CONSOLE_SOURCES).values()].some((modified) => modified >= built);
 }

@@ -43,6 +43,8 @@ export interface PlatformOptions {
   readonly openSearch: OpenSearchJava | undefined;
   /** Whether to move the events from PostgreSQL to OpenSearch first. */
   readonly movesEvents: boolean;
+  /** Whether the console's pages reload themselves after a rebuild. */
+  readonly reloadsConsole: boolean;
   /** The services that the operator provides. */
   readonly external: readonly ExternalService[];
   /** The environment for the server and workers, without the addresses of the services started here. */
@@ -84,6 +86,8 @@ export interface Platform {
   readonly env: NodeJS.ProcessEnv;
   /** The problems that worker roles report. Everything else still works. */
   readonly problems: readonly string[];
+  /** Starts the server and workers again after they have stopped, and returns the problems that roles then report. */
+  readonly startAgain: () => Promise<readonly string[]>;
 }
 
 /**
@@ -142,7 +146,12 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
   // The same build has the portal, which is served even if the console is off.
   if (IS_CLONE)
     await progress.step(
-      () => buildConsole({ journal: options.journal, signal: supervisor.signal }),
+      () =>
+        buildConsole({
+          journal: options.journal,
+          signal: supervisor.signal,
+          reloads: options.reloadsConsole,
+        }),
       () => "console ready",
     );
 
@@ -170,7 +179,15 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     () => "database migrated, topics ready",
   );
   if (options.env["WEIR_OUTBOXES"]) progress.say("WEIR_OUTBOXES is set, so it replaces the local outbox");
-  const { url } = options;
+  const start = (): Promise<readonly string[]> => startServerAndWorkers(options, env);
+  return { env, problems: await start(), startAgain: start };
+}
+
+async function startServerAndWorkers(
+  options: PlatformOptions,
+  env: NodeJS.ProcessEnv,
+): Promise<readonly string[]> {
+  const { supervisor, progress, url } = options;
   let problems: readonly string[] = [];
   let servingSince: number | undefined;
   await supervisor.start(
@@ -185,7 +202,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
         () => (problems.length === 0 ? "workers ready" : "workers started with problems: see below"),
       ),
   );
-  return { env, problems };
+  return problems;
 
   async function haveRolesStarted(): Promise<boolean> {
     const status = await workersStatus(options.workersUrl);

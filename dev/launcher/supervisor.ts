@@ -11,6 +11,10 @@ export interface Supervisor {
   readonly start: (...starts: readonly ((signal: AbortSignal) => Promise<Child>)[]) => Promise<void>;
   /** Stops the processes in reverse order, printing a line for each. */
   readonly stop: () => Promise<void>;
+  /** Stops the processes with these names in the same way, and leaves the others running. */
+  readonly stopOnly: (names: readonly string[]) => Promise<void>;
+  /** From now on, if a process with one of these names exits unexpectedly, only reports it. */
+  readonly tolerate: (names: readonly string[], report: (error: Error) => void) => void;
   /** Kills all processes immediately. */
   readonly kill: () => void;
 }
@@ -19,10 +23,28 @@ export interface Supervisor {
 export function createSupervisor(progress: Progress): Supervisor {
   const ending = new AbortController();
   const children: Child[] = [];
+  const stopping = new WeakSet<Child>();
+  const reporters = new Map<string, (error: Error) => void>();
 
   const adopt = (child: Child): void => {
     children.push(child);
-    void child.exited.then(() => ending.abort(new Error(describeExit(child))));
+    void child.exited.then(() => {
+      children.splice(children.indexOf(child), 1);
+      if (stopping.has(child)) return;
+      const report = reporters.get(child.name) ?? ((error) => ending.abort(error));
+      report(new Error(describeExit(child)));
+    });
+  };
+
+  const stopAll = async (chosen: readonly Child[]): Promise<void> => {
+    for (const child of chosen.toReversed()) {
+      stopping.add(child);
+      if (child.exit() === undefined)
+        await progress.step(
+          () => child.stop(),
+          () => `${child.name} stopped${child.stopRemark === undefined ? "" : ` (${child.stopRemark})`}`,
+        );
+    }
   };
 
   return {
@@ -44,13 +66,11 @@ export function createSupervisor(progress: Progress): Supervisor {
     },
     async stop() {
       ending.abort(new Stopped());
-      for (const child of children.toReversed()) {
-        if (child.exit() === undefined)
-          await progress.step(
-            () => child.stop(),
-            () => `${child.name} stopped${child.stopRemark === undefined ? "" : ` (${child.stopRemark})`}`,
-          );
-      }
+      await stopAll(children);
+    },
+    stopOnly: (names) => stopAll(children.filter(({ name }) => names.includes(name))),
+    tolerate(names, report) {
+      for (const name of names) reporters.set(name, report);
     },
     kill() {
       for (const child of children) child.kill();

@@ -20,6 +20,8 @@ export interface Launcher {
   /** Resolves with the output once the panel is printed. Rejects if the launcher exits first. */
   readonly running: Promise<string>;
   readonly ended: Promise<Ended>;
+  /** Its standard output so far. */
+  readonly printed: () => string;
   readonly kill: (signal: NodeJS.Signals) => void;
   /** Closes its standard output, as `head` would. */
   readonly closeOutput: () => void;
@@ -30,8 +32,9 @@ export function startLauncher(
   dataFolder: string,
   settings: Readonly<Record<string, string>>,
   args: readonly string[] = [],
+  clone: string = root,
 ): Launcher {
-  const child = spawn(process.execPath, [join(root, "dev", "start.ts"), ...args], {
+  const child = spawn(process.execPath, [join(clone, "dev", "start.ts"), ...args], {
     env: { ...environment(), WEIR_DEV_DATA_DIR: dataFolder, ...settings },
     stdio: ["ignore", "pipe", "pipe"],
   });
@@ -57,6 +60,7 @@ export function startLauncher(
     pid: child.pid ?? 0,
     running,
     ended,
+    printed,
     kill: (signal) => child.kill(signal),
     closeOutput: () => void stdout.destroy(),
   };
