@@ -63,6 +63,8 @@ const alone = { ...isolated, maxWorkers: 1, sequence: { groupOrder: 1 } };
 const config: ViteUserConfig = defineConfig({
   test: {
     globalSetup: "./test/support/services.ts",
+    // For --watch. Vitest cannot see which sources a test loads, or which ones run in the processes that it starts.
+    forceRerunTriggers: [`${import.meta.dirname}/{${folders},serve,test}/**/*.{ts,tsx,mjs}`],
     sequence: { sequencer: UnitTestsLast },
     reporters: ["default", ["./test/support/totals.ts", { noKafka }]],
     coverage: { provider: "v8", include: [`${folders}/**/*.ts`], exclude: ["sdk/gen/**", "sdk/dist/**"] },

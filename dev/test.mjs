@@ -18,4 +18,5 @@ if (!args.some((arg) => arg.startsWith("--project"))) {
   args.push(...tiers.map((tier) => `--project=${tier}`));
   if (!hasFilter) args.push("--tagsFilter=!slow");
 }
-process.exitCode = await run(node, [join(root, "node_modules", "vitest", "vitest.mjs"), "run", ...args]);
+const mode = args.includes("--watch") ? "watch" : "run";
+process.exitCode = await run(node, [join(root, "node_modules", "vitest", "vitest.mjs"), mode, ...args]);

@@ -102,6 +102,8 @@ export default async function setup({
     await stop();
     throw error;
   }
+  // With --watch, a syntax error must fail the tests, but not end vitest.
+  vitest.onTestsRerun(() => bundle(join(folder, "bundle")).catch((error) => vitest.logger.error(error)));
   return stop;
 }
 
@@ -129,6 +131,7 @@ async function localPostgres(folder: string): Promise<Service> {
 }
 
 async function bundle(folder: string): Promise<undefined> {
+  rmSync(folder, { recursive: true, force: true });
   await bundleProcesses(folder);
   process.env["WEIR_TEST_BUNDLE"] = folder;
 }
