@@ -1,9 +1,11 @@
-import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
+import pg from "pg";
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
 
-import { claimEntries } from "#postgres/outbox/claims.ts";
+import { type ClaimedEntry, markPublished } from "#postgres/outbox/claims.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { peekOutbox } from "#postgres/outbox/status.ts";
 
+import { withClaim } from "../../workers/outbox/pass.ts";
 import { type ClaimPositions, createClaimPositions } from "../../workers/outbox/positions.ts";
 import { type Application, begin, createApplication, record } from "./application.ts";
 import { openDatabase } from "./relays.ts";
@@ -24,21 +26,40 @@ beforeEach(async () => {
   await shop.takeEntries();
   clock = 0;
   // Each reading takes a second, so the positions advance with every claim, and a full pass is due after 20 s or more.
-  positions = createClaimPositions(() => (clock += 1_000));
+  positions = createClaimPositions(
+    () => (clock += 1_000),
+    () => 20_000,
+  );
 });
 
-/** Claims and removes entries as a relay would, and returns their ids. */
-function drain(): Promise<unknown[]> {
-  return db.transaction(async (tx) => {
-    const from = await positions.next(tx);
-    const entries =
-      from === undefined ? [] : await claimEntries(tx, { firstBucket: 0, limit: 200, positions: from });
-    await tx.query({
+/** Claims and removes entries as a relay would. */
+async function take(from: OutboxDatabase = db): Promise<readonly ClaimedEntry[]> {
+  const { value } = await withClaim(from, { firstBucket: 0, limit: 200, positions }, async (tx, entries) => {
+    tx.defer({
       text: "delete from weir.outbox where ctid = any ($1)",
       values: [entries.map(({ rowId }) => rowId)],
     });
-    return entries.map(({ event }) => event?.id);
+    return entries;
   });
+  return value;
+}
+
+const drain = async (from?: OutboxDatabase): Promise<unknown[]> =>
+  (await take(from)).map(({ event }) => event?.id);
+
+/** The outbox, on which `action` happens just before the statement with this name. */
+function interrupted(name: string, action: () => Promise<unknown>): OutboxDatabase {
+  return {
+    ...db,
+    pipelinedTransaction(first, work) {
+      const at = first.findIndex((statement) => statement.name === name);
+      expect(at).toBeGreaterThan(0);
+      return db.pipelinedTransaction(first.slice(0, at), async (tx, results) => {
+        await action();
+        return work(tx, [...results, ...(await tx.pipeline(first.slice(at)))]);
+      });
+    },
+  };
 }
 
 async function relay(id: string): Promise<void> {
@@ -70,25 +91,87 @@ it("passes old numbers beside a reader's snapshot, and finds a requeued entry in
 });
 
 it("moves on even if each entry is committed only after the highest numbers were read", async () => {
-  async function relayLate(id: string): Promise<{ seq: bigint; from: readonly bigint[] }> {
-    return db.transaction(async (tx) => {
-      let isFirst = true;
-      const query = async (statement: Parameters<typeof tx.query>[0]): Promise<unknown> => {
-        const result = await tx.query(statement);
-        if (isFirst) await record(shop.app, { id });
-        isFirst = false;
-        return result;
-      };
-      const from = (await positions.next({ ...tx, query } as typeof tx))!;
-      const [entry] = await claimEntries(tx, { firstBucket: 0, limit: 1, positions: from });
-      await tx.query({ text: "delete from weir.outbox where ctid = $1", values: [entry!.rowId] });
-      return { seq: BigInt(entry!.seq), from };
+  const relayLate = (id: string) => take(interrupted("outbox.writers", () => record(shop.app, { id })));
+  const [entry] = await relayLate("a");
+  await relayLate("b");
+  expect(new Set(positions.current)).toEqual(new Set([BigInt(entry!.seq) + 1n]));
+});
+
+it("claims a requeued entry before a newer one of its key in a full pass", async () => {
+  await relay("a");
+  await relay("b");
+  await record(shop.app, { id: "requeued" });
+  await shop.owner.query("update weir.outbox set seq = 1");
+  await record(shop.app, { id: "newer" });
+  clock += positions.fullPassInMs;
+  expect(await drain()).toEqual(["requeued", "newer"]);
+});
+
+it("does not overtake an entry that is committed between the scan and the claim", async () => {
+  await relay("a");
+  using slow = await begin(shop.app);
+  await record(slow, { id: "first" });
+  await record(shop.app, { id: "second" });
+  expect(await drain(interrupted("outbox.claim", () => slow.query("commit")))).toEqual(["first", "second"]);
+});
+
+it("knows the age of an entry, also of one that is committed while the claim runs", async () => {
+  const recordOld = (minutes: number): string => `select weir.record_event('t', '/shop');
+    update weir.outbox set recorded_at = now() - interval '${minutes} min' where seq = lastval();`;
+  const takeAges = async () =>
+    (await take()).map(({ recordTime }) => Math.round((Date.now() - recordTime) / 60_000));
+  await shop.owner.query(recordOld(30));
+  expect(await takeAges()).toEqual([30]);
+
+  // The policy makes the claim wait at its first entry, when its statement already has a snapshot.
+  await shop.owner.query(`${recordOld(20)} alter table weir.outbox enable row level security;
+    create policy waits on weir.outbox using (pg_advisory_xact_lock_shared(1) is not null)`);
+  onTestFinished(
+    async () => void (await shop.owner.query("alter table weir.outbox disable row level security")),
+  );
+  using slow = await begin(shop.owner);
+  await slow.query(`${recordOld(10)} select pg_advisory_xact_lock(1)`);
+  // No scan is due, so the claim is the first to read the table.
+  clock = -60_000;
+  const ages = takeAges();
+  const waiting =
+    "select from pg_stat_activity where datname = current_database() and wait_event = 'advisory'";
+  await expect.poll(async () => (await shop.superuser.query(waiting)).rowCount).toBe(1);
+  await slow.query("commit");
+  expect(await ages).toEqual([20, 10]);
+});
+
+it("asks for another pass only if entries are left, or were committed during this one", async () => {
+  async function hasMoreAfter(limit: number, during?: () => Promise<unknown>): Promise<boolean> {
+    const { hasMore } = await withClaim(db, { firstBucket: 0, limit, positions }, async (tx, entries) => {
+      await during?.();
+      markPublished(
+        tx,
+        entries.map((entry) => ({ entry, position: { topic: "t", partition: 0, offset: 0n } })),
+      );
     });
+    return hasMore;
   }
 
-  const { seq } = await relayLate("a");
-  const { from } = await relayLate("b");
-  expect(new Set(from)).toEqual(new Set([seq + 1n]));
+  for (const id of ["a", "b"]) await record(shop.app, { id });
+  expect(await hasMoreAfter(1)).toBe(true);
+  expect(await hasMoreAfter(200, () => record(shop.app, { id: "c", subject: "other" }))).toBe(true);
+  expect(await hasMoreAfter(200)).toBe(false);
+  expect(await shop.count("outbox")).toBe(0);
+});
+
+it("takes two round trips for a pass, whether or not it moves the positions", async () => {
+  await using stack = new AsyncDisposableStack();
+  const pool = stack.adopt(new pg.Pool({ connectionString: shop.relayUrl }), (each) => each.end());
+  let roundTrips = 0;
+  pool.on("connect", (client) => client.connection.on("readyForQuery", () => (roundTrips += 1)));
+  const counted = stack.use(openDatabase(shop.relayUrl, { url: shop.relayUrl, pool }));
+  await drain(counted);
+  for (const elapsedMs of [0, 60_000, -60_000]) {
+    await record(shop.app, { id: "a" });
+    [clock, roundTrips] = [clock + elapsedMs, 0];
+    expect([await drain(counted), roundTrips]).toEqual([["a"], 2]);
+  }
 });
 
 it("lets a peek tell whether the outbox is empty, and whether an entry would be announced", async () => {

@@ -1,7 +1,8 @@
 /** @module-tag kafka */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { claimEntries } from "#postgres/outbox/claims.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { type Claim, claimStatement, readClaimed } from "#postgres/outbox/claims.ts";
 import { deleteExpiredEntries } from "#postgres/outbox/retention.ts";
 
 import { retryDelay } from "../../workers/outbox/pass.ts";
@@ -39,6 +40,8 @@ const idsInLog = async (subject?: string): Promise<string[]> =>
     .filter(({ event }) => subject === undefined || event.subject === subject)
     .map(({ event }) => event.id);
 const rows = async (sql: string): Promise<unknown[]> => (await shop.owner.query(sql)).rows;
+const claimEntries = async (tx: Tx, claim: Claim) =>
+  readClaimed(tx, (await tx.pipeline([claimStatement(claim)]))[0]!);
 const importRows = (count: number, subject: string) =>
   shop.app.query(
     `select weir.record_event('t', '/shop', subject => ${subject}, id => n::text) from generate_series(1, ${count}) n`,
@@ -177,6 +180,23 @@ describe("waking up", () => {
       await expectPublished(count);
     }
   });
+
+  it.each([
+    ["with", {}],
+    ["without", { listener: undefined }],
+  ])(
+    "does not leave an entry that is committed during a pass to the next poll, %s notifications",
+    async (_name, options) => {
+      await record(shop.app, { id: "1" });
+      using blocker = await begin(shop.owner);
+      await blocker.query("lock table weir.published in share mode");
+      await using _ = relay({ ...options, pollMs: HOUR });
+      await expect.poll(() => idsInLog()).toEqual(["1"]);
+      await record(shop.app, { id: "2" });
+      await blocker.query("commit");
+      await expectPublished(2);
+    },
+  );
 
   it.each([
     ["a notification is lost", {}],

@@ -2,7 +2,7 @@ import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { decodeRecord } from "#event-log/record.ts";
 import { createListener } from "#postgres/db/listener.ts";
-import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
+import { openOutboxDatabase, type OutboxDatabase, type OutboxHost } from "#postgres/outbox/database.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRelay, type Relay, type RelayOptions } from "../../workers/outbox/relay.ts";
@@ -31,9 +31,9 @@ export interface TestRelayOptions extends Partial<RelayOptions> {
 export const PARTITIONS = 3;
 
 /** Opens the outbox "shop" as a relay does. */
-export function openDatabase(url: string): OutboxDatabase {
+export function openDatabase(url: string, host?: OutboxHost): OutboxDatabase {
   const pool = { applicationName: "weir relay", poolSize: 3, connectTimeoutMs: 5_000, timeoutMs: 20_000 };
-  return openOutboxDatabase({ ...pool, id: "shop", url, log: silentLogger });
+  return openOutboxDatabase({ ...pool, id: "shop", url, log: silentLogger, ...(host && { host }) });
 }
 
 /** Starts a relay of the outbox "shop", which runs until it is disposed of. */

@@ -1,12 +1,17 @@
 import { formatEntryName } from "#core/outbox/name.ts";
+import { type Tx } from "#postgres/db/tx.ts";
 import {
-  claimEntries,
+  type Claim,
+  type ClaimedEntry,
+  claimStatement,
   markFailed,
   markPoisoned,
   markPublished,
+  readClaimed,
   type RejectedEntry,
 } from "#postgres/outbox/claims.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
+import { highestStatement, readNumbers, startStatements } from "#postgres/outbox/positions.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -27,9 +32,13 @@ export interface PassOptions {
 export interface PassResult {
   readonly claimed: number;
   readonly published: number;
+  /** Whether it claimed entries, and others may be pending. */
+  readonly hasMore: boolean;
   /** Why the log did not take an entry, if the reason was not the entry itself. */
   readonly outage: string | undefined;
 }
+
+type PositionedClaim = Claim & { readonly positions: ClaimPositions };
 
 /** An entry is poisoned when its event has been rejected this often, or at once if it can never be published. */
 const MAX_FAILURES = 5;
@@ -51,24 +60,23 @@ export function retryDelay(firstDelayMs: number, failures: number): number {
  */
 export async function runPass(
   { db, target, retryDelayMs, telemetry, log }: PassOptions,
-  claim: { readonly firstBucket: number; readonly limit: number; readonly positions: ClaimPositions },
+  claim: PositionedClaim,
   signal: AbortSignal,
 ): Promise<PassResult> {
   const outbox = db.id;
-  const { claimed, published, failed, poisoned, outage } = await db.transaction(async (tx) => {
-    const positions = await claim.positions.next(tx);
-    const entries = positions === undefined ? [] : await claimEntries(tx, { ...claim, positions });
+  const { value, hasMore } = await withClaim(db, claim, async (tx, entries) => {
     const outcome = await publishEntries(outbox, entries, target, signal);
     const toPoison = outcome.rejected.filter(isLastFailure);
     const toRetry = outcome.rejected
       .filter((each) => !isLastFailure(each))
       .map((each) => ({ ...each, delayMs: retryDelay(retryDelayMs, each.entry.failures + 1) }));
-    await markPublished(tx, outcome.published);
-    await markFailed(tx, toRetry);
-    await markPoisoned(tx, outbox, toPoison);
+    markPublished(tx, outcome.published);
+    markFailed(tx, toRetry);
+    markPoisoned(tx, outbox, toPoison);
     return { ...outcome, claimed: entries.length, failed: toRetry, poisoned: toPoison };
   });
 
+  const { claimed, published, failed, poisoned, outage } = value;
   if (claimed > 0) {
     telemetry.record("weir.outbox.claim.size", { outbox }, claimed);
     telemetry.count("weir.outbox.entries", { outbox, outcome: "published" }, published.length);
@@ -79,5 +87,35 @@ export async function runPass(
     const name = formatEntryName({ outbox, seq: BigInt(entry.seq) });
     log.error("An outbox entry is poisoned: requeue or discard it", { entry: name, reason: error });
   }
-  return { claimed, published: published.length, outage };
+  return { claimed, published: published.length, hasMore, outage };
+}
+
+/**
+ * Claims entries, gives them to `work` and commits, normally in two round trips. The second also looks for further entries,
+ * so that no empty claim has to follow.
+ */
+export async function withClaim<T>(
+  db: OutboxDatabase,
+  { positions, ...claim }: PositionedClaim,
+  work: (tx: Tx, entries: readonly ClaimedEntry[]) => Promise<T>,
+): Promise<{ readonly value: T; readonly hasMore: boolean }> {
+  // Without positions, a claim would walk every dead row. So it waits for the results that give them.
+  const { areKnown } = positions;
+  const { statements, advance } = positions.next();
+  let entries: readonly ClaimedEntry[] = [];
+  let value: T;
+  const first = areKnown ? [...statements, claimStatement(claim)] : statements;
+  const [highest] = await db.pipelinedTransaction(first, async (tx, results) => {
+    advance(results);
+    if (!positions.wasEmpty) {
+      const claimed = areKnown
+        ? results
+        : await tx.pipeline([...startStatements(positions.current), claimStatement(claim)]);
+      entries = await readClaimed(tx, claimed.at(-1)!);
+    }
+    value = await work(tx, entries);
+    return entries.length > 0 && entries.length < claim.limit ? [highestStatement(positions.current)] : [];
+  });
+  const hasMore = highest ? readNumbers(highest).some((seq) => seq !== undefined) : entries.length > 0;
+  return { value: value!, hasMore };
 }

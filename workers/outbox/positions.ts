@@ -1,6 +1,12 @@
 import { BUCKETS } from "#core/outbox/tables-sql.ts";
-import { type Tx } from "#postgres/db/tx.ts";
-import { readOpenWriters, readPendingEnds, scanLowestPending } from "#postgres/outbox/positions.ts";
+import { type Statement } from "#postgres/db/pipeline.ts";
+import {
+  readScan,
+  type Scan,
+  type ScanResults,
+  scanStatements,
+  startStatements,
+} from "#postgres/outbox/positions.ts";
 
 /**
  * Where a relay's claims start in each bucket, so that they need not walk the dead rows that an old snapshot keeps.
@@ -9,8 +15,14 @@ import { readOpenWriters, readPendingEnds, scanLowestPending } from "#postgres/o
  * overtaken. A periodic full pass finds the entries that appear with an old number, such as requeued ones (invariant 8).
  */
 export interface ClaimPositions {
-  /** Returns the positions for a claim in `tx`, or undefined if it has just found nothing pending. */
-  next(tx: Tx): Promise<readonly bigint[] | undefined>;
+  /** Returns the statements that must precede the next claim, and a function that must get their results. */
+  next(): {
+    readonly statements: readonly Statement[];
+    readonly advance: (results: ScanResults) => void;
+  };
+  readonly current: readonly bigint[];
+  /** False until the first full pass, and again after a reset. */
+  readonly areKnown: boolean;
   /** The time until a full pass is due, or Infinity if the last call of `next` was one. */
   readonly fullPassInMs: number;
   /** Whether the last call of `next` was a full pass that found nothing pending. */
@@ -20,15 +32,24 @@ export interface ClaimPositions {
 }
 
 const START: readonly bigint[] = Array.from({ length: BUCKETS }, () => 0n);
-const ADVANCE_INTERVAL_MS = 200;
+/** The least time between two moves of the positions. */
+export const ADVANCE_INTERVAL_MS = 200;
 /** The pause between full passes, as a multiple of the time that the last one took. */
 const FULL_PASS_PAUSE = 20;
 const MAX_FULL_PASS_PAUSE_MS = 60_000;
 
 const min = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 
-/** Creates positions at the start of every bucket. `now` is a clock in milliseconds. */
-export function createClaimPositions(now: () => number = () => performance.now()): ClaimPositions {
+/**
+ * Creates positions at the start of every bucket.
+ *
+ * @param now a clock in milliseconds.
+ * @param pauseAfter the pause after a full pass that took so many milliseconds.
+ */
+export function createClaimPositions(
+  now: () => number = () => performance.now(),
+  pauseAfter: (ms: number) => number = (ms) => Math.min(ms * FULL_PASS_PAUSE, MAX_FULL_PASS_PAUSE_MS),
+): ClaimPositions {
   let positions = START;
   /** The highest number that has been read. */
   let seen = 0n;
@@ -48,10 +69,9 @@ export function createClaimPositions(now: () => number = () => performance.now()
     for (const seq of numbers) if (seq !== undefined && seq > seen) seen = seq;
   }
 
-  async function advanceHorizon(tx: Tx): Promise<void> {
-    see(await readPendingEnds(tx, "highest", positions));
+  function advanceHorizon({ highest, writers }: Scan): void {
+    see(highest);
     if (horizon === seen) return;
-    const writers = await readOpenWriters(tx);
     floors = new Map(
       writers.map(({ id, isPrepared }) => [id, floors.get(id) ?? (isPrepared ? horizon : taken)]),
     );
@@ -59,23 +79,31 @@ export function createClaimPositions(now: () => number = () => performance.now()
     horizon = [...floors.values()].reduce(min, taken);
   }
 
+  function advance(results: ScanResults): void {
+    const scan = readScan(results);
+    const { lowest } = scan;
+    advanceHorizon(scan);
+    advanceAt = now() + ADVANCE_INTERVAL_MS;
+    if (wasFullPass) fullPassAt = advanceAt + pauseAfter(scan.lowestMs);
+    // The sequence may have been set back, and then the numbers that were seen say nothing about later ones.
+    if (lowest.some((seq, bucket) => seq !== undefined && seq < positions[bucket]!)) reset();
+    // Among many dead rows each read takes seconds, so an entry often arrives after the first, and is claimed before the next.
+    else see(lowest);
+    positions = lowest.map((seq) => min(seq ?? horizon + 1n, horizon + 1n));
+    hasPending = lowest.some((seq) => seq !== undefined);
+  }
+
   return {
-    async next(tx) {
+    next() {
       wasFullPass = now() >= fullPassAt;
-      if (!wasFullPass && now() < advanceAt) return positions;
-      await advanceHorizon(tx);
-      const began = now();
-      const lowest = await (wasFullPass ? scanLowestPending(tx) : readPendingEnds(tx, "lowest", positions));
-      advanceAt = now() + ADVANCE_INTERVAL_MS;
-      if (wasFullPass)
-        fullPassAt = advanceAt + Math.min((now() - began) * FULL_PASS_PAUSE, MAX_FULL_PASS_PAUSE_MS);
-      // The sequence may have been set back, and then the numbers that were seen say nothing about later ones.
-      if (lowest.some((seq, bucket) => seq !== undefined && seq < positions[bucket]!)) reset();
-      // Among many dead rows each read takes seconds, so an entry often arrives after the first, and is claimed before the next.
-      else see(lowest);
-      positions = lowest.map((seq) => min(seq ?? horizon + 1n, horizon + 1n));
-      hasPending = lowest.some((seq) => seq !== undefined);
-      return hasPending ? positions : undefined;
+      if (!wasFullPass && now() < advanceAt) return { statements: startStatements(positions), advance() {} };
+      return { statements: scanStatements(positions, wasFullPass), advance };
+    },
+    get current() {
+      return positions;
+    },
+    get areKnown() {
+      return fullPassAt > 0;
     },
     get wasEmpty() {
       return wasFullPass && !hasPending;

@@ -12,7 +12,7 @@ import { createPeriodicTask, EVENT_BACK_OFF_MS, type NextStep, repeat } from "#r
 import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type PassOptions, retryDelay, runPass } from "./pass.ts";
-import { createClaimPositions } from "./positions.ts";
+import { ADVANCE_INTERVAL_MS, createClaimPositions } from "./positions.ts";
 
 /** Options for {@link createRelay}. Times are in milliseconds. */
 export interface RelayOptions extends PassOptions {
@@ -52,6 +52,8 @@ export function createRelay(options: RelayOptions): Relay {
   let lastError: string | undefined;
   /** Whether the outbox is probably empty, so that a peek can replace the next pass. */
   let shouldPeek = false;
+  /** Whether a notification has arrived since the last pass began. */
+  let isNotified = false;
   let slowPeekAt = -Infinity;
 
   const report = createPeriodicTask(`Reporting to ${name}`, REPORT_INTERVAL_MS, log, async () => {
@@ -96,15 +98,16 @@ export function createRelay(options: RelayOptions): Relay {
     const backOff = options.listener && { activity: options.listener, maxMs };
     await repeat({ intervalMs: pollMs, signal, wakeup, backOff }, async () => {
       if (shouldPeek) return peek();
+      isNotified = false;
       firstBucket = (firstBucket + 1) % BUCKETS;
       const limit = failures === 0 ? options.batchSize : 1;
-      const { claimed, published, outage } = await runPass(
+      const { claimed, published, hasMore, outage } = await runPass(
         options,
         { firstBucket, limit, positions },
         giveUp,
       ).catch((error: Error) => {
         positions.reset();
-        return { claimed: 0, published: 0, outage: error };
+        return { claimed: 0, published: 0, hasMore: false, outage: error };
       });
       if (signal.aborted) return false;
       // An empty claim does not show that the log is back: another relay may hold the entries.
@@ -120,8 +123,13 @@ export function createRelay(options: RelayOptions): Relay {
       }
       setError(undefined);
       failures = 0;
-      shouldPeek = positions.wasEmpty && performance.now() > slowPeekAt + PEEK_PAUSE_MS;
-      return claimed > 0 || { waitMs: Math.min(pollMs, positions.fullPassInMs) };
+      // This wait ends at once and uses up the notification, which would otherwise cause an empty pass later.
+      if (isNotified) return { waitMs: 0 };
+      if (hasMore) return true;
+      const isEmpty = positions.wasEmpty || (claimed > 0 && positions.fullPassInMs === Infinity);
+      shouldPeek = isEmpty && performance.now() > slowPeekAt + PEEK_PAUSE_MS;
+      // While events keep coming, the pass for one of them is the full pass.
+      return { waitMs: Math.min(pollMs, Math.max(positions.fullPassInMs, ADVANCE_INTERVAL_MS)) };
     });
   }
 
@@ -132,6 +140,7 @@ export function createRelay(options: RelayOptions): Relay {
     async run(signal) {
       const listener = options.listener?.on(OUTBOX_CHANNEL, () => {
         shouldPeek = false;
+        isNotified = true;
         wakeup.notify();
       });
       listener?.open();

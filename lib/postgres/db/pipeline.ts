@@ -30,6 +30,12 @@ interface Protocol {
 
 /** The names of the statements that pipelines are known to have prepared. */
 const preparedIn = new WeakMap<pg.ClientBase, Set<string>>();
+const pooled = new WeakSet<pg.ClientBase>();
+
+/** Makes a connection's pipelines prepare nothing, because a pooler may give each transaction to another backend. */
+export function ignoreStatementNames(client: pg.ClientBase): void {
+  pooled.add(client);
+}
 
 /**
  * Runs statements in one round trip, and returns their results in order. After one fails, PostgreSQL skips the rest, so a
@@ -39,7 +45,10 @@ export async function runPipeline(
   client: pg.ClientBase,
   given: readonly Statement[],
 ): Promise<readonly pg.QueryResult[]> {
-  const statements = client instanceof SharedClient ? given.map((each) => client.withPrefix(each)) : given;
+  const named = client instanceof SharedClient ? given.map((each) => client.withPrefix(each)) : given;
+  const statements: readonly Statement[] = pooled.has(client)
+    ? named.map(({ name: _name, ...rest }) => rest)
+    : named;
   const prepared = preparedIn.get(client) ?? new Set();
   preparedIn.set(client, prepared);
   const results = await new Promise<pg.QueryResult | pg.QueryResult[]>((resolve, reject) => {

@@ -1,9 +1,11 @@
+import type pg from "pg";
+
 import { type LogPosition } from "#core/event.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type RecordedEvent } from "#core/outbox/recorded-event.ts";
-import { POSITIONS_SETTING } from "#core/outbox/relay-sql.ts";
 import { BUCKETS } from "#core/outbox/tables-sql.ts";
 
+import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { EVENT_COLUMNS, MAX_READ_BYTES, textFromUtf8, TIME_TEXT } from "./columns.ts";
 
@@ -42,9 +44,10 @@ export interface RejectedEntry {
 export interface Claim {
   readonly firstBucket: number;
   readonly limit: number;
-  /** For each bucket, the lowest number to look at. */
-  readonly positions?: readonly bigint[];
 }
+
+type ClaimedRow = Omit<ClaimedEntry, "event" | "recordTime"> &
+  RecordedEvent & { readonly ageMs: number | null };
 
 /** The type of the event that reports a poisoned entry. */
 const POISONED_TYPE = "weir.outbox.poisoned";
@@ -55,16 +58,16 @@ const MAX_CLAIM_BYTES = 16 * 1024 * 1024;
 const ifReadable = (column: string): string =>
   `case when size <= ${MAX_READ_BYTES} then ${column} end as ${column}`;
 
+const AGE_MS = `case when isfinite(recorded_at)
+  then greatest(date_part('epoch', clock_timestamp() - recorded_at), 0) * 1000 else 0 end`;
+
+// weir.claim does not return the time at which an entry was recorded.
 const CLAIM = `
   select row_id as "rowId", seq, bucket, key_hash as "keyHash", failures, size, ${TIME_TEXT} as time,
+    (select ${AGE_MS} from weir.outbox where ctid = row_id) as "ageMs",
     ${["id", "source", "type", "subject", "datacontenttype", "extensions", "data"].map(ifReadable).join(", ")}
   from (select *, sum(size) over (order by seq) - size as bytes_before from weir.claim($1, $2)) claimed
   where bytes_before < ${MAX_CLAIM_BYTES} order by seq, bucket`;
-
-// A statement of its own, because weir.claim does not return the time, and finds entries that its caller's snapshot lacks.
-const AGES = `
-  select ctid as "rowId", greatest(date_part('epoch', clock_timestamp() - recorded_at), 0) * 1000 as "ageMs"
-  from weir.outbox where ctid = any ($1::tid[]) and isfinite(recorded_at)`;
 
 /**
  * The SQL for the number under which an entry of `moved` is kept in `table`. After the sequence has fallen behind, its
@@ -77,37 +80,38 @@ const freeNumber = (table: string): string => `case
   else moved.seq end`;
 
 /**
- * Claims up to `limit` entries in sequence order, from the buckets that no other relay holds, starting with
- * `firstBucket`. For each key they are its oldest pending entries. The claim ends with the transaction.
+ * The statement that claims up to `limit` entries in sequence order, from the buckets that no other relay holds, starting
+ * with `firstBucket`. For each key they are its oldest pending entries. The claim ends with the transaction.
  */
-export async function claimEntries(
-  tx: Tx,
-  { firstBucket, limit, positions }: Claim,
-): Promise<ClaimedEntry[]> {
-  if (positions !== undefined)
-    await tx.query({ text: `set local ${POSITIONS_SETTING} = '{${positions.join()}}'` });
-  const { rows } = await tx.query<Omit<ClaimedEntry, "event" | "recordTime"> & RecordedEvent>({
-    text: CLAIM,
-    values: [firstBucket, limit],
-  });
-  if (rows.length === 0) return [];
-  const ages = await tx.query<{ rowId: string; ageMs: number }>({
-    text: AGES,
-    values: [rows.map(({ rowId }) => rowId)],
-  });
+export function claimStatement({ firstBucket, limit }: Claim): Statement {
+  return { name: "outbox.claim", text: CLAIM, values: [firstBucket, limit] };
+}
+
+/** Reads the result of {@link claimStatement}. It takes a round trip only if an entry was committed while that ran. */
+export async function readClaimed(tx: Tx, { rows }: pg.QueryResult<ClaimedRow>): Promise<ClaimedEntry[]> {
+  // weir.claim also finds entries that its caller's snapshot lacks, and their transactions may have been long.
+  const { rows: ages } = rows.some(({ ageMs }) => ageMs === null)
+    ? await tx.query<Pick<ClaimedRow, "rowId" | "ageMs">>({
+        text: `select ctid as "rowId", ${AGE_MS} as "ageMs" from weir.outbox where ctid = any ($1::tid[])`,
+        values: [rows.map(({ rowId }) => rowId)],
+      })
+    : { rows };
   const now = Date.now();
-  const recordTimes = new Map(ages.rows.map(({ rowId, ageMs }) => [rowId, Math.floor(now - ageMs)]));
+  const recordTimes = new Map(ages.map(({ rowId, ageMs }) => [rowId, Math.floor(now - ageMs!)]));
   return rows.map((row) => {
     const { rowId, seq, bucket, keyHash, failures, size } = row;
     const event = size <= MAX_READ_BYTES ? row : undefined;
-    return { rowId, seq, bucket, keyHash, failures, size, recordTime: recordTimes.get(rowId) ?? now, event };
+    return { rowId, seq, bucket, keyHash, failures, size, recordTime: recordTimes.get(rowId)!, event };
   });
 }
 
+// The statements of the three functions below are sent with COMMIT.
+
 /** Moves entries to weir.published. They must be in the order of their claim, and share a topic. */
-export async function markPublished(tx: Tx, published: readonly PublishedEntry[]): Promise<void> {
+export function markPublished(tx: Tx, published: readonly PublishedEntry[]): void {
   if (published.length === 0) return;
-  await tx.query({
+  tx.defer({
+    name: "outbox.mark-published",
     // Subscripts instead of a join, whose plan would depend on the statistics of a table that is often empty.
     text: `
       with moved as (delete from weir.outbox where ctid = any ($1::tid[]) returning *)
@@ -128,12 +132,9 @@ export async function markPublished(tx: Tx, published: readonly PublishedEntry[]
 }
 
 /** Counts a failure for each entry, which then holds back its key for `delayMs`. */
-export async function markFailed(
-  tx: Tx,
-  failed: readonly (RejectedEntry & { readonly delayMs: number })[],
-): Promise<void> {
+export function markFailed(tx: Tx, failed: readonly (RejectedEntry & { readonly delayMs: number })[]): void {
   if (failed.length === 0) return;
-  await tx.query({
+  tx.defer({
     text: `
       update weir.outbox set failures = failures + 1, last_error = ${textFromUtf8("f.error")},
         retry_at = statement_timestamp() + f.delay_ms * interval '1 millisecond'
@@ -147,13 +148,9 @@ export async function markFailed(
  * Moves entries to weir.poisoned, and records an event about each in the same outbox. A poisoned report is not
  * reported again, because that would never end.
  */
-export async function markPoisoned(
-  tx: Tx,
-  outbox: string,
-  poisoned: readonly RejectedEntry[],
-): Promise<void> {
+export function markPoisoned(tx: Tx, outbox: string, poisoned: readonly RejectedEntry[]): void {
   if (poisoned.length === 0) return;
-  await tx.query({
+  tx.defer({
     text: `
       with moved as (delete from weir.outbox where ctid = any ($1::tid[]) returning ctid as row_id, *),
       poisoned as (

@@ -8,7 +8,8 @@ import { type Logger } from "#runtime/log.ts";
 
 import { guardSession } from "../db/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
-import { transaction, type Tx } from "../db/tx.ts";
+import { ignoreStatementNames, type Statement } from "../db/pipeline.ts";
+import { CommitUnknownError, pipelinedTransaction, type Tx } from "../db/tx.ts";
 
 /** The connections to an application's database that has an outbox. */
 export interface OutboxDatabase extends AsyncDisposable {
@@ -20,6 +21,11 @@ export interface OutboxDatabase extends AsyncDisposable {
    * @throws OutboxError if anything fails.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T>;
+  /** The same in two round trips, as {@link pipelinedTransaction} describes. */
+  pipelinedTransaction(
+    first: readonly Statement[],
+    work: (tx: Tx, results: readonly pg.QueryResult[]) => Promise<readonly Statement[]>,
+  ): Promise<readonly pg.QueryResult[]>;
   /** Runs one statement without parameters as such a transaction, in one round trip, and returns its rows. */
   query<Row>(text: string): Promise<Row[]>;
 }
@@ -57,7 +63,7 @@ const CLOSE_TIMEOUT_MS = 2_000;
 
 /**
  * Connects on first use. Unlike Weir's own pools it keeps no session state behind a pooler, so it works
- * in transaction mode too. For the same reason, statements on it must not be named.
+ * in transaction mode too. For the same reason, only the statements of pipelines may have names.
  */
 export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDatabase {
   const { id, timeoutMs, log, host } = options;
@@ -73,25 +79,40 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
     verify: callbackify(async (client: pg.PoolClient & { readonly processID?: number }) => {
       const { rows } = await client.query<{ pid: number }>("select pg_catalog.pg_backend_pid() as pid");
       if (rows[0]!.pid === client.processID) await guardSession(client, options.url);
+      else ignoreStatementNames(client);
     }),
   });
   // A checked-out client without a listener would crash the process. Its user gets the error from the next statement.
   pool.on("connect", (client) => client.on("error", () => {}));
   pool.on("error", (error) => log.warn("An idle connection to an outbox was lost", { outbox: id, error }));
-  const setUp = `set transaction isolation level read committed; set local statement_timeout = ${timeoutMs}`;
+  const setUp = [
+    "set transaction isolation level read committed",
+    `set local statement_timeout = ${timeoutMs}`,
+  ];
+  const opening = [...setUp, `set local idle_in_transaction_session_timeout = ${timeoutMs}`].map((text) => ({
+    text,
+  }));
   const fail = (error: unknown): never => {
     throw new OutboxError(error);
   };
   const chosen = host?.url === options.url ? host.pool : pool;
+  const run: OutboxDatabase["pipelinedTransaction"] = (first, work) =>
+    pipelinedTransaction({ pool: chosen }, [...opening, ...first], (tx, results) =>
+      work(tx, results.slice(opening.length)),
+    ).catch(fail);
   return {
     id,
-    transaction: (work) =>
-      transaction({ pool: chosen }, async (tx) => {
-        await tx.query({ text: `${setUp}; set local idle_in_transaction_session_timeout = ${timeoutMs}` });
-        return work(tx);
-      }).catch(fail),
+    pipelinedTransaction: run,
+    async transaction<T>(work: (tx: Tx) => Promise<T>) {
+      let value: T;
+      await run([], async (tx) => {
+        value = await work(tx);
+        return [];
+      });
+      return value!;
+    },
     async query<Row>(text: string) {
-      const results: unknown = await chosen.query(`${setUp}; ${text}`).catch(fail);
+      const results: unknown = await chosen.query([...setUp, text].join("; ")).catch(fail);
       return (results as { rows: Row[] }[]).at(-1)!.rows;
     },
     [Symbol.asyncDispose]: () =>
@@ -100,6 +121,9 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
 }
 
 function describe(error: unknown): string {
+  // The reason may be a statement that was sent with COMMIT, such as one that found the disk full.
+  if (error instanceof CommitUnknownError && error.cause instanceof pg.DatabaseError)
+    return error.cause.message;
   if (isUndefinedObject(error))
     return `the outbox schema is not installed: run \`${weirCommand("outbox install")}\``;
   // Connecting to a name with several addresses fails with one error for each, and no message of its own.

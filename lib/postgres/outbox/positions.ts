@@ -1,6 +1,8 @@
-import { BUCKETS } from "#core/outbox/tables-sql.ts";
+import type pg from "pg";
 
-import { type Tx } from "../db/tx.ts";
+import { POSITIONS_SETTING } from "#core/outbox/relay-sql.ts";
+
+import { type Statement } from "../db/pipeline.ts";
 
 /** A transaction that has taken an entry number and has not ended. */
 export interface OpenWriter {
@@ -10,61 +12,106 @@ export interface OpenWriter {
 }
 
 /** A number for each bucket, or undefined if the bucket has no pending entry. */
-type PerBucket = (bigint | undefined)[];
+type PerBucket = readonly (bigint | undefined)[];
 
-/** Returns each bucket's lowest or highest pending number at or after its position. */
-export function readPendingEnds(
-  tx: Tx,
-  end: "lowest" | "highest",
-  positions: readonly bigint[],
-): Promise<PerBucket> {
-  return readPerBucket(
-    tx,
-    `${allowOnly("indexscan")}
-    select array(
-      select (
-        select seq from weir.outbox where bucket = (place - 1)::int2 and seq >= start
-        order by seq ${end === "lowest" ? "asc" : "desc"} limit 1)
-      from unnest('{${positions.join()}}'::int8[]) with ordinality p (start, place) order by place
-    )::text[] as numbers`,
-  );
+/** What a scan has found. The first three were read in this order, one after another. */
+export interface Scan {
+  readonly highest: PerBucket;
+  readonly writers: readonly OpenWriter[];
+  readonly lowest: PerBucket;
+  /** How long PostgreSQL took to find the lowest numbers. */
+  readonly lowestMs: number;
 }
 
-/** Returns each bucket's lowest pending number. A bitmap scan reads a page of dead rows once, and not for each bucket. */
-export function scanLowestPending(tx: Tx): Promise<PerBucket> {
-  return readPerBucket(
-    tx,
-    `${allowOnly("bitmapscan")}
-    select array(
-      select lowest from generate_series(0, ${BUCKETS - 1}) bucket
-      left join (select bucket, min(seq) as lowest from weir.outbox where bucket >= 0 group by bucket) pending using (bucket)
-      order by bucket
-    )::text[] as numbers;
-    ${allowOnly("indexscan")}`,
-  );
-}
+/** The results of a pipeline that begins with {@link scanStatements}. */
+export type ScanResults = readonly pg.QueryResult[];
+
+const MAX_SEQ = 2n ** 63n - 1n;
+const POSITIONS = "unnest($1::int8[]) with ordinality p (start, place)";
+const NUMBERS = "array_agg(seq order by place)::text[] as numbers";
+
+/** The SQL for each bucket's first or last pending number at or after its position. */
+const pendingEnds = (order: "asc" | "desc"): string => `
+  select start, place,
+    (select seq from weir.outbox where bucket = (place - 1)::int2 and seq >= start order by seq ${order} limit 1)
+  from ${POSITIONS}`;
+
+// A bitmap scan reads a page of dead rows once, and not for each bucket.
+const LOWEST_OF_ALL = `
+  select start, place, seq from ${POSITIONS}
+  left join (select bucket, min(seq) as seq from weir.outbox where bucket >= 0 group by bucket) pending on bucket = place - 1`;
+
+// `nextval` keeps its lock until the transaction ends.
+const OPEN_WRITERS: Statement = {
+  name: "outbox.writers",
+  text: `
+    select virtualtransaction as id, pid is null as "isPrepared" from pg_locks
+    where relation = 'weir.outbox_seq'::regclass and mode = 'RowExclusiveLock'
+      and database = (select oid from pg_database where datname = current_database())`,
+};
 
 /** Chooses how the rest of the transaction reads tables. The outbox grows faster than its statistics follow. */
-function allowOnly(scan: "indexscan" | "bitmapscan"): string {
-  return `select set_config('jit', 'off', true), set_config('enable_sort', 'off', true),
-    set_config('max_parallel_workers_per_gather', '0', true),
-    set_config('enable_' || kind, (kind = '${scan}')::text, true) from unnest('{seqscan,indexscan,bitmapscan}'::text[]) kind;`;
-}
-
-/** Runs several statements in one round trip, of which the second returns `numbers`. */
-async function readPerBucket(tx: Tx, text: string): Promise<PerBucket> {
-  const results: unknown = await tx.query({ text });
-  const [, { rows }] = results as [unknown, { rows: [{ numbers: (string | null)[] }] }];
-  return rows[0].numbers.map((seq) => (seq === null ? undefined : BigInt(seq)));
-}
-
-/** Lists the transactions that may still commit an entry whose number has been taken. `nextval` keeps a lock until then. */
-export async function readOpenWriters(tx: Tx): Promise<OpenWriter[]> {
-  const { rows } = await tx.query<OpenWriter>({
+function allowOnly(scan: "indexscan" | "bitmapscan"): Statement {
+  return {
+    name: `outbox.only-${scan}`,
     text: `
-      select virtualtransaction as id, pid is null as "isPrepared" from pg_locks
-      where relation = 'weir.outbox_seq'::regclass and mode = 'RowExclusiveLock'
-        and database = (select oid from pg_database where datname = current_database())`,
-  });
-  return rows;
+      select set_config('jit', 'off', true), set_config('enable_sort', 'off', true),
+        set_config('max_parallel_workers_per_gather', '0', true), set_config('enable_seqscan', 'off', true),
+        set_config('enable_indexscan', '${scan === "indexscan"}', true),
+        set_config('enable_bitmapscan', '${scan === "bitmapscan"}', true)`,
+  };
+}
+
+/** The statements that make the transaction's claim start at these positions. */
+export function startStatements(positions: readonly bigint[]): Statement[] {
+  return [allowOnly("indexscan"), { text: `set local ${POSITIONS_SETTING} = '{${positions.join()}}'` }];
+}
+
+/**
+ * Like {@link startStatements}, but they first look for pending entries: from the positions on, or everywhere if `isFull`.
+ * The claim then skips the empty buckets, and starts at zero in a bucket that has an entry before its position.
+ */
+export function scanStatements(positions: readonly bigint[], isFull: boolean): Statement[] {
+  const lowest = {
+    name: isFull ? "outbox.lowest-of-all" : "outbox.lowest",
+    text: `
+      with found as materialized (${isFull ? LOWEST_OF_ALL : pendingEnds("asc")})
+      select ${NUMBERS}, date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000 as ms,
+        set_config('${POSITIONS_SETTING}', array_agg(
+          case when seq is null then ${MAX_SEQ} when seq < start then 0 else start end order by place)::text, true)
+      from found`,
+    values: [positions],
+  };
+  return [
+    allowOnly("indexscan"),
+    highestStatement(positions),
+    OPEN_WRITERS,
+    allowOnly(isFull ? "bitmapscan" : "indexscan"),
+    lowest,
+    allowOnly("indexscan"),
+  ];
+}
+
+/** Reads the results of {@link scanStatements}. */
+export function readScan([, highest, writers, , lowest]: ScanResults): Scan {
+  return {
+    highest: readNumbers(highest!),
+    writers: writers!.rows as OpenWriter[],
+    lowest: readNumbers(lowest!),
+    lowestMs: (lowest!.rows[0] as { ms: number }).ms,
+  };
+}
+
+/** The statement that finds each bucket's highest pending number at or after its position. */
+export function highestStatement(positions: readonly bigint[]): Statement {
+  return {
+    name: "outbox.highest",
+    text: `select ${NUMBERS} from (${pendingEnds("desc")}) found`,
+    values: [positions],
+  };
+}
+
+/** Reads the result of {@link highestStatement}. */
+export function readNumbers({ rows }: pg.QueryResult<{ numbers: (string | null)[] }>): PerBucket {
+  return rows[0]!.numbers.map((seq) => (seq === null ? undefined : BigInt(seq)));
 }
