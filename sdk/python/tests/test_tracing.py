@@ -95,3 +95,14 @@ def test_a_handler_that_hangs_has_spans_before_it_returns(
         "a 1": "TimeoutError: The handler did not finish within max_lease, and is abandoned.",
         "a 2": "TimeoutError: The handler of an earlier attempt is still running.",
     }
+
+
+def test_a_batch_has_one_span_that_links_to_its_events(
+    client: weir.Client, source: str, exporter: InMemorySpanExporter
+) -> None:
+    with trace.get_tracer("test").start_as_current_span("publish") as publisher:
+        name, stop = subscribe(client, source, "abc"), threading.Event()
+    client.consume_batch(name, lambda *_: stop.set(), max_size=3, stop=stop)
+    [span] = attempts(exporter).values()
+    assert (span.parent, attribute(span, "messaging.batch.message_count")) == (None, 3)
+    assert [link.context.trace_id for link in span.links] == [publisher.get_span_context().trace_id] * 3

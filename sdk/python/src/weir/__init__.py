@@ -6,6 +6,7 @@ from ._client import Client
 from ._errors import Violation, WeirError
 from ._event import Event
 from ._handler import AsyncDelivery, Delivery, PostponeDelivery, RejectDelivery, RetryDelivery
+from ._inbox import mark_all_handled, mark_all_handled_async
 from ._new_event import NewEvent
 from ._publish import BatchError, PublishError
 from .gen.weir.v1.event_pb import Receipt
@@ -26,4 +27,6 @@ __all__ = [
     "Violation",
     "WeirError",
     "cause_extensions",
+    "mark_all_handled",
+    "mark_all_handled_async",
 ]

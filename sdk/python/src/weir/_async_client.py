@@ -10,6 +10,7 @@ from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
 from ._consume import Consumer
+from ._consume_batch import BatchConsumer
 from ._errors import WeirError, decoded_errors, raise_if_cancelled
 from ._event import Event, to_event
 from ._handler import AsyncDelivery
@@ -109,6 +110,43 @@ class AsyncClient(BaseClient):
             name,
             is_async=True,
         )
+        await self._run(consumer)
+
+    async def consume_batch(
+        self,
+        subscription: str,
+        handler: Callable[[list[Event], list[AsyncDelivery]], object],
+        *,
+        max_size: int = 100,
+        max_wait: float = 1,
+        name: str | None = None,
+        concurrency: int = 1,
+        prefetch: bool = True,
+        max_lease: float = 3600,
+        stop: asyncio.Event | None = None,
+        stop_timeout: float | None = None,
+        on_error: Callable[[BaseException, AsyncDelivery], object] | None = None,
+    ) -> None:
+        """Like `Client.consume_batch`. It runs its handler and is cancelled as `consume` is."""
+        service = self.service(UntracedDeliveryClient)
+        consumer = BatchConsumer(
+            service,
+            subscription,
+            handler,
+            concurrency,
+            prefetch,
+            max_lease,
+            stop,
+            stop_timeout,
+            on_error,
+            name,
+            is_async=True,
+            max_size=max_size,
+            max_wait=max_wait,
+        )
+        await self._run(consumer)
+
+    async def _run(self, consumer: Consumer) -> None:
         running = asyncio.create_task(consumer.run())
         try:
             await asyncio.shield(running)

@@ -12,6 +12,7 @@ from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
 from ._consume import STOP_POLL, Consumer
+from ._consume_batch import BatchConsumer
 from ._errors import WeirError, decoded_errors
 from ._event import Event, to_event
 from ._handler import Delivery
@@ -132,6 +133,53 @@ class Client(BaseClient):
             name,
             is_async=False,
         )
+        self._run(consumer)
+
+    def consume_batch(
+        self,
+        subscription: str,
+        handler: Callable[[list[Event], list[Delivery]], object],
+        *,
+        max_size: int = 100,
+        max_wait: float = 1,
+        name: str | None = None,
+        concurrency: int = 1,
+        prefetch: bool = True,
+        max_lease: float = 3600,
+        stop: threading.Event | None = None,
+        stop_timeout: float | None = None,
+        on_error: Callable[[BaseException, Delivery], object] | None = None,
+    ) -> None:
+        """Like `consume`, but `handler` gets lists of up to `max_size` events and their deliveries.
+
+        A batch waits for at most `max_wait` seconds for more events, and is also full at about 16 MiB of payload.
+        The events of an ordered key are in order, within a batch and across batches.
+
+        Returning acknowledges them all. If the handler raises, it is called again with each half, so it must be atomic
+        or idempotent. An error, even a RejectDelivery, applies to an event only if that event was alone in the call.
+
+        `concurrency` batches are handled at once. `prefetch` fetches the next batch while a quick handler runs, and
+        lets a batch have several events of an ordered key.
+        """
+        service = self.service(UntracedDeliveryClient)
+        consumer = BatchConsumer(
+            service,
+            subscription,
+            handler,
+            concurrency,
+            prefetch,
+            max_lease,
+            stop,
+            stop_timeout,
+            on_error,
+            name,
+            is_async=False,
+            max_size=max_size,
+            max_wait=max_wait,
+        )
+        self._run(consumer)
+
+    def _run(self, consumer: Consumer) -> None:
         running = None
         try:
             running = consumer.threads.submit(lambda: asyncio.run(consumer.run()))

@@ -5,19 +5,21 @@ It needs an event loop, which the blocking client runs in a thread. All duration
 
 import asyncio
 import inspect
-import logging
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from opentelemetry.trace import INVALID_SPAN
+
+from ._callbacks import Callbacks, log, start
 from ._errors import WeirError, is_retryable
-from ._event import Event, to_event
+from ._event import to_event
 from ._event_loop import EventLoopWatch
-from ._handler import DaemonThreads, PostponeDelivery, RejectDelivery, RetryDelivery, check_callback
+from ._handler import OUTCOMES, DaemonThreads, PostponeDelivery, check_callback
 from ._leases import Calls, Lease, Leases
 from ._presence import Presence
 from ._pull import Puller
@@ -25,8 +27,6 @@ from ._results import ACK, MAX_BATCH, RELEASE, Results, result_of
 from ._tracing import ProcessSpans, within
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
-
-log = logging.getLogger("weir")
 
 DEFAULT_CONCURRENCY = 10
 # `stop` is polled, because it can be an event of threading or of asyncio. The time limits are checked as often.
@@ -45,19 +45,17 @@ GRACE = 1
 # Further abandoned handlers keep their slots.
 MAX_ABANDONED = 100
 MAX_UNREPORTED = 1000
-# Further errors are logged instead.
-MAX_ERROR_CALLS = 100
 # These carry no RetryInfo, but are not caused by the request.
 TRANSIENT_REASONS = ("INTERNAL", "CANCELLED")
 
 
 @dataclass
 class Consumer:
-    """One call of `consume`."""
+    """One call of `consume`. Its batches have one delivery each, and BatchConsumer makes larger ones."""
 
     service: DeliveryServiceClient
     subscription: str
-    handler: Callable[[Event, Any], object]
+    handler: Callable[[Any, Any], object]
     concurrency: int | None
     prefetch: bool | None
     max_lease: float
@@ -88,20 +86,19 @@ class Consumer:
             self.subscription = f"subscriptions/{self.subscription}"
         self.spans = ProcessSpans()
         self.threads, self.tasks, self.changed = DaemonThreads(), asyncio.TaskGroup(), asyncio.Event()
+        self.callbacks = Callbacks(self.on_error, self.is_async, self.slots, self.threads, self.spans, self.fail)
         self.watch, self.seen_blocked, self.catch_up_until = EventLoopWatch(), 0.0, 0.0
         calls = Calls(self.service, self.subscription, self.tasks, self.should_retry, self.should_stop)
         self.presence = Presence(calls, self.name)
-        self.leases = Leases(calls, self.watch, self.is_async, self.notify_loss)
-        self.results = Results(calls, self.leases, self.free_slot, self.notify)
+        self.leases = Leases(calls, self.watch, self.is_async, self.callbacks.notify_loss)
+        self.results = Results(calls, self.leases, self.free_slot, self.callbacks.notify)
         self.puller = Puller(calls, self.presence.headers, self.leases, self.results, self.receive)
         # The user's code runs outside the task group, which would wait for it.
         self.handler_tasks: set[asyncio.Task[None]] = set()
-        self.error_tasks: set[asyncio.Task[None]] = set()
         self.waiting = deque[Lease]()
         self.running: dict[str, Lease] = {}
         self.abandoned: set[Lease] = set()
         self.in_slots: set[Lease] = set()
-        self.unlogged_losses: dict[str, list[str]] = {}
         self.is_closed = False
         self.ahead, self.mean_duration = 0, 0.0
 
@@ -114,8 +111,8 @@ class Consumer:
                     await self.schedule(deadline)
             for lease in {*self.running.values()} - self.abandoned:
                 self.abandon(lease, "stop_timeout")
-            if self.error_tasks:
-                await asyncio.wait(self.error_tasks, timeout=GRACE)
+            if self.callbacks.error_tasks:
+                await asyncio.wait(self.callbacks.error_tasks, timeout=GRACE)
             heartbeats.cancel()
             # A stop that an error caused is not reported, so that Weir treats it as a crash and can raise an alert.
             if self.fatal is None:
@@ -124,7 +121,7 @@ class Consumer:
             heartbeats.cancel()
             for lease in self.running.values():
                 lease.lose()
-            for task in self.handler_tasks | self.error_tasks:
+            for task in self.handler_tasks | self.callbacks.error_tasks:
                 task.cancel()
             self.threads.close()
 
@@ -148,7 +145,7 @@ class Consumer:
             if lease.run_time() >= self.max_lease and lease not in self.abandoned:
                 self.abandon(lease, "max_lease")
         for lease in self.abandoned & self.in_slots:
-            if len(self.abandoned - self.in_slots) < MAX_ABANDONED:
+            if self.may_replace_abandoned():
                 self.free_slot(lease)
         await self.dispatch_all()
         if self.should_stop():
@@ -160,6 +157,9 @@ class Consumer:
         timer = asyncio.get_running_loop().call_later(STOP_POLL, self.changed.set)
         await self.changed.wait()
         timer.cancel()
+
+    def may_replace_abandoned(self) -> bool:
+        return len(self.abandoned - self.in_slots) < MAX_ABANDONED
 
     def has_work(self, max_run_time: float) -> bool:
         return bool(self.results.unreported) or any(each.run_time() < max_run_time for each in self.running.values())
@@ -182,7 +182,7 @@ class Consumer:
     def pull(self) -> None:
         """Asks for as many deliveries as there is room for, if any."""
         acks = self.results.ready_acks() if self.puller.accepts_acks else []
-        free, ahead = self.slots - len(self.in_slots) - len(self.waiting), 0
+        free, ahead = (self.slots - len(self.in_slots)) * self.batch_size() - len(self.waiting), 0
         if not self.prefetches:
             free -= len(self.results.unreported.keys() - self.in_slots - {*acks})
         elif self.puller.may_prefetch:
@@ -194,9 +194,15 @@ class Consumer:
             subscription=self.subscription, max_count=count, prefetch_count=min(free + ahead, MAX_BATCH) - count
         )
         request.consumer, request.client = self.presence.name, self.presence.client
-        if self.prefetch and ahead > 0:
-            request.accepts_runs, request.max_run_length = True, self.per_handler()
+        if self.prefetch and (length := self.run_length(ahead)) > 0:
+            request.accepts_runs, request.max_run_length = True, length
         self.puller.start(request, acks)
+
+    def batch_size(self) -> int:
+        return 1
+
+    def run_length(self, ahead: int) -> int:
+        return self.per_handler() if ahead > 0 else 0
 
     def should_delay_wait(self) -> bool:
         """Otherwise each event of an ordered key would take three calls: a wait, an acknowledgement and a pull."""
@@ -244,14 +250,14 @@ class Consumer:
             self.leases.report_loss(lease)
             # A released delivery loses no attempt, unless Weir has already recorded that its lease expired.
             self.results.add(lease, RELEASE)
-        elif lease.pull.may_release and (self.should_stop() or now >= due + RELEASE_AFTER):
+        elif self.should_release(lease, now - due):
             self.ahead = 0
             self.results.add(lease, RELEASE)
         elif not lease.is_confirmed():
             # An extension is under way. Waiting for it does not count, or a slow network would let none begin.
             lease.pull.received = now
             return False
-        elif lease.previous is not None and not lease.previous.has_succeeded:
+        elif lease.previous is not None and not self.may_follow(lease.previous, lease):
             if lease.previous.is_held():
                 return False
             self.results.add(lease, RELEASE)
@@ -260,14 +266,36 @@ class Consumer:
             self.results.add(lease, result_of(error))
             self.spans.start(lease)
             self.spans.end(lease, error)
-            self.notify(error, lease)
+            self.callbacks.notify(error, lease)
         elif earlier or not self.has_room() or (now < due and self.has_work(self.max_lease)):
             return False
         else:
-            lease.began, self.running[lease.pulled.name] = now, lease
-            self.in_slots.add(lease)
-            start(self.handle(lease), self.handler_tasks)
+            return self.admit(lease)
         return True
+
+    def should_release(self, lease: Lease, waited: float) -> bool:
+        return lease.pull.may_release and (self.should_stop() or waited >= RELEASE_AFTER)
+
+    def may_follow(self, previous: Lease, lease: Lease) -> bool:
+        return previous.has_succeeded
+
+    def admit(self, lease: Lease) -> bool:
+        """Takes a lease that could begin now. Returns False if it must go on waiting."""
+        self.begin([lease])
+        return True
+
+    def begin(self, batch: list[Lease]) -> None:
+        now = time.monotonic()
+        for lease in batch:
+            lease.began, self.running[lease.pulled.name] = now, lease
+        self.in_slots.add(batch[0])
+        start(self.handle(batch), self.handler_tasks)
+
+    def put_back(self, batch: list[Lease]) -> None:
+        self.in_slots.discard(batch[0])
+        for lease in reversed(batch):
+            lease.began, lease.span = None, INVALID_SPAN
+            self.waiting.appendleft(lease)
 
     def has_room(self) -> bool:
         return len(self.in_slots) < self.slots and not self.is_catching_up()
@@ -277,7 +305,8 @@ class Consumer:
         if lease in self.in_slots and not lease.pulled.isolated:
             duration = max(lease.run_time(), 1e-6)
             self.mean_duration = 0.9 * (self.mean_duration or duration) + 0.1 * duration
-            self.ahead = min(self.ahead + 1, MAX_BATCH, self.slots * self.per_handler())
+            size = self.batch_size()
+            self.ahead = min(self.ahead + size, max(MAX_BATCH, size), self.slots * self.per_handler() * size)
         self.in_slots.discard(lease)
 
     def per_handler(self) -> int:
@@ -288,22 +317,31 @@ class Consumer:
         lease.lose()
         error = TimeoutError(f"The handler did not finish within {limit}, and is abandoned.")
         self.spans.end(lease, error)
-        self.notify(error, lease)
+        self.callbacks.notify(error, lease)
 
-    async def handle(self, lease: Lease) -> None:
-        # Another task may have blocked the event loop since `dispatch`.
-        if not (lease.is_held() and lease.is_confirmed()):
-            del self.running[lease.pulled.name]
-            self.in_slots.discard(lease)
-            lease.began = None
-            self.waiting.appendleft(lease)
-            return
-        result = ACK
+    async def handle(self, batch: list[Lease]) -> None:
         try:
-            self.spans.start(lease)
-            with within(self.spans.context_of(lease)):
-                returned = await self.call(self.handler, to_event(lease.pulled.event), lease.delivery)
-            if isinstance(returned, PostponeDelivery | RejectDelivery | RetryDelivery):
+            # Another task may have blocked the event loop since `dispatch`.
+            if all(lease.is_held() and lease.is_confirmed() for lease in batch):
+                self.finish(batch, await self.attempt(batch))
+            else:
+                self.put_back(batch)
+        finally:
+            for lease in batch:
+                del self.running[lease.pulled.name]
+                self.abandoned.discard(lease)
+
+    async def call_handler(self, batch: list[Lease]) -> object:
+        return await self.callbacks.call(self.handler, to_event(batch[0].pulled.event), batch[0].delivery)
+
+    async def attempt(self, batch: list[Lease]) -> BaseException | None:
+        """Runs the handler in its span, and returns its error."""
+        lease = batch[0]
+        try:
+            self.spans.start(*batch)
+            with within(self.spans.context_of(*batch)):
+                returned = await self.call_handler(batch)
+            if isinstance(returned, OUTCOMES):
                 raise returned
             if inspect.isawaitable(returned) or inspect.isgenerator(returned) or inspect.isasyncgen(returned):
                 unfinished = TypeError("The handler returned a coroutine or generator, so its work was not done.")
@@ -315,68 +353,25 @@ class Consumer:
             # A handler also raises CancelledError if something that it awaits is cancelled, which is only a failure.
             is_cancelled = isinstance(error, asyncio.CancelledError)
             if self.is_closed or (is_cancelled and (task := asyncio.current_task()) and task.cancelling()):
-                lease.lose()
+                for each in batch:
+                    each.lose()
                 self.free_slot(lease)
                 raise
-            result = result_of(error)
-            if result.until is None:
-                self.notify(error, lease)
             if not isinstance(error, Exception) and not is_cancelled:
                 self.fail(error)
-        finally:
-            del self.running[lease.pulled.name]
-            self.abandoned.discard(lease)
+            return error
+        return None
+
+    def finish(self, batch: list[Lease], error: BaseException | None) -> None:
+        result = ACK if error is None else result_of(error)
+        if error is not None and not isinstance(error, PostponeDelivery):
+            self.callbacks.notify(error, batch[0])
         if not self.is_closed:
-            lease.has_succeeded = result == ACK and lease.is_held()
-            self.results.add(lease, result)
+            for lease in batch:
+                lease.has_succeeded = result == ACK and lease.is_held()
+                self.results.add(lease, result)
             self.changed.set()
         # A failure keeps its slot until it is reported, because each may need a call of its own. So does an
         # isolated delivery, because the next one could crash the process.
-        if result == ACK and not lease.pulled.isolated:
-            self.free_slot(lease)
-
-    def notify(self, error: BaseException, lease: Lease) -> None:
-        if not self.start_on_error(error, lease):
-            with within(self.spans.context_of(lease)):
-                log.error("The handler failed on %s", lease.pulled.name, exc_info=error)
-
-    def notify_loss(self, lease: Lease, message: str) -> None:
-        # Hundreds can be lost at once, so those with the same message share a line.
-        def log_all() -> None:
-            first, *others = self.unlogged_losses.pop(message)
-            log.error("Lost the lease of %s. %s", f"{first} and {len(others)} more" if others else first, message)
-
-        if not self.start_on_error(RuntimeError(message), lease):
-            if message not in self.unlogged_losses:
-                asyncio.get_running_loop().call_soon(log_all)
-            self.unlogged_losses.setdefault(message, []).append(lease.pulled.name)
-
-    def start_on_error(self, error: BaseException, lease: Lease) -> bool:
-        async def call(on_error: Callable[..., object]) -> None:
-            try:
-                await self.call(on_error, error, lease.delivery)
-            except Exception:
-                log.exception("on_error failed on %r of %s", error, lease.pulled.name)
-
-        if self.on_error is None or len(self.error_tasks) >= self.slots + MAX_ERROR_CALLS:
-            return False
-        with within(self.spans.context_of(lease)):
-            start(call(self.on_error), self.error_tasks)
-        return True
-
-    async def call(self, function: Callable[..., object], *arguments: object) -> object:
-        if inspect.iscoroutinefunction(function):
-            return await function(*arguments)
-        try:
-            running = self.threads.run(function, *arguments)
-        except RuntimeError as error:
-            # No thread can be started, as when Python is exiting, so every other delivery would fail too.
-            self.fail(error)
-            raise
-        returned = await running
-        return await returned if self.is_async and inspect.isawaitable(returned) else returned
-
-
-def start(coroutine: Coroutine[None, None, None], unfinished: set[asyncio.Task[None]]) -> None:
-    unfinished.add(task := asyncio.create_task(coroutine))
-    task.add_done_callback(unfinished.discard)
+        if result == ACK and not batch[0].pulled.isolated:
+            self.free_slot(batch[0])

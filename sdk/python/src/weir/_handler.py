@@ -78,6 +78,9 @@ class PostponeDelivery(Exception):  # noqa: N818
         """The delay, if one was given. Weir measures it with its own clock, so `until` is then only an estimate."""
 
 
+OUTCOMES = (PostponeDelivery, RejectDelivery, RetryDelivery)
+
+
 def check_callback(name: str, function: Callable[..., object], first_argument: str, *, is_async: bool) -> None:
     """A handler that cannot be called would use up an attempt of every waiting delivery."""
     if not is_async and inspect.iscoroutinefunction(function):

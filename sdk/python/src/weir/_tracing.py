@@ -40,35 +40,42 @@ class ProcessSpans:
         self.caller_context = context.get_current()
         self.tracer = trace.get_tracer("weir-sdk")
 
-    def context_of(self, lease: Lease) -> context.Context:
+    def context_of(self, lease: Lease, *others: Lease) -> context.Context:
         """Has the attempt's span, or else the one that published its event, or else the one that called `consume`."""
         if lease.span.get_span_context().is_valid:
             return trace.set_span_in_context(lease.span, self.caller_context)
+        return self.caller_context if others else self.publisher_of(lease)
+
+    def publisher_of(self, lease: Lease) -> context.Context:
         headers = {"traceparent": lease.pulled.trace_parent, "tracestate": lease.pulled.trace_state}
         return TraceContextTextMapPropagator().extract(headers, self.caller_context)
 
-    def start(self, lease: Lease) -> None:
+    def start(self, *batch: Lease) -> None:
+        """The leases of a batch share a span, which only links to the spans that published their events."""
         if isinstance(trace.get_tracer_provider(), trace.ProxyTracerProvider):
             return
-        pulled, parent = lease.pulled, self.context_of(lease)
+        pulled, parent = batch[0].pulled, self.context_of(*batch)
         subscription = pulled.name.rpartition("/deliveries/")[0]
         attributes: dict[str, str | int] = {
             "messaging.system.name": "weir",
             "messaging.operation.name": "process",
             "messaging.operation.type": "process",
             "messaging.destination.name": subscription,
-            "messaging.message.id": pulled.name,
             "weir.subscription.name": subscription,
-            "weir.delivery.name": pulled.name,
-            "weir.attempt.number": pulled.attempt,
         }
-        if pulled.event is not None and (event := pulled.event.cloud_event) is not None:
-            attributes |= {"cloudevents.event_id": event.id, "cloudevents.event_type": event.type}
+        if len(batch) > 1:
+            attributes["messaging.batch.message_count"] = len(batch)
+        else:
+            attributes["messaging.message.id"] = attributes["weir.delivery.name"] = pulled.name
+            attributes["weir.attempt.number"] = pulled.attempt
+            if pulled.event is not None and (event := pulled.event.cloud_event) is not None:
+                attributes |= {"cloudevents.event_id": event.id, "cloudevents.event_type": event.type}
         # The messaging conventions ask for this link even if the same span is the parent.
-        links = [trace.Link(trace.get_current_span(parent).get_span_context())] if pulled.trace_parent else []
-        lease.span = self.tracer.start_span(
-            f"process {subscription}", parent, trace.SpanKind.CONSUMER, attributes, links
-        )
+        publishers = [trace.get_current_span(self.publisher_of(each)) for each in batch if each.pulled.trace_parent]
+        links = [trace.Link(each.get_span_context()) for each in publishers]
+        span = self.tracer.start_span(f"process {subscription}", parent, trace.SpanKind.CONSUMER, attributes, links)
+        for lease in batch:
+            lease.span = span
 
     def end(self, lease: Lease, error: BaseException | None = None) -> None:
         """Ends the span, unless it has ended already. A postponement is not recorded as an error."""
