@@ -48,6 +48,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "# publish_async",
       "# test_shop",
       "# outbox_handler",
+      "# outbox_batch",
       "# outbox_psycopg",
       "# outbox_sqlalchemy",
       "# outbox_django",

@@ -256,6 +256,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "select weir.mark_handled", prints: /^ t$/m },
     { has: "delete from", prints: /DELETE 1/ },
   ],
+  "docs/guides/batches.md": [
+    {
+      has: "consumeBatch",
+      before: `psql "$DATABASE_URL" -c "create table sales (data jsonb)"
+        weir subscriptions create warehouse --pull --filter 'subject = order-72'
+        weir publish --source /till --type com.acme.sale.made --subject order-72 --wait`,
+      isEndless: true,
+      prints: /^loaded 1/m,
+    },
+  ],
   "docs/guides/verifying.md": [{ runBy: "test/cli/verify.slow.test.ts" }],
   "docs/guides/watching-tables.md": [
     { has: "weir.watch_table", before: ORDERS_TABLE, prints: /watch_table/ },

@@ -23,6 +23,28 @@ import os, sys, weir
 for event in weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"]).search(sys.argv[1], with_data=True):
     print(event.id, event.data_bytes.decode())`;
 
+/** Loads the events a, b and c, with each kind of connection that mark_all_handled takes. */
+const LOAD_BATCH = `
+import asyncio, os, django.conf, django.db, psycopg, pytest, sqlalchemy.orm, weir, outbox_batch
+url, client = os.environ["DATABASE_URL"], weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"])
+a, b, c = sorted(client.search("type = batched"), key=lambda event: event.id)
+with pytest.raises(TypeError, match="none is open"):
+    weir.mark_all_handled(psycopg.connect(url, autocommit=True), "warehouse", [a])
+with psycopg.connect(url) as connection:
+    connection.execute("select weir.mark_handled(%s, %s, %s, %s)", ("warehouse", b.source, b.id, b.message.time_text))
+for _ in range(2): outbox_batch.load([c, b, a, c], [])
+with sqlalchemy.orm.Session(sqlalchemy.create_engine("postgresql+psycopg://", creator=lambda: psycopg.connect(url))) as session:
+    assert weir.mark_all_handled(session.connection().connection, "sqlalchemy", [b, a, b]) == [b, a]
+options = psycopg.conninfo.conninfo_to_dict(url)
+django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": options["dbname"], "OPTIONS": options}})
+from django.db.transaction import atomic
+with atomic():
+    assert weir.mark_all_handled(django.db.connection, "django", [b, a, b]) == [b, a]
+async def mark():
+    async with await psycopg.AsyncConnection.connect(url, row_factory=psycopg.rows.dict_row) as connection:
+        assert await weir.mark_all_handled_async(connection, "async", [b, a, b]) == [b, a]
+asyncio.run(mark())`;
+
 describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS }, () => {
   beforeAll(installPackage, TIMEOUT_MS);
   beforeAll(installTools, TIMEOUT_MS);
@@ -93,6 +115,18 @@ import os, weir, outbox_handler
 for _ in range(2): outbox_handler.handle(event, None)'`);
       expect((await shop.owner.query("table invoices")).rows).toEqual([{ order_id: "order-30" }]);
       await expect.poll(() => bash("weir where /shop billed")).toContain("com.acme.invoice.created");
+    });
+
+    test("the README's batch handler loads each event once", async () => {
+      await shop.owner.query(`create table sales (id text); grant insert on sales to ${shop.appRole};
+        grant execute on function weir.mark_handled to ${shop.appRole}`);
+      // PostgreSQL rounds these nanoseconds up, whereas a datetime drops them.
+      const time = new Date().toISOString().replace("Z", "456789Z");
+      await bash(
+        `for id in a b c; do weir publish --source /shop --type batched --id $id --time ${time} --wait; done`,
+      );
+      await bash(`DATABASE_URL='${shop.appUrl}' python -c '${LOAD_BATCH}'`);
+      expect((await shop.owner.query("table sales")).rows).toEqual([{ id: "c" }, { id: "a" }]);
     });
 
     test.for([

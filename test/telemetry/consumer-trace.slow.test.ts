@@ -159,3 +159,21 @@ it("has spans for a handler that never returns", async () => {
   ]);
   await consumer.stop();
 });
+
+it("gives a batch one span, which links to the traces of its events", async () => {
+  const subscription = await fixture.pull();
+  for (const id of ["a", "b"]) await subscription.publish(id);
+  const stop = new AbortController();
+  const handler = (): void => {
+    trace.getTracer("app").startSpan("load").end();
+    stop.abort();
+  };
+  await weir.consumeBatch(subscription.name, handler, { maxSize: 2, signal: stop.signal });
+  const [span] = await untilAttempts(1);
+  expect(span).toMatchObject({
+    parentSpanContext: undefined,
+    attributes: { "messaging.batch.message_count": 2 },
+  });
+  expect(new Set(span!.links.map(({ context }) => context.traceId)).size).toBe(2);
+  expect(spansOf(SpanKind.INTERNAL)).toMatchObject([{ parentSpanContext: span!.spanContext() }]);
+});
