@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 import { pause } from "../timers.ts";
+import { type Batcher, createBatcher } from "./batcher.ts";
 import { createScheduler, type Task } from "./scheduler.ts";
 
 beforeEach(() => void vi.useFakeTimers());
@@ -11,11 +12,12 @@ const MAX_LEASE_MS = 60_000;
 const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 const names = (length: number): string[] => Array.from({ length }, (_, index) => `e${index}`);
 
-function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0) {
+function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0, batcher?: Batcher) {
   const scheduler = createScheduler({
     concurrency,
     prefetch,
     blockedMs,
+    batcher,
     maxLeaseMs: MAX_LEASE_MS,
     onChange() {},
   });
@@ -181,4 +183,38 @@ test("after a handler has blocked the event loop, the next begins only when Weir
   expect([log["run"], scheduler.awaitsResults()]).toEqual([["a"], true]);
   await pass(100);
   expect(log["ack"]).toEqual(["a", "b"]);
+});
+
+/** One handler of batches, which does `run` if it gets several deliveries. */
+function setUpBatches(run: () => Promise<unknown>) {
+  const calls = {
+    inspect: () => ({ fitsSchema: true, bytes: 0, acceptedAt: Infinity }),
+    combine: () => ({ run, giveUp() {}, report() {} }),
+  };
+  return setUp(1, true, undefined, createBatcher(calls, 100, 1_000));
+}
+
+test("a slow search for a bad event releases nothing", async () => {
+  const { log, add } = setUpBatches(() => pause(5_000).then(() => Promise.reject(new Error("bad"))));
+  add(["a", "fails", "b", "c"], 5_000);
+  await pass(40_000);
+  expect(log).toMatchObject({ ack: ["a", "b", "c"], fail: ["fails"], release: [] });
+});
+
+test("an isolated delivery gets its turn after a slow batch", async () => {
+  const { log, add } = setUpBatches(() => pause(5_000));
+  add(["a", "b"], 1);
+  add(["isolated"], 1, { isIsolated: true });
+  await pass(6_000);
+  expect(log).toMatchObject({ run: ["isolated"], ack: ["a", "b", "isolated"], release: [] });
+});
+
+test("a handler of batches that keeps failing gets at most 20 calls a second", async () => {
+  const { log, add } = setUpBatches(() => Promise.reject(new Error("down")));
+  add(names(100).fill("fails"), 1);
+  await pass(2_000);
+  log["fail"]!.length = 0;
+  await pass(1_000);
+  expect(log["fail"]!.length).toBeGreaterThan(10);
+  expect(log["fail"]!.length).toBeLessThanOrEqual(20);
 });

@@ -141,7 +141,9 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
         (task.isIsolated ? ISOLATION_MS : (batcher?.maxWaitMs ?? 0));
       const unfinished = previous !== undefined && !succeeded.has(previous) ? previous : undefined;
       // A suspect that was released would come back in a full batch, so the search for the bad event might never end.
-      const shouldRelease = batcher?.isSuspect(task)
+      // An isolated delivery makes the partial batch begin, and would be released each time if that is slow.
+      const mustKeep = batcher !== undefined && (batcher.isSuspect(task) || task.isIsolated);
+      const shouldRelease = mustKeep
         ? isStopping
         : task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS);
       const isAlone = waiting.size + active.size + unsent.size === 1;

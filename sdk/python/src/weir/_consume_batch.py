@@ -71,10 +71,11 @@ class BatchConsumer(Consumer):
         return len(replaced) < MAX_ABANDONED_BATCHES
 
     def should_release(self, lease: Lease, waited: float) -> bool:
-        # It would come back in a full batch, so the search for the bad event might never end.
-        if lease in self.halves:
+        # A half that was released would come back in a full batch, so the search for the bad event might never end.
+        # An isolated delivery makes the partial batch begin, and would be released each time if that is slow.
+        if lease in self.halves or lease.pulled.isolated:
             return self.should_stop()
-        return super().should_release(lease, waited if lease.pulled.isolated else waited - self.max_wait)
+        return super().should_release(lease, waited - self.max_wait)
 
     def may_follow(self, previous: Lease, lease: Lease) -> bool:
         return previous.has_succeeded or (previous in self.batch and lease.pulled.name not in self.running)
