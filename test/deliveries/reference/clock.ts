@@ -11,17 +11,21 @@ export interface Clock {
   /** In milliseconds since 1970. */
   now(): number;
   advance(ms: number): Promise<void>;
+  /** From now on, only `advance` moves it. */
+  stop(): Promise<void>;
   /** Goes back to the real time. */
   reset(): Promise<void>;
 }
 
 const shifted = (name: string, volatility: string): string => `
 create function public.${name}() returns timestamptz language plpgsql ${volatility} as
-  $$ begin return pg_catalog.${name}() + pg_sequence_last_value('public.ahead_ms') * interval '1 ms'; end $$;`;
+  $$ begin return coalesce(to_timestamp(nullif(pg_sequence_last_value('public.stopped_at_ms'), 0) / 1000.0), pg_catalog.${name}())
+    + pg_sequence_last_value('public.ahead_ms') * interval '1 ms'; end $$;`;
 
 // A column's default is bound to its function, whatever the search path.
 const INSTALL = `
 create sequence public.ahead_ms minvalue 0;
+create sequence public.stopped_at_ms minvalue 0;
 ${shifted("now", "stable")} ${shifted("statement_timestamp", "stable")} ${shifted("clock_timestamp", "volatile")}
 do $$ begin execute (
   select string_agg(format('alter table %I.%I alter %I set default public.now()', table_schema, table_name, column_name), ';')
@@ -30,12 +34,20 @@ end $$`;
 
 /** Gives a test's database a clock. The pool must have {@link CLOCK_SETTINGS}. */
 export async function installClock(db: Database): Promise<Clock> {
-  let aheadMs = 0;
-  async function set(ms: number): Promise<void> {
-    aheadMs = ms;
-    await db.pool.query("select setval('public.ahead_ms', $1)", [ms]);
+  let [aheadMs, stoppedAt] = [0, 0];
+  async function set(ms: number, stopAt: number): Promise<void> {
+    [aheadMs, stoppedAt] = [ms, stopAt];
+    await db.pool.query("select setval('public.ahead_ms', $1), setval('public.stopped_at_ms', $2)", [
+      ms,
+      stopAt,
+    ]);
   }
   await db.pool.query(INSTALL);
-  await set(0);
-  return { now: () => Date.now() + aheadMs, advance: (ms) => set(aheadMs + ms), reset: () => set(0) };
+  await set(0, 0);
+  return {
+    now: () => (stoppedAt || Date.now()) + aheadMs,
+    advance: (ms) => set(aheadMs + ms, stoppedAt),
+    stop: () => set(aheadMs, Date.now() + 1),
+    reset: () => set(0, 0),
+  };
 }

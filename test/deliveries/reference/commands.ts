@@ -1,7 +1,7 @@
 import fc from "fast-check";
 
 // Times are in hours. Time passes in whole hours and every limit lies between two, so neither the jitter of a retry nor
-// the real duration of a run decides anything.
+// the real duration of a run decides anything. Only a rate needs milliseconds, so a run with limits stops the clock.
 
 /** The settings of the subscription. */
 export interface Settings {
@@ -12,6 +12,15 @@ export interface Settings {
   readonly delay?: number;
   /** The keys of the events that are stored before it is created with a start time. */
   readonly history?: readonly number[];
+  readonly sharing?: Sharing;
+}
+
+/** The limits and turns of a pull subscription. */
+export interface Sharing {
+  readonly maxPerSecond?: number;
+  readonly maxInFlight?: number;
+  readonly fairBy?: "ext.tenant" | "subject";
+  readonly maxInFlightPerGroup?: number;
 }
 
 /** How long a pull lease lasts. */
@@ -24,6 +33,7 @@ export interface Event {
   readonly id: string;
   readonly key: number;
   readonly type: "good" | "bad";
+  readonly tenant?: string | undefined;
   /** How long it waited in an outbox before it was accepted. */
   readonly waited: number;
 }
@@ -41,6 +51,11 @@ export type Outcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED";
 /** What only a pull can vary. */
 export interface PullOptions {
   readonly maxRunLength?: number;
+  readonly prefetchCount?: number;
+  /** Which of two servers it calls. */
+  readonly server?: 0 | 1;
+  /** It first asks whether it would get anything, which must use up neither the rate nor a turn. */
+  readonly asksFirst?: boolean;
   /** How many of the leases it acknowledges. */
   readonly acks?: number;
   /** Isolated deliveries let the others go first. */
@@ -57,6 +72,8 @@ export type Command =
   | { readonly do: "take steps"; readonly count: number }
   | { readonly do: "postpone"; readonly nth: number; readonly hours: number }
   | { readonly do: "wait" | "set delay"; readonly hours: number }
+  | { readonly do: "wait briefly"; readonly ms: number }
+  | { readonly do: "set sharing"; readonly sharing: Sharing }
   | { readonly do: "repeat" | "retry" | "erase" | "release"; readonly nth: number }
   | { readonly do: "stop job" | "pause" | "resume" | "expire" | "restart" | "count" };
 
@@ -87,42 +104,89 @@ export function anySettings(kind: Settings["kind"]): fc.Arbitrary<Settings> {
   return fc.record({ kind: of(kind), ordered: fc.boolean(), maxAge, delays, delay, history }, plain);
 }
 
-export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(
+const anyCommand = fc.oneof(
+  command(6, "publish", {
+    count,
+    key,
+    type: of("good", "bad"),
+    waited: of(0, 0, 0, 1, 2),
+    store: of(true, true, false),
+  }),
+  command(2, "store", { key, count: of(Infinity, 1) }),
+  command(9, "begin attempts", {
+    limit: of(500, 1, 4),
+    maxRunLength: of(1, 3, 500),
+    acks: of(0, 0, 1, 3),
+    isOthersTurn: fc.boolean(),
+  }),
+  command(8, "end attempt", { nth, outcome: of("SUCCEEDED", "RETRYABLE", "RETRYABLE", "REJECTED") }),
+  command(6, "start job", {
+    mode: of("CANCEL", "CANCEL", "UNDO_CANCEL", "UNDO_CANCEL", "FAILED", "ALL", "MISSING"),
+    type: of(undefined, "bad"),
+    steps: of(0, Infinity),
+  }),
+  command(5, "take steps", { count: of(Infinity, 1) }),
+  command(3, "wait", { hours: of(1, 2, 3) }),
+  command(1, "repeat", { nth }),
+  command(2, "retry", { nth }),
+  command(2, "release", { nth }),
+  command(3, "postpone", { nth, hours: of(0.95, 2.95) }),
+  command(1, "set delay", { hours: of(0, 0, 2.95) }),
+  command(2, "count", {}),
+  command(1, "erase", { nth }),
+  command(1, "stop job", {}),
+  command(1, "pause", {}),
+  command(2, "resume", {}),
+  command(1, "expire", {}),
+  command(1, "restart", {}),
+);
+
+export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(anyCommand, {
+  maxLength: 100,
+  size: "max",
+});
+
+const anySharing: fc.Arbitrary<Sharing> = fc
+  .tuple(
+    of(0, 0, 0, 0, 1, 25, 100),
+    of(0, 0, 0, 1, 3, 6),
+    of(undefined, "ext.tenant", "ext.tenant", "ext.tenant", "subject"),
+    of(0, 0, 0, 1, 2),
+  )
+  .map(([maxPerSecond, maxInFlight, fairBy, maxInFlightPerGroup]) => ({
+    ...(maxPerSecond > 0 && { maxPerSecond }),
+    ...(maxInFlight > 0 && { maxInFlight }),
+    ...(fairBy && { fairBy, ...(maxInFlightPerGroup > 0 && { maxInFlightPerGroup }) }),
+  }));
+
+export const anySharingSettings: fc.Arbitrary<Settings> = fc
+  .tuple(anySettings("pull"), anySharing)
+  .map(([settings, sharing]) => ({ ...settings, sharing }));
+
+/** Every command, among enough events and small pulls that groups compete. A key has events of several tenants. */
+export const anySharingCommands: fc.Arbitrary<readonly Command[]> = fc.array(
   fc.oneof(
-    command(6, "publish", {
-      count,
+    { weight: 20, arbitrary: anyCommand },
+    command(9, "publish", {
+      count: of(1, 2, 4, 12),
       key,
       type: of("good", "bad"),
-      waited: of(0, 0, 0, 1, 2),
-      store: of(true, true, false),
+      tenant: of(undefined, "a", "b", "c", "d"),
+      waited: of(0),
+      store: of(true),
     }),
-    command(2, "store", { key, count: of(Infinity, 1) }),
-    command(9, "begin attempts", {
-      limit: of(500, 1, 4),
-      maxRunLength: of(1, 3, 500),
-      acks: of(0, 0, 1, 3),
+    command(14, "begin attempts", {
+      limit: of(1, 1, 2, 3, 7),
+      prefetchCount: of(0, 0, 3),
+      maxRunLength: of(1, 1, 3),
+      acks: of(0, 1, 3, Infinity),
       isOthersTurn: fc.boolean(),
+      server: of(0, 1),
+      asksFirst: of(false, false, true),
     }),
-    command(8, "end attempt", { nth, outcome: of("SUCCEEDED", "RETRYABLE", "RETRYABLE", "REJECTED") }),
-    command(6, "start job", {
-      mode: of("CANCEL", "CANCEL", "UNDO_CANCEL", "UNDO_CANCEL", "FAILED", "ALL", "MISSING"),
-      type: of(undefined, "bad"),
-      steps: of(0, Infinity),
-    }),
-    command(5, "take steps", { count: of(Infinity, 1) }),
-    command(3, "wait", { hours: of(1, 2, 3) }),
-    command(1, "repeat", { nth }),
-    command(2, "retry", { nth }),
-    command(2, "release", { nth }),
-    command(3, "postpone", { nth, hours: of(0.95, 2.95) }),
-    command(1, "set delay", { hours: of(0, 0, 2.95) }),
-    command(2, "count", {}),
-    command(1, "erase", { nth }),
-    command(1, "stop job", {}),
-    command(1, "pause", {}),
-    command(2, "resume", {}),
-    command(1, "expire", {}),
-    command(1, "restart", {}),
+    command(3, "wait briefly", { ms: of(10, 50, 1_000) }),
+    command(1, "wait", { hours: of(2) }),
+    command(2, "set sharing", { sharing: anySharing }),
   ),
-  { maxLength: 100, size: "max" },
+  { maxLength: 120, size: "max" },
 );

@@ -7,17 +7,30 @@ import { type Database } from "#postgres/db/pool.ts";
 import { openDatabase } from "../../postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { type Clock, CLOCK_SETTINGS, installClock } from "./clock.ts";
-import { anyCommands, anySettings, type Command, type Event, KEYS, type Settings } from "./commands.ts";
-import { type Status } from "./model-state.ts";
+import {
+  anyCommands,
+  anySettings,
+  anySharingCommands,
+  anySharingSettings,
+  type Command,
+  type Event,
+  KEYS,
+  type Settings,
+} from "./commands.ts";
+import { isUnfinished, type Status } from "./model-state.ts";
 import { Model } from "./model.ts";
 import { createRealSubscription, HOUR } from "./real.ts";
 import { MAX_ROUNDS } from "./receivers.ts";
+import { SharingPromises } from "./sharing.ts";
 
 const KINDS = ["push", "pull", "coalescing pull"] as const;
 /** One more could open a webhook's circuit, which the model does not have. */
 const MAX_FAILURES_IN_A_ROW = 4;
 /** How many deliveries a worker reads at first. */
 const FIRST_READ = 8;
+
+/** Limits and turns multiply the combinations of settings, so even a short run tries this many sequences. */
+const MIN_SHARING_RUNS = 20;
 
 /** Every run ends by removing the reasons to wait, which shows a delivery that is stuck. */
 const ENDING: readonly Command[] = [
@@ -40,7 +53,10 @@ export function testAgainstModel(seed: number, defaultRuns: number): Compare {
   beforeAll(async () => {
     const resources = new AsyncDisposableStack();
     const { url } = resources.use(await createTestDatabase());
-    db = resources.use(openDatabase(url, { settings: CLOCK_SETTINGS }));
+    // As in a server, because planning a pull takes longer than running it.
+    db = resources.use(
+      openDatabase(url, { settings: { ...CLOCK_SETTINGS, plan_cache_mode: "force_generic_plan" } }),
+    );
     clock = await installClock(db);
     return () => resources.disposeAsync();
   });
@@ -49,20 +65,20 @@ export function testAgainstModel(seed: number, defaultRuns: number): Compare {
 
   // Shrinking a failure takes hundreds of runs.
   const timeout = 300_000 + numRuns * 5_000;
-  it.each(KINDS)(
-    `a %s subscription behaves like the model, with the seed ${seed}`,
-    { timeout },
-    async (kind) => {
-      await fc.assert(
-        fc.asyncProperty(anySettings(kind), anyCommands, async (...input) => void (await compare(...input))),
-        {
-          seed: seed * KINDS.length + KINDS.indexOf(kind),
-          numRuns,
-          unbiased: true,
-          includeErrorInReport: true,
-        },
-      );
-    },
+  const agree = async (...input: Parameters<Compare>): Promise<void> => void (await compare(...input));
+  const options = { numRuns, unbiased: true, includeErrorInReport: true };
+  it.each(KINDS)(`a %s subscription behaves like the model, with the seed ${seed}`, { timeout }, (kind) =>
+    fc.assert(fc.asyncProperty(anySettings(kind), anyCommands, agree), {
+      ...options,
+      seed: seed * KINDS.length + KINDS.indexOf(kind),
+    }),
+  );
+  it(`limits and turns keep their promises, with the seed ${seed}`, { timeout }, () =>
+    fc.assert(fc.asyncProperty(anySharingSettings, anySharingCommands, agree), {
+      ...options,
+      seed,
+      numRuns: Math.max(numRuns, MIN_SHARING_RUNS),
+    }),
   );
   return compare;
 }
@@ -78,10 +94,14 @@ async function run(
     id: `e${index}`,
     key,
     type: "good",
+    tenant: ["a", "b"][index % 3],
     waited: 0,
   }));
   await using real = await createRealSubscription(db, clock, settings, published);
-  const model = new Model(settings, published);
+  const hasSharing = settings.sharing !== undefined;
+  if (hasSharing) await clock.stop();
+  const sharing = new SharingPromises(settings.sharing ?? {}, () => clock.now());
+  const model = new Model(settings, published, sharing);
   let failuresInARow = 0;
 
   const compare = async (): Promise<void> =>
@@ -108,9 +128,9 @@ async function run(
   async function apply(command: Command): Promise<unknown> {
     switch (command.do) {
       case "publish": {
-        const { count, key, type, waited } = command;
+        const { count, key, type, tenant, waited } = command;
         for (let index = 0; index < count; index++) {
-          published.push({ id: `e${published.length}`, key, type, waited });
+          published.push({ id: `e${published.length}`, key, type, tenant, waited });
           accept(published.at(-1)!);
         }
         return command.store && apply({ do: "store", key, count: Infinity });
@@ -131,8 +151,15 @@ async function run(
           command,
           acknowledged.map(({ id }) => id),
         );
+        assert(
+          !sharing.hasLimit || real.receiver.begun.length <= command.limit,
+          "It prefetched despite a limit.",
+        );
         await compare();
-        return hasSeenAll && model.assertNothingDue(Math.min(command.limit, FIRST_READ));
+        return (
+          hasSeenAll &&
+          model.assertNothingDue(Math.min(command.limit, FIRST_READ, sharing.readSize), real.receiver.waitMs)
+        );
       }
       case "end attempt": {
         const delivery = pick(model.inFlight, command.nth);
@@ -159,6 +186,11 @@ async function run(
         if (settings.kind === "coalescing pull") return;
         model.setDelay(command.hours);
         return real.setDelay(command.hours);
+      case "set sharing":
+        sharing.change(command.sharing);
+        return real.setSharing(command.sharing);
+      case "wait briefly":
+        return clock.advance(command.ms);
       case "count":
         return assert.deepEqual(await real.count(), model.count());
       case "start job":
@@ -195,9 +227,18 @@ async function run(
   }
 
   for (const command of [...commands, ...ENDING]) {
+    // Weir tells by their times what happened before a job began, and which lease is the current one.
+    if (hasSharing) await clock.advance(1);
     await apply(command);
     await compare();
   }
+  // A limit is a reason to wait that the ending does not remove, so only finishing every delivery shows that none is stuck.
+  if (hasSharing)
+    for (let round = 0; model.deliveries.some(isUnfinished); round++) {
+      assert(round < MAX_ROUNDS, "The backlog does not drain.");
+      await apply({ do: "wait", hours: 1 });
+      await apply({ do: "begin attempts", limit: 10, maxRunLength: 10, acks: Infinity });
+    }
   return model.deliveries.map(({ status }) => status);
 }
 

@@ -23,6 +23,8 @@ export const CHANGED_BY: Readonly<Record<Job["mode"], readonly Status[]>> = {
 export interface Delivery extends Event {
   status: Status;
   place: number;
+  /** The group in which it takes turns, which is decided when it is created. */
+  group: string;
   ageFrom: number;
   dueAt: number;
   /** The end of its delay or postponement. */

@@ -11,6 +11,7 @@ import {
   type RunningJob,
   type Status,
 } from "./model-state.ts";
+import { type SharingPromises } from "./sharing.ts";
 
 // What the guides and docs/reference/delivery-limits.md promise of one subscription. It shares no code with Weir.
 //
@@ -24,6 +25,7 @@ export class Model {
   readonly deliveries: Delivery[] = [];
   job: RunningJob | undefined;
   private readonly settings: Settings;
+  private readonly sharing: SharingPromises;
   private unstored: LogRecord[] = [];
   private now = 0;
   private lastExpiry = -Infinity;
@@ -31,7 +33,8 @@ export class Model {
   private isPaused = false;
   private delay: number;
 
-  constructor(settings: Settings, history: readonly Event[]) {
+  constructor(settings: Settings, history: readonly Event[], sharing: SharingPromises) {
+    this.sharing = sharing;
     this.settings = settings;
     this.delay = settings.delay ?? 0;
     for (const event of history) this.add(event, 0).status = "MISSING";
@@ -100,6 +103,7 @@ export class Model {
       delivery.status = "EVENT_ERASED";
     if (this.isPulled) delivery.attempt = undefined;
     delivery.isErased = true;
+    this.sharing.erase(delivery);
   }
 
   startJob(job: Job): void {
@@ -205,15 +209,19 @@ export class Model {
         run.map((id) => this.find(id)!),
         begun.length === 1,
       );
+    this.observeEligible();
   }
 
-  /** Weir has found nothing more to attempt, with reads of at least this many deliveries. */
-  assertNothingDue(readSize: number): void {
+  /** Weir has found nothing more to attempt, with reads of at least this many deliveries, and will look again in `waitMs`. */
+  assertNothingDue(readSize: number, waitMs: number = Infinity): void {
     // Others may wait for a cancellation's next steps if what it withholds fills a read, or may yet replace them.
     const withheld = this.deliveries.filter((delivery) => this.isWithheld(delivery));
     if (withheld.length >= (this.settings.kind === "coalescing pull" ? 1 : readSize)) return;
-    for (const delivery of this.deliveries)
-      assert(this.reasonToWait(delivery), `${delivery.id} is due, but was left waiting.`);
+    const { sharing, inFlight } = this;
+    for (const delivery of this.deliveries) {
+      if (this.reasonToWait(delivery) || !sharing.hasRoom(delivery, inFlight)) continue;
+      assert(waitMs <= sharing.rateWaitMs, `${delivery.id} is due, but was left waiting for ${waitMs} ms.`);
+    }
   }
 
   /** A worker has looked for deliveries past the maximum age. */
@@ -234,9 +242,11 @@ export class Model {
     const { kind, ordered, maxAge } = this.settings;
     const isInRun = run.length > 1;
     assert(
-      !isInRun || (kind === "pull" && ordered && maxAge === undefined),
+      !isInRun || (kind === "pull" && ordered && maxAge === undefined && !this.sharing.hasLimit),
       "The subscription may not have runs.",
     );
+    this.observeEligible();
+    this.sharing.observeTurn(run[0]!);
     for (const [index, delivery] of run.entries()) {
       const { id, key, suspicion } = delivery;
       const reason = this.reasonToWait(delivery, run.slice(0, index));
@@ -246,8 +256,20 @@ export class Model {
       assert(key === run[0]!.key, `${id} is in the run of another key.`);
       assert(suspicion === undefined || !isInRun, `${id} is in a run, but its last lease expired.`);
       assert(suspicion !== "isolated" || isOnlyRun, `${id} was not handed out alone.`);
+      this.sharing.observeLease(delivery, this.inFlight);
       delivery.attempt = { startedAt: this.now, isInRun };
     }
+  }
+
+  private observeEligible(): void {
+    if (this.settings.sharing === undefined) return;
+    const groups = new Set<string>();
+    for (const each of this.deliveries)
+      if (each.suspicion !== "isolated" && !this.isTooOld(each) && !this.reasonToWait(each))
+        groups.add(each.group);
+    // A group may wait for a cancellation's next steps, as a whole subscription may.
+    for (const each of this.deliveries) if (this.isWithheld(each)) groups.delete(each.group);
+    this.sharing.observeEligible(groups, this.inFlight);
   }
 
   private reasonToWait(delivery: Delivery, earlierInRun: readonly Delivery[] = []): string | undefined {
@@ -326,6 +348,7 @@ export class Model {
       ...this.freshSchedule(),
       ageFrom: time,
       notBefore: time,
+      group: this.sharing.groupOf(event),
       place: this.places++,
     });
     return this.deliveries.at(-1)!;
@@ -335,6 +358,7 @@ export class Model {
   private backfill(delivery: Delivery, { mode }: Job): void {
     const { place } = delivery;
     delivery.notBefore = this.delay;
+    delivery.group = this.sharing.groupOf(delivery);
     this.queueAgain(delivery);
     if (mode === "CATCH_UP") delivery.place = place;
   }

@@ -32,7 +32,7 @@ import { warnOfRetry } from "../../../server/recoveries/warnings.ts";
 import { checkCreation, checkUpdate } from "../../../server/subscriptions/conflicts.ts";
 import { sketchEvent } from "../../postgres/fixture.ts";
 import { type Clock } from "./clock.ts";
-import { type Event, type Job, KEYS, LEASE, type Settings } from "./commands.ts";
+import { type Event, type Job, KEYS, LEASE, type Settings, type Sharing } from "./commands.ts";
 import { type Status } from "./model-state.ts";
 import { createPullClient, createWebhook, type Receiver } from "./receivers.ts";
 
@@ -70,6 +70,7 @@ export interface RealSubscription extends AsyncDisposable {
   statuses(): Promise<ReadonlyMap<string, Status>>;
   wait(hours: number): Promise<void>;
   setDelay(hours: number): Promise<unknown>;
+  setSharing(sharing: Sharing): Promise<unknown>;
   count(): Promise<{ readonly backlog: number; readonly scheduled: number }>;
   pause(): Promise<unknown>;
   resume(): Promise<unknown>;
@@ -90,14 +91,13 @@ export interface RealSubscription extends AsyncDisposable {
 export async function createRealSubscription(
   db: Database,
   clock: Clock,
-  { kind, ordered, maxAge, delays, delay = 0 }: Settings,
+  { kind, ordered, maxAge, delays, delay = 0, sharing }: Settings,
   history: readonly Event[],
 ): Promise<RealSubscription> {
   await clock.reset();
   const [topic, startedAt, store] = [randomUUID(), new Date(), createEventStore(db)];
-  const leaseMs = LEASE * HOUR;
-  const destination: Destination =
-    kind === "push" ? WEBHOOK : { kind: "pull", leaseMs, coalesce: kind === "coalescing pull" };
+  const pulled = { kind: "pull", leaseMs: LEASE * HOUR, coalesce: kind === "coalescing pull" } as const;
+  const destination: Destination = kind === "push" ? WEBHOOK : { ...pulled, ...sharing };
   const retry = {
     delaysMs: delays.map((delay) => delay * HOUR),
     statuses: [],
@@ -119,13 +119,14 @@ export async function createRealSubscription(
     (await db.pool.query<{ id: string; event_id: string; status: Status }>(DELIVERIES, [key])).rows;
   let claims = await claimAll();
 
-  function accept({ id, key: partition, type, waited }: Event): void {
+  function accept({ id, key: partition, type, tenant, waited }: Event): void {
     const { records } = log[partition]!;
     const attributes = {
       source: `/${topic}`,
       id,
       type,
       subject: `key ${partition}`,
+      extensions: new Map(tenant === undefined ? [] : [["tenant", tenant]]),
       time: startedAt.toISOString(),
     };
     const position = { topic, partition, offset: BigInt(records.length) };
@@ -199,6 +200,7 @@ export async function createRealSubscription(
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
     wait: (hours) => clock.advance(hours * HOUR),
     setDelay: (hours) => update({ delayMs: Math.round(hours * HOUR) }),
+    setSharing: (next) => update({ destination: { ...pulled, ...next } }),
     async count() {
       const { backlog, scheduled } = (await getSubscription(db, ref))!;
       return { backlog, scheduled };

@@ -32,6 +32,8 @@ import { type Outcome, type PullOptions } from "./commands.ts";
 export interface Receiver {
   /** The ids of the events whose attempts have begun, in runs. The caller empties it. */
   readonly begun: string[][];
+  /** How long the last pull would have waited before it looked again. */
+  readonly waitMs?: number;
   readonly scheduler?: LocalScheduler;
   /** Begins attempts, reading `limit` deliveries at a time. Returns whether it has looked at all that are due. */
   begin(limit: number, options: PullOptions, acknowledged: readonly string[]): Promise<boolean>;
@@ -54,14 +56,27 @@ export const MAX_ROUNDS = 2_000;
 export function createPullClient(db: Database, store: EventSource, queue: PullQueue): Receiver {
   const leases = new Map<string, PullLease>();
   const begun: string[][] = [];
+  const servers: [PullQueue, PullQueue] = [queue, { ...queue }];
+  let waitMs = 0;
   return {
     begun,
-    async begin(count, { maxRunLength = 1, isOthersTurn }, acknowledged) {
+    get waitMs() {
+      return waitMs;
+    },
+    async begin(
+      count,
+      { maxRunLength = 1, prefetchCount = 0, server = 0, asksFirst, isOthersTurn },
+      acknowledged,
+    ) {
       const acks = acknowledged.map((id) => leases.get(id)!);
-      queue.isolatedTurnAt = isOthersTurn ? Infinity : 0;
+      const demand = { count, maxRunLength, prefetchCount };
+      servers[server].isolatedTurnAt = isOthersTurn ? Infinity : 0;
+      if (asksFirst) await pull(db, store, servers[server], { ...demand, isWaitOnly: true }, acks.splice(0));
       for (let round = 0; round < MAX_ROUNDS; round++) {
-        const pulled = await pull(db, store, queue, { count, maxRunLength }, acks.splice(0));
-        assert(pulled.leased.length <= count, "The pull has too many deliveries.");
+        const pulled = await pull(db, store, servers[server], demand, acks.splice(0));
+        waitMs = pulled.nextDueMs;
+        const most = count + (pulled.mayPrefetch ? prefetchCount : 0);
+        assert(pulled.leased.length <= most, "The pull has too many deliveries.");
         for (const lease of pulled.leased) {
           leases.set(lease.eventId, lease);
           if (!lease.continuesRun) begun.push([]);
