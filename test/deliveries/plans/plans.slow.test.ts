@@ -34,6 +34,8 @@ const NARROWED_BY: Readonly<Record<string, RegExp>> = {
   delivery_order_idx: /\(order_key /,
   delivery_coalesce_idx: /\(coalesce_key /,
   delivery_latest_idx: /\(coalesce_key /,
+  // Or the scan reads only the isolated deliveries.
+  delivery_group_idx: /\(group_key |::integer = 1/,
   delivery_age_idx: /\(age_from /,
 };
 

@@ -17,6 +17,7 @@ const SINCE = timestampFromMs(1);
 /**
  * Takes `count` events through new subscriptions: an ordered webhook, a coalescing consumer with a maximum age, and an ordered
  * consumer that catches up. The deliveries of the last become late, and are cancelled, brought back, rejected and recovered.
+ * Half as many other events go to consumers whose groups take turns.
  */
 export async function runWorkload(fixture: DeliveryFixture, db: Database, count: number): Promise<void> {
   const { subscriptions, deliveries } = fixture.clients;
@@ -67,6 +68,42 @@ export async function runWorkload(fixture: DeliveryFixture, db: Database, count:
   await deliveries.cancelDelivery({ name: newest!.name });
   await deliveries.retryDelivery({ name: newest!.name });
   await subscriptions.deleteSubscription({ name: subscription });
+  await takeTurns(fixture, count / 2);
+}
+
+/**
+ * Drains subscriptions with turns: alone, with every limit, and with order. A quarter of the deliveries are from before `fair_by`
+ * was set, and half are of one group. The number of other groups grows with `count`.
+ */
+async function takeTurns(fixture: DeliveryFixture, count: number): Promise<void> {
+  const { subscriptions, deliveries } = fixture.clients;
+  const plain = await fixture.pull();
+  const filter = `source = "${plain.source}"`;
+  const limited = await fixture.pull({ maxPerSecond: 10_000, maxInFlight: KEYS }, { filter });
+  const ordered = await fixture.pull({}, { filter, ordered: true });
+  const events = Array.from({ length: count }, (_, n) => ({
+    id: `${n}`,
+    subject: `${n % KEYS}`,
+    customer: n < 0.75 * count ? "large" : `${Math.floor(n / 2)}`,
+  }));
+  await plain.publish(...events.splice(0, count / 4));
+  for (const { name } of [plain, limited, ordered]) {
+    const value = { fairBy: "ext.customer", ...(name === limited.name && { maxInFlightPerGroup: KEYS / 2 }) };
+    await subscriptions.updateSubscription({
+      subscription: { name, destination: { case: "pull", value } },
+      updateMask: { paths: ["pull.fair_by", "pull.max_in_flight_per_group"] },
+    });
+  }
+  await plain.publish(...events);
+
+  const { event } = await plain.delivery(`${count / 2}`);
+  for (const { name: subscription } of [plain, limited, ordered]) {
+    const held = await deliveries.pullDeliveries({ subscription, consumer: "test", maxCount: 5 });
+    await consume(fixture, subscription, KEYS, "releaseDeliveries");
+    await deliveries.explainDelivery({ subscription, event });
+    await deliveries.releaseDeliveries({ subscription, ackIds: held.deliveries.map(({ ackId }) => ackId) });
+    await consume(fixture, subscription, count, "ackDeliveries");
+  }
 }
 
 async function consume(
