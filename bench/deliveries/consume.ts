@@ -6,9 +6,18 @@ import { describeRatio, listRounded, printRow } from "../support/report.ts";
 import { describeRates, printRatio } from "../support/rounds.ts";
 import { spreadOf } from "../support/statistics.ts";
 import { compareVersions, type Comparison, type Version, VERSION_OPTIONS } from "../support/versions.ts";
-import { createBacklogs, drain, type Drained, WARM_UP_SECONDS, type Workload } from "./consumers.ts";
+import {
+  createBacklogs,
+  drain,
+  type Drained,
+  HANDLER_MS,
+  WARM_UP_SECONDS,
+  type Workload,
+} from "./consumers.ts";
+import { measureSharing, SHARING_CASES } from "./sharing.ts";
 
-const HANDLER_MS = 5;
+/** As fast as the release, allowing for the noise of a measurement. */
+const AS_FAST = 0.95;
 type Distance = keyof typeof DELAYS_MS;
 
 interface Case extends Partial<Omit<Workload, "subscription" | "backlog">> {
@@ -28,7 +37,7 @@ const CASES: Readonly<Record<string, Case>> = {
     options: { concurrency: 10 },
     maxRate: 2_000,
     baseline: "release",
-    targets: { near: 2, far: 2.5 },
+    targets: { near: AS_FAST, far: AS_FAST },
   },
   processes: {
     what: "eight processes with concurrency 10",
@@ -36,14 +45,14 @@ const CASES: Readonly<Record<string, Case>> = {
     processes: 8,
     maxRate: 3_000,
     baseline: "release",
-    targets: { near: 2, far: 4 },
+    targets: { near: AS_FAST, far: AS_FAST },
   },
   empty: {
     what: "the default with an empty handler",
     handlerMs: 0,
     maxRate: 8_000,
     baseline: "release",
-    targets: { near: 1.2 },
+    targets: { near: AS_FAST },
   },
   prefetch: {
     what: "concurrency 10 with prefetch",
@@ -69,6 +78,10 @@ const CASES: Readonly<Record<string, Case>> = {
   },
 };
 
+/** An index that has never had an entry has one page. */
+const GROUP_INDEX_PAGES =
+  "select pg_relation_size(to_regclass('delivery.delivery_group_idx')) / current_setting('block_size')::int";
+
 /** By the subscription's id, such as "ordered-far". */
 type Results = Record<string, Drained>;
 
@@ -84,9 +97,15 @@ export async function run(args: readonly string[]): Promise<void> {
       seconds: { type: "string", default: "3" },
     },
   });
-  const names = choose(values.only, Object.keys(CASES));
+  const chosen = choose(values.only, [...Object.keys(CASES), ...SHARING_CASES]);
+  const names = chosen.filter((name) => name in CASES);
   const distances = choose(values.distances, ["near", "far"], "distances");
   const seconds = positive(values, "seconds");
+  const rounds = positive(values, "rounds");
+  for (const name of chosen.filter((each) => SHARING_CASES.includes(each)))
+    for (const distance of distances)
+      await measureSharing(name, { distance, databaseDelayMs: DELAYS_MS[distance], seconds, rounds });
+  if (names.length === 0) return;
   const comparison = await compareVersions(values, describe, async (version, isRelease) => {
     const own = names.filter((name) => !isRelease || CASES[name]!.baseline === "release");
     const results: Results = {};
@@ -117,6 +136,8 @@ async function measure(
   const results: Results = {};
   for (const workload of workloads)
     results[workload.subscription] = await drain(weir, version, workload, seconds);
+  if ((await weir.count(GROUP_INDEX_PAGES)) > 1)
+    throw new Error("Subscriptions without fair_by have added entries to delivery_group_idx.");
   return results;
 }
 

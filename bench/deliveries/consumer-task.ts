@@ -17,6 +17,10 @@ export interface ConsumerOptions {
   readonly subscription: string;
   readonly handlerMs: number;
   readonly options: { readonly concurrency?: number; readonly prefetch?: boolean };
+  /** If set, it uses `consumeBatch`, and `handlerMs` is the time for a batch. */
+  readonly batchSize?: number;
+  /** It notes when it begins each event whose source starts with this. */
+  readonly timedSource?: string;
 }
 
 export interface Totals {
@@ -28,29 +32,49 @@ export interface Totals {
   readonly cpuSeconds: number;
 }
 
-const { root, baseUrl, token, subscription, handlerMs, options } = await taskOptions<ConsumerOptions>();
+export interface Report extends Totals {
+  /** When each timed event's handler began, in milliseconds since 1970, by the event's id. */
+  readonly startTimes: Readonly<Record<string, number>>;
+}
+
+const { root, baseUrl, token, subscription, handlerMs, options, batchSize, timedSource } =
+  await taskOptions<ConsumerOptions>();
 const sdk = (await import(pathToFileURL(join(root, "sdk/node.ts")).href)) as typeof Sdk;
 const stopping = new AbortController();
+const startTimes: Record<string, number> = {};
 let [handled, retried, busyMs] = [0, 0, 0];
 
 function report(): void {
   const { user, system } = process.cpuUsage();
-  reply({ handled, retried, busyMs, cpuSeconds: (user + system) / 1e6 } satisfies Totals);
+  reply({ handled, retried, busyMs, cpuSeconds: (user + system) / 1e6, startTimes } satisfies Report);
+}
+
+async function handle(count: number): Promise<void> {
+  const startedAt = performance.now();
+  if (handlerMs > 0) await sleep(handlerMs);
+  busyMs += performance.now() - startedAt;
+  handled += count;
 }
 
 process.on("disconnect", () => process.exit());
 process.on("message", ({ stop }: { stop?: boolean }) => (stop ? stopping.abort() : report()));
 report();
 await once(process, "message");
-await sdk.createWeirClient({ baseUrl, token }).consume(
-  subscription,
-  async (_event, { attempt }) => {
-    const startedAt = performance.now();
-    if (handlerMs > 0) await sleep(handlerMs);
-    busyMs += performance.now() - startedAt;
-    handled += 1;
-    if (attempt > 1) retried += 1;
-  },
-  { ...options, signal: stopping.signal },
-);
+const client = sdk.createWeirClient({ baseUrl, token });
+const common = { ...options, signal: stopping.signal };
+if (batchSize === undefined)
+  await client.consume(
+    subscription,
+    async ({ source, id }, { attempt }) => {
+      if (timedSource !== undefined && source.startsWith(timedSource)) startTimes[id] = Date.now();
+      await handle(1);
+      if (attempt > 1) retried += 1;
+    },
+    common,
+  );
+else
+  await client.consumeBatch(subscription, (events) => handle(events.length), {
+    ...common,
+    maxSize: batchSize,
+  });
 report();

@@ -4,10 +4,10 @@ import { createWeirClient } from "../../sdk/node.ts";
 import { startClient } from "../support/child-task.ts";
 import { cpuSince, type Installation } from "../support/installation.ts";
 import { type Version } from "../support/versions.ts";
-import type { ConsumerOptions, Totals } from "./consumer-task.ts";
+import type { ConsumerOptions, Report, Totals } from "./consumer-task.ts";
 
 /** A pull subscription and its consumers. */
-export interface Workload extends Pick<ConsumerOptions, "subscription" | "handlerMs" | "options"> {
+export interface Workload extends Omit<ConsumerOptions, "root" | "baseUrl" | "token"> {
   readonly backlog: number;
   readonly processes?: number;
   /** Whether its deliveries are ordered. They all have the same key. */
@@ -26,12 +26,18 @@ export interface Drained {
   readonly micros: Readonly<Record<string, number>>;
 }
 
+/** How long a handler takes, unless a case says otherwise. */
+export const HANDLER_MS = 5;
 /** How long consumers run before they are measured. */
 export const WARM_UP_SECONDS = 1;
 const PUBLISHED_AT_ONCE = 1_000;
 const SAMPLE_MS = 250;
 
-const addressOf = ({ port, token }: Installation) => ({ baseUrl: `http://127.0.0.1:${port}`, token });
+/** The options of the nth client. Clients are spread evenly over the servers. */
+export function addressOf({ ports, token }: Installation, nth = 0): { baseUrl: string; token: string } {
+  return { baseUrl: `http://127.0.0.1:${ports[nth % ports.length]}`, token };
+}
+
 const deliveriesOf = (subscription: string): string =>
   `delivery.delivery where subscription = (select key from delivery.subscription where id = '${subscription}')`;
 
@@ -61,22 +67,43 @@ export async function createBacklogs(weir: Installation, workloads: readonly Wor
   await weir.query("vacuum analyze");
 }
 
+/** Consumer processes. Disposing of them ends them. */
+export interface Consumers extends AsyncDisposable {
+  /** Returns each one's report. They begin at the first call, and stop at `{ stop: true }`. */
+  ask(message?: object): Promise<readonly Report[]>;
+}
+
+/** Starts a workload's consumers with a version's SDK. */
+export async function startConsumers(
+  weir: Installation,
+  { root }: Version,
+  workload: Workload,
+): Promise<Consumers> {
+  await using stack = new AsyncDisposableStack();
+  const tasks = await Promise.all(
+    Array.from({ length: workload.processes ?? 1 }, async (_, nth) => {
+      const task: ConsumerOptions = { ...workload, ...addressOf(weir, nth), root };
+      return stack.use(await startClient("deliveries/consumer-task.ts", task));
+    }),
+  );
+  const owned = stack.move();
+  return {
+    ask: (message) => Promise.all(tasks.map((task) => task.ask(message) as Promise<Report>)),
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  };
+}
+
 /** Runs the consumers with a version's SDK, and measures them for `seconds`, or until the backlog is about to run out. */
 export async function drain(
   weir: Installation,
-  { root }: Version,
-  { subscription, handlerMs, options, backlog, processes = 1 }: Workload,
+  version: Version,
+  workload: Workload,
   seconds: number,
 ): Promise<Drained> {
-  await using stack = new AsyncDisposableStack();
-  const task: ConsumerOptions = { ...addressOf(weir), root, subscription, handlerMs, options };
-  const consumers = await Promise.all(
-    Array.from({ length: processes }, async () =>
-      stack.use(await startClient("deliveries/consumer-task.ts", task)),
-    ),
-  );
+  const { subscription, backlog } = workload;
+  await using consumers = await startConsumers(weir, version, workload);
   async function sample(message?: object) {
-    const all = (await Promise.all(consumers.map((each) => each.ask(message)))) as Totals[];
+    const all = await consumers.ask(message);
     const total = (name: keyof Totals): number => all.reduce((sum, each) => sum + each[name], 0);
     return { total, at: performance.now() };
   }

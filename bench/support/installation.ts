@@ -27,6 +27,8 @@ export const DELAYS_MS = { near: 0, far: 2.5 } as const;
 export interface InstallOptions {
   /** One `weir serve` is both `server` and `workers`. */
   readonly serve?: boolean;
+  /** How many servers it has. Only the first has its CPU time and memory measured. */
+  readonly servers?: number;
   /** Weir reaches PostgreSQL through a proxy that adds so much to each round trip. */
   readonly databaseDelayMs?: number;
   /** Weir goes through that proxy even without a delay, and the proxy counts. */
@@ -38,6 +40,8 @@ export interface InstallOptions {
 /** A server and a worker process with every role, on new topics and a PostgreSQL of their own. */
 export interface Installation extends AsyncDisposable {
   readonly port: number;
+  /** The port of every server. */
+  readonly ports: readonly number[];
   readonly token: string;
   readonly server: Child;
   readonly workers: Child;
@@ -74,7 +78,13 @@ export async function install(
   version: Version,
   broker: BenchBroker | undefined,
   settings: Readonly<Record<string, string>> = {},
-  { serve = false, databaseDelayMs = 0, countsRoundTrips = false, outboxDatabase }: InstallOptions = {},
+  {
+    serve = false,
+    servers = 1,
+    databaseDelayMs = 0,
+    countsRoundTrips = false,
+    outboxDatabase,
+  }: InstallOptions = {},
 ): Promise<Installation> {
   await using stack = new AsyncDisposableStack();
   const { folder, remove } = createServiceFolder("weir-bench-");
@@ -125,7 +135,7 @@ export async function install(
     const sdk = (await import(pathToFileURL(join(version.root, "sdk/outbox.ts")).href)) as typeof OutboxSdk;
     await queryOnce(outboxUrl, sdk.OUTBOX_INSTALL_SQL);
   }
-  const start = async (name: "serve" | "server" | "workers"): Promise<Child> => {
+  const start = async (name: "serve" | "server" | "workers", ownPort = port): Promise<Child> => {
     const child = await startChild({
       name,
       command: process.execPath,
@@ -133,10 +143,11 @@ export async function install(
       cwd: version.root,
       env: {
         ...env,
+        WEIR_PORT: String(ownPort),
         WEIR_DATABASE_URL: proxied(env.WEIR_DATABASE_URL),
         ...(outboxUrl && { WEIR_OUTBOXES: `bench=${proxied(outboxUrl)}` }),
       },
-      logFile: join(folder, `${name}.log`),
+      logFile: join(folder, `${name}-${ownPort}.log`),
     });
     stack.defer(() => child.stop());
     return child;
@@ -145,6 +156,13 @@ export async function install(
   const server = await start(serve ? "serve" : "server");
   const workers = serve ? server : await start("workers");
   await Promise.all([untilReady(port, ""), untilReady(workersPort, "")]);
+  const ports = [port];
+  while (ports.length < servers) {
+    const next = await freePort();
+    await start("server", next);
+    await untilReady(next, "");
+    ports.push(next);
+  }
   const client = new pg.Client(env.WEIR_DATABASE_URL);
   await client.connect();
   stack.defer(() => client.end());
@@ -161,6 +179,7 @@ export async function install(
   const owned = stack.move();
   return {
     port,
+    ports,
     token,
     server,
     workers,
