@@ -30,6 +30,14 @@ it("describes an exit with the output of this run, not of an earlier one", async
   );
 });
 
+it("shows a syntax error and where it is, however long its stack trace", async () => {
+  const script = join(folder, "broken.mts");
+  writeFileSync(script, "let a;\nconst = ;\nlet b;\n");
+  const child = await startChild({ name: "part", command: process.execPath, args: [script], logFile: file });
+  await child.exited;
+  expect(describeExit(child)).toMatch(/broken\.mts:2\n.*SyntaxError/s);
+});
+
 it("says if nothing was written", async () => {
   writeFileSync(file, "of yesterday\n");
   const child = await startChild({ name: "part", command: "sh", args: ["-c", "exit 3"], logFile: file });

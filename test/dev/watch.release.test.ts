@@ -44,7 +44,7 @@ test("a broken edit is reported, and the next one restarts Weir on the same Post
   const before = startedProcesses(data);
   const file = "server/web-apps/routes.ts";
   expect(await edit(file, "has no such page", "is ` broken", "waiting for the next edit")).toContain(
-    "server (process",
+    "SyntaxError",
   );
   await edit(file, "is ` broken", "was edited", "Weir restarted");
 
