@@ -40,11 +40,8 @@ export function readPull(message: Pull | undefined, { check, duration }: FieldCh
 }
 
 /** The reverse of {@link readPull}. */
-export function toPullMessage({
-  kind: _,
-  leaseMs,
-  ...rest
-}: PullDestination): MessageInitShape<typeof PullSchema> {
+export function toPullMessage(destination: PullDestination): MessageInitShape<typeof PullSchema> {
+  const { kind: _, leaseMs, ...rest } = destination;
   return { ...rest, lease: toDuration(leaseMs) };
 }
 

@@ -1,5 +1,6 @@
 import type pg from "pg";
 
+import { type Sharing } from "#core/subscriptions/sharing.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { orm } from "../../db/orm.ts";
@@ -23,7 +24,7 @@ export interface PullQueue extends Readonly<Pick<SubscriptionRow, "key" | "uid" 
   /** Until then, by `performance.now()`, an isolated delivery is handed out only if no other is due. */
   isolatedTurnAt: number;
   /** As of the latest pull. If they have changed since, the next pull reads the queue twice. */
-  settings?: Partial<PullDestination>;
+  settings?: Sharing;
   ungrouped?: UngroupedCursor;
 }
 

@@ -1,6 +1,7 @@
 import type pg from "pg";
 
 import { hasLimits, largestPull, type PullLimits, type Usage } from "#core/deliveries/pull-limits.ts";
+import { SHARING_SETTINGS } from "#core/subscriptions/sharing.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { microsSql } from "../../db/encoding/columns.ts";
@@ -66,8 +67,6 @@ from ${leasesOf("$1")}`;
 const STATUS = { name: "pull.status", text: statusSql("false") };
 const STATUS_WITH_TURNS = { name: "pull.status-with-turns", text: statusSql(IS_ISOLATED_DUE_IN_GROUP) };
 
-const SETTINGS = ["fairBy", "maxPerSecond", "maxInFlight", "maxInFlightPerGroup"] as const;
-
 /** Prepares the read that a pull starts from. */
 export function readingQueue(store: EventSource, queue: PullQueue, demand: Demand): QueueRead {
   const { key, ordered, settings = {}, ungrouped = { from: FRONT } } = queue;
@@ -85,7 +84,7 @@ export function readingQueue(store: EventSource, queue: PullQueue, demand: Deman
     statements: hasTurns
       ? [others.statement, { ...STATUS_WITH_TURNS, values }, stepping(key, ungrouped)]
       : [others.statement, { ...STATUS, values }],
-    suits: (destination) => SETTINGS.every((name) => destination[name] === settings[name]),
+    suits: (destination) => SHARING_SETTINGS.every((name) => destination[name] === settings[name]),
     status([, result, step]) {
       const status = result!.rows[0] as QueueStatus;
       if (!hasTurns) return status;
