@@ -113,8 +113,9 @@ export function markPublished(tx: Tx, published: readonly PublishedEntry[]): voi
   tx.defer({
     name: "outbox.mark-published",
     // Subscripts instead of a join, whose plan would depend on the statistics of a table that is often empty.
+    // The subquery hides the number of entries, for which PostgreSQL would otherwise plan each execution again.
     text: `
-      with moved as (delete from weir.outbox where ctid = any ($1::tid[]) returning *)
+      with moved as (delete from weir.outbox where ctid = any (array(select unnest($1::tid[]))) returning *)
       insert into weir.published
         (seq, ${EVENT_COLUMNS}, failures, last_error, published_at, kafka_topic, kafka_partition, kafka_offset)
       select number, ${EVENT_COLUMNS}, failures, last_error, statement_timestamp(), $2,
