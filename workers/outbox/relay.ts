@@ -39,6 +39,8 @@ const STOP_GRACE_MS = 2_000;
 /** How long it waits for a database that does not respond. */
 const STOP_TIMEOUT_MS = 4_000;
 const RETENTION_INTERVAL_MS = 60_000;
+/** How soon a relay looks again after it has found entries by polling, so that it keeps up with a steady stream. */
+const BUSY_POLL_MS = 10;
 /** A peek that takes longer has met many dead rows, which a pass avoids. So there are only passes for a while. */
 const MAX_PEEK_MS = 250;
 const PEEK_PAUSE_MS = 60_000;
@@ -98,6 +100,7 @@ export function createRelay(options: RelayOptions): Relay {
     const backOff = options.listener && { activity: options.listener, maxMs };
     await repeat({ intervalMs: pollMs, signal, wakeup, backOff }, async () => {
       if (shouldPeek) return peek();
+      const wasNotified = isNotified;
       isNotified = false;
       firstBucket = (firstBucket + 1) % BUCKETS;
       const limit = failures === 0 ? options.batchSize : 1;
@@ -126,6 +129,7 @@ export function createRelay(options: RelayOptions): Relay {
       // This wait ends at once and uses up the notification, which would otherwise cause an empty pass later.
       if (isNotified) return { waitMs: 0 };
       if (hasMore) return true;
+      if (claimed > 0 && !wasNotified) return { waitMs: BUSY_POLL_MS };
       const isEmpty = positions.wasEmpty || (claimed > 0 && positions.fullPassInMs === Infinity);
       shouldPeek = isEmpty && performance.now() > slowPeekAt + PEEK_PAUSE_MS;
       // While events keep coming, the pass for one of them is the full pass.
