@@ -397,5 +397,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/reference/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
   ...CLIENT_EXAMPLES,
-  "CONTRIBUTING.md": notRun("These commands run the tests themselves.", "npm run check"),
+  "CONTRIBUTING.md": notRun("These commands run the tests themselves, and start Weir.", "npm test"),
+  "docs/internals/testing.md": notRun("These commands run the tests themselves.", "npm run check"),
 };

@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 
 const root = join(import.meta.dirname, "../..");
 
-test("a folder of lib/postgres/ imports only the folders before it in CONTRIBUTING.md", () => {
+test("a folder of lib/postgres/ imports only the folders before it in docs/internals/layout.md", () => {
   const [, list] = /only the folders before it:([^.]+)\./.exec(
-    readFileSync(join(root, "CONTRIBUTING.md"), "utf8"),
+    readFileSync(join(root, "docs/internals/layout.md"), "utf8"),
   )!;
   const order = list!.match(/[\w-]+/g)!;
   const cwd = join(root, "lib/postgres");

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-/** When a test file runs. CONTRIBUTING.md describes each tier. */
+/** When a test file runs. docs/internals/testing.md describes each tier. */
 export type Tier = "unit" | "integration" | "slow" | "release";
 
 /** The vitest project that runs the files with the tag "both-logs" again, with the event log in Kafka. */
