@@ -51,17 +51,15 @@ function copyHere(paths: readonly string[]): void {
   for (const path of paths) cpSync(join(root, path), join(copy, path), { recursive: true, filter });
 }
 
-function git(...args: readonly string[]): void {
-  // Ignore the user's git configuration, such as hooks and signing.
-  const env = { ...process.env, GIT_CONFIG_GLOBAL: "/dev/null", GIT_CONFIG_SYSTEM: "/dev/null" };
-  const author = ["-c", "user.name=test", "-c", "user.email=test@weir.example"];
-  execFileSync("git", [...author, ...args], { cwd: copy, env, stdio: "pipe" });
-}
-
-function commitTo(branch: string): void {
-  git("init", "--quiet", `--initial-branch=${branch}`);
-  git("add", "proto", "buf.yaml");
-  git("commit", "--quiet", "--message=The contract");
+/** Lends the copy this clone's history, which has the releases to compare with. */
+function borrowHistory(): void {
+  const objects = execFileSync(
+    "git",
+    ["-c", "safe.directory=*", "rev-parse", "--path-format=absolute", "--git-path", "objects"],
+    { cwd: root },
+  );
+  execFileSync("git", ["init", "--quiet"], { cwd: copy, stdio: "pipe" });
+  writeFileSync(join(copy, ".git/objects/info/alternates"), objects);
 }
 
 interface Checked {
@@ -88,15 +86,15 @@ const edit = (path: string, change: (text: string) => string): void => {
 
 describe("npm run check", () => {
   it("passes on an unchanged copy", () => {
-    commitTo("main");
+    borrowHistory();
     const { status, failed, output } = check(PARTS);
     expect(failed).toEqual([]);
-    expect(output).toContain("compared with main");
+    expect(output).toMatch(/compared with \d+ releases/);
     expect(status).toBe(0);
   });
 
   it("rejects a breaking proto change and stale generated code", () => {
-    commitTo("main");
+    borrowHistory();
     edit(CONTRACT, (text) => text.replace("string reason = 3;", "string cause = 3;"));
     const { status, failed, output } = check(PARTS);
     expect(failed.toSorted()).toEqual(["contract-breaking", "generated"]);
@@ -106,7 +104,7 @@ describe("npm run check", () => {
   });
 
   it("accepts an additive proto change", () => {
-    commitTo("main");
+    borrowHistory();
     edit(CONTRACT, (text) =>
       text.replace("string reason = 3;", "string reason = 3;\n  // More.\n  string more = 4;"),
     );
@@ -126,7 +124,7 @@ describe("npm run check", () => {
     // A separate TMPDIR shows that the check cleans up.
     const temporary = join(copy, "temporary");
     mkdirSync(temporary);
-    commitTo("main");
+    borrowHistory();
     const { failed, output } = check(["contract-breaking", "generated"], { TMPDIR: temporary });
     expect(failed).toEqual(["generated"]);
     expect(output.match(/ {2}sdk\/gen\/.*/g)).toEqual([
@@ -182,46 +180,6 @@ describe("npm run check, for code and packages,", () => {
     const { failed, output } = check(["format"]);
     expect(failed).toEqual(["format"]);
     expect(output.match(/^\S+[.](?:ts|mjs|json)\b/gm)).toEqual(["lib/core/cloudevents/admission.ts"]);
-  });
-});
-
-describe("the base for breaking changes", () => {
-  it("is origin/main if there is no local main, as in a CI checkout", () => {
-    commitTo("work");
-    git("update-ref", "refs/remotes/origin/main", "HEAD");
-    git("checkout", "--quiet", "--detach");
-    edit(CONTRACT, (text) => text.replace("string reason = 3;", "string cause = 3;"));
-    expect(check(["contract-breaking"]).failed).toEqual(["contract-breaking"]);
-  });
-
-  it("may be in a shallow clone", () => {
-    commitTo("main");
-    git("commit", "--quiet", "--allow-empty", "--message=More");
-    const origin = join(copy, "origin");
-    mkdirSync(origin);
-    git("clone", "--quiet", "--bare", "--depth=1", `file://${copy}`, origin);
-    rmSync(join(copy, ".git"), { recursive: true });
-    cpSync(origin, join(copy, ".git"), { recursive: true });
-    git("config", "lib/core.bare", "false");
-    edit(CONTRACT, (text) => text.replace("string reason = 3;", "string cause = 3;"));
-    expect(check(["contract-breaking"]).failed).toEqual(["contract-breaking"]);
-  });
-
-  it.each([
-    ["there is no main branch", () => commitTo("work")],
-    ["this is not a git repository", () => {}],
-    [
-      "main has no contract yet",
-      () => {
-        git("init", "--quiet", "--initial-branch=main");
-        git("commit", "--quiet", "--allow-empty", "--message=Begin");
-      },
-    ],
-  ])("is skipped if %s", (_, prepare) => {
-    prepare();
-    const { status, output } = check(["contract-breaking"]);
-    expect(output).toContain("no main branch with a contract to compare with");
-    expect(status).toBe(0);
   });
 });
 
