@@ -8,6 +8,7 @@ import { type CallTimes, type LeaseOptions } from "./leases.ts";
 import { type Presence } from "./presence.ts";
 import { type ResultQueue } from "./result-queue.ts";
 import { type Demand, type Scheduler } from "./scheduler.ts";
+import { createServerSupport } from "./server-support.ts";
 
 // A consumer makes two kinds of call. A pull leases deliveries and returns at once. A wait can last long, but leases nothing,
 // so neither a stop nor a proxy that cuts it off can leave a delivery leased to nobody.
@@ -49,13 +50,7 @@ export interface PullLoop {
 export function createPullLoop(options: PullLoopOptions): PullLoop {
   const { service, subscription, presence, acks, scheduler, stopping, givingUp, onFailure, onOpen, onLost } =
     options;
-  /** The last call was answered by a server that knows the fields that Weir 0.6 lacks. */
-  let isCurrentServer = false;
-  /**
-   * Whether calls name the consumer, which Weir 0.6 does not support. The first call does, before the
-   * server's version is known, or Weir would list it as a second consumer without a name.
-   */
-  let sendsName = true;
+  const server = createServerSupport();
   let isMoreDue = true;
   let isWaiting = false;
   let shortened = { waitMs: WAIT_MS, until: 0 };
@@ -66,19 +61,19 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   ): Promise<PullDeliveriesResponse> {
     const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
     const response = await service.pullDeliveries(
-      { ...request, ...(sendsName && presence.identity) },
+      { ...request, ...(server.acceptsName && presence.identity) },
       { signal, headers: presence.headers, timeoutMs: TIMEOUT_MS },
     );
     const count = response.deliveries.length;
-    isCurrentServer = sendsName = response.acceptsAcks;
-    isMoreDue = isCurrentServer ? response.moreDue : count >= request.maxCount;
+    server.noteResponse(response);
+    isMoreDue = server.isAtLeast07 ? response.moreDue : count >= request.maxCount;
     if (count > 0) options.onDeliveries(response, { sentAt, blockedMs: options.blockedMs() - blockedBefore });
     return response;
   }
 
   async function pull({ maxRunLength = 1, ...counts }: Demand): Promise<void> {
-    const carried = isCurrentServer ? acks.carry() : undefined;
-    const runs = isCurrentServer && maxRunLength > 1 && { acceptsRuns: true, maxRunLength };
+    const carried = server.isAtLeast07 ? acks.carry() : undefined;
+    const runs = server.isAtLeast07 && maxRunLength > 1 && { acceptsRuns: true, maxRunLength };
     let response: PullDeliveriesResponse | undefined;
     try {
       response = await call({ subscription, ...counts, ...runs, ackIds: carried?.ackIds ?? [] }, givingUp);
@@ -95,7 +90,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       subscription,
       maxCount,
       prefetchCount,
-      waitOnly: isCurrentServer,
+      waitOnly: server.isAtLeast07,
       wait: durationFromMs(waitMs),
     };
     isWaiting = true;
@@ -127,7 +122,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     let failures = 0;
     void presence.keepAlive(() => isWaiting, stopping);
     while (!isStopping()) {
-      const ackCount = isCurrentServer ? acks.ready : 0;
+      const ackCount = server.isAtLeast07 ? acks.ready : 0;
       const demand = scheduler.demand(ackCount);
       if (demand === undefined) {
         await options.nextChange();
@@ -137,19 +132,18 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       const shouldPull = isMoreDue || ackCount > 0;
       // A quick handler is about to finish. One pull can then acknowledge its event and get the next of its
       // key. Starting a wait now would take three calls: the wait, an acknowledgement and a pull.
-      if (!shouldPull && isCurrentServer && scheduler.resultExpectedMs() > 0) {
+      if (!shouldPull && server.isAtLeast07 && scheduler.resultExpectedMs() > 0) {
         await Promise.race([options.nextChange(), pause(scheduler.resultExpectedMs())]);
         continue;
       }
       try {
         await (shouldPull ? pull(demand) : wait(demand));
       } catch (error) {
-        // During an upgrade, the call can reach an older server, which rejects unknown fields in JSON.
-        const mayBeOlder = sendsName && weirErrorOf(error)?.code === Code.InvalidArgument;
+        const mayBeOlder = server.noteFailure(error);
         // The key may have been replaced during the wait. The next pull shows whether there is a new one.
         const mayBeRotated = !shouldPull && weirErrorOf(error)?.code === Code.Unauthenticated;
         // The next call does not wait, so that onOpen is prompt.
-        [isCurrentServer, isMoreDue, sendsName] = [false, true, !mayBeOlder];
+        isMoreDue = true;
         if (mayBeOlder || mayBeRotated) continue;
         const retryAfterMs = isStopping() ? undefined : onFailure(error);
         if (retryAfterMs === undefined) return;
@@ -164,5 +158,5 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     }
   }
 
-  return { run, carriesAcks: () => isCurrentServer && !isWaiting };
+  return { run, carriesAcks: () => server.isAtLeast07 && !isWaiting };
 }
