@@ -121,8 +121,9 @@ export async function consume<Data>(
   const eventLoop = watchEventLoop();
   const { blockedMs } = eventLoop;
   const shared = { service, subscription, onFailure, blockedMs, stopping: stopping.signal };
-  const expectsPull = (): boolean => loop.carriesAcks() && !scheduler.awaitsResults();
-  const leases = createLeaseKeeper({ ...shared, expectsPull });
+  const expectsPull = (): boolean => loop.carriesAcks();
+  const isAwaited = (): boolean => scheduler.awaitsResults();
+  const leases = createLeaseKeeper({ ...shared, expectsPull, isAwaited });
   const scheduler = createScheduler({ concurrency, prefetch, maxLeaseMs, blockedMs, onChange, batcher });
   let wake = (): void => {};
   const nextChange = (): Promise<void> => new Promise((resolve) => (wake = resolve));
@@ -176,7 +177,7 @@ export async function consume<Data>(
   }
 
   function onDeliveries(
-    { deliveries, lease, mayPrefetch, acceptsAcks }: PullDeliveriesResponse,
+    { deliveries, lease, mayPrefetch, acceptsAcks, mayDelayAcks }: PullDeliveriesResponse,
     times: CallTimes,
   ): void {
     const receivedAt = performance.now();
@@ -185,6 +186,7 @@ export async function consume<Data>(
       leaseMs: durationMs(lease!),
       pull: times,
       mayPostpone: acceptsAcks,
+      mayDelayAcks,
       onLoss(index, message) {
         const task = tasks[index]!;
         if (onError === undefined) logLoss(task.name, message);

@@ -51,6 +51,7 @@ export interface PulledLeases {
   readonly pull: CallTimes;
   /** False for a server of Weir 0.6, which would hand a postponed delivery out again at once. */
   readonly mayPostpone: boolean;
+  readonly mayDelayAcks: boolean;
   /** Called once for each lease that is lost. */
   readonly onLoss: (index: number, message: string) => void;
   /** Called if a postponement is refused, and becomes a failed attempt. */
@@ -160,7 +161,15 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
     return "unknown";
   }
 
-  const keep: LeaseKeeper["keep"] = ({ ackIds, leaseMs, pull, mayPostpone, onLoss, onRefusal }) => {
+  const keep: LeaseKeeper["keep"] = ({
+    ackIds,
+    leaseMs,
+    pull,
+    mayPostpone,
+    mayDelayAcks,
+    onLoss,
+    onRefusal,
+  }) => {
     const held = new Map(ackIds.map((ackId) => [ackId, new AbortController()]));
     const allEnded = new AbortController();
     const intervalMs = leaseMs / EXTENSIONS_PER_LEASE;
@@ -260,7 +269,7 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
     return Array.from(held, ([ackId, { signal }]) => ({
       signal,
       isConfirmed: () => performance.now() < term.sentAt + leaseMs,
-      ack: () => end(ackId, (deadline) => acks.add(ackId, deadline)),
+      ack: () => end(ackId, (deadline) => acks.add(ackId, deadline, mayDelayAcks)),
       fail: (thrown) => end(ackId, (deadline) => fail(ackId, thrown, deadline)),
       release: () => end(ackId, (deadline) => releases.add(ackId, deadline)),
       abandon: (reason) => void drop(ackId, reason),

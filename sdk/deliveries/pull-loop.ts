@@ -26,14 +26,14 @@ export interface PullLoopOptions extends Pick<
 > {
   readonly presence: Presence;
   readonly acks: ResultQueue;
-  readonly scheduler: Pick<Scheduler, "demand" | "isHandling" | "resultExpectedMs">;
+  readonly scheduler: Pick<Scheduler, "prefetches" | "demand" | "isHandling" | "resultExpectedMs">;
   /** Resolves when the scheduler's demand may have changed, or the consumer stops. */
   readonly nextChange: () => Promise<void>;
   /** Ends the loop, and cancels a wait. */
   readonly stopping: AbortSignal;
   /** Cancels a pull. */
   readonly givingUp: AbortSignal;
-  /** Called with each response that has deliveries. */
+  /** Called with each response that has deliveries. It has `mayDelayAcks` only if this consumer should delay them. */
   readonly onDeliveries: (response: PullDeliveriesResponse, times: CallTimes) => void;
   readonly onOpen: (() => void) | undefined;
   readonly onLost: (error: WeirError) => void;
@@ -53,6 +53,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   const server = createServerSupport();
   let isMoreDue = true;
   let isWaiting = false;
+  let mayDelayAcks = false;
   let shortened = { waitMs: WAIT_MS, until: 0 };
 
   async function call(
@@ -67,7 +68,13 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     const count = response.deliveries.length;
     server.noteResponse(response);
     isMoreDue = server.isAtLeast07 ? response.moreDue : count >= request.maxCount;
-    if (count > 0) options.onDeliveries(response, { sentAt, blockedMs: options.blockedMs() - blockedBefore });
+    if (count === 0) return response;
+    // A pull that finds several deliveries shows a busy queue, where pulling again is quicker than waiting to be woken.
+    mayDelayAcks = response.mayDelayAcks && scheduler.prefetches && count === 1;
+    options.onDeliveries(
+      { ...response, mayDelayAcks },
+      { sentAt, blockedMs: options.blockedMs() - blockedBefore },
+    );
     return response;
   }
 
@@ -129,10 +136,10 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
         await gatherResults();
         continue;
       }
-      const shouldPull = isMoreDue || ackCount > 0;
+      const shouldPull = isMoreDue || (ackCount > 0 && !acks.mayDelayAll());
       // A quick handler is about to finish. One pull can then acknowledge its event and get the next of its
       // key. Starting a wait now would take three calls: the wait, an acknowledgement and a pull.
-      if (!shouldPull && server.isAtLeast07 && scheduler.resultExpectedMs() > 0) {
+      if (!shouldPull && !mayDelayAcks && server.isAtLeast07 && scheduler.resultExpectedMs() > 0) {
         await Promise.race([options.nextChange(), pause(scheduler.resultExpectedMs())]);
         continue;
       }

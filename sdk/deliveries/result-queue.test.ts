@@ -14,6 +14,7 @@ function setUp(expectsPull = false) {
     send,
     onFailure: () => 1_000,
     expectsPull: () => expectsPull,
+    isAwaited: () => stop.signal.aborted,
     stopping: stop.signal,
   });
   return { queue, send, stop, sent: () => send.mock.calls.map(([ackIds]) => ackIds) };
@@ -48,6 +49,27 @@ test("results wait for a pull, but not for long", async () => {
   receipts.push(queue.add("c", 0));
   await pass(100);
   expect([sent(), await Promise.all(receipts)]).toEqual([[["c"]], ["recorded", "expired", "recorded"]]);
+});
+
+test("results that may be delayed share a call, within 100 ms of the first", async () => {
+  const { queue, sent } = setUp();
+  void queue.add("a", 0, true);
+  await pass(99);
+  void queue.add("b", 0, true);
+  await pass(1);
+  expect(sent()).toEqual([["a", "b"]]);
+});
+
+test("a delayed result is sent at once with one that cannot wait, or when the consumer stops", async () => {
+  const { queue, stop, sent } = setUp();
+  void queue.add("a", 0, true);
+  void queue.add("b", 0);
+  await pass(1);
+  void queue.add("c", 0, true);
+  stop.abort();
+  queue.schedule();
+  await pass(1);
+  expect(sent()).toEqual([["a", "b"], ["c"]]);
 });
 
 test.each(["fails", "hangs"])(

@@ -5,7 +5,7 @@ import { createTimers } from "../timers.ts";
 export const MAX_BATCH = 500;
 /** The most results that a pull carries. More get a call of their own, so that recording them does not delay the pull. */
 const MAX_CARRIED = 250;
-/** How long results wait for a pull that can carry them. */
+/** How long results wait for a pull that can carry them, or for more results. */
 const LINGER_MS = 100;
 /** If that pull has not returned after this long, they are sent again by themselves. */
 const CARRY_MS = 1_000;
@@ -28,12 +28,18 @@ export interface Carried {
  * delivery of a run is acknowledged before an earlier one.
  */
 export interface ResultQueue {
-  /** A consumer that is stopping waits for it until `deadline`, by `performance.now()`. It never rejects. */
-  add(ackId: string, deadline: number): Promise<Receipt>;
+  /**
+   * A consumer that is stopping waits for it until `deadline`, by `performance.now()`. It never rejects.
+   *
+   * @param mayDelay lets it wait for more results, even if no pull is expected.
+   */
+  add(ackId: string, deadline: number, mayDelay?: boolean): Promise<Receipt>;
+  /** Whether none of the results is worth a pull of its own. */
+  mayDelayAll(): boolean;
   /** How many results a pull could carry now. */
   readonly ready: number;
   carry(): Carried;
-  /** Call it when `expectsPull` may have become false. */
+  /** Call it when `expectsPull` may have become false, or `isAwaited` true. */
   schedule(): void;
   /** Sends no more. The promises of `add` may then never settle. */
   close(): void;
@@ -46,12 +52,15 @@ export interface ResultQueueOptions {
   readonly onFailure: (error: unknown) => number | undefined;
   /** Whether it is worth waiting for a pull to carry the results. */
   readonly expectsPull: () => boolean;
+  /** Whether the consumer cannot go on until Weir has the results. */
+  readonly isAwaited: () => boolean;
   readonly stopping: AbortSignal;
 }
 
 interface Entry {
   readonly ackId: string;
   readonly deadline: number;
+  readonly mayDelay: boolean;
   readonly resolve: (receipt: Receipt) => void;
   calls: number;
 }
@@ -60,6 +69,7 @@ export function createResultQueue({
   send,
   onFailure,
   expectsPull,
+  isAwaited,
   stopping,
 }: ResultQueueOptions): ResultQueue {
   const entries = new Set<Entry>();
@@ -70,9 +80,15 @@ export function createResultQueue({
   let failures = 0;
   let isClosed = false;
 
+  function mayDelayAll(): boolean {
+    for (const { mayDelay } of entries) if (!mayDelay) return false;
+    return true;
+  }
+
   function schedule(): void {
     if (isClosed || current !== undefined || entries.size === 0) return;
-    const delayMs = entries.size <= MAX_CARRIED && expectsPull() ? LINGER_MS : 0;
+    const mayLinger = entries.size <= MAX_CARRIED && !isAwaited() && (expectsPull() || mayDelayAll());
+    const delayMs = mayLinger ? LINGER_MS : 0;
     if (performance.now() + delayMs >= sendAt) return;
     sendAt = performance.now() + delayMs;
     timers.set(delayMs, () => void sendBatch());
@@ -115,9 +131,10 @@ export function createResultQueue({
 
   return {
     schedule,
-    add: (ackId, deadline) =>
+    mayDelayAll,
+    add: (ackId, deadline, mayDelay = false) =>
       new Promise((resolve) => {
-        entries.add({ ackId, deadline, resolve, calls: 0 });
+        entries.add({ ackId, deadline, mayDelay, resolve, calls: 0 });
         schedule();
       }),
     get ready() {

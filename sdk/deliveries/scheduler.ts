@@ -48,6 +48,8 @@ export interface Demand {
 
 /** Decides when a consumer's deliveries begin, and how many more it should pull. */
 export interface Scheduler {
+  /** Whether it may hold more deliveries than it has handlers. */
+  readonly prefetches: boolean;
   add(tasks: readonly Task[]): void;
   /** Undefined if nothing should be pulled now. `ackCount` is the number of acknowledgements that the pull would carry. */
   demand(ackCount?: number): Demand | undefined;
@@ -277,6 +279,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   }
 
   return {
+    prefetches,
     add(tasks) {
       for (const [index, task] of tasks.entries()) {
         waiting.set(task, task.continuesRun ? tasks[index - 1] : undefined);

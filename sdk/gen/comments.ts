@@ -871,6 +871,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.PullDeliveriesResponse.accepts_acks": "Always true. Servers of Weir 0.6 and earlier do not set it. They ignore the request's fields from ack_ids on\nin a binary request, and reject them in JSON.",
   "weir.v1.PullDeliveriesResponse.expired_ack_ids": "The request's ack ids whose leases had already ended. They changed nothing.",
   "weir.v1.PullDeliveriesResponse.more_due": "More deliveries may be due, so the next pull need not wait.",
+  "weir.v1.PullDeliveriesResponse.may_delay_acks": "No other delivery waits for these to be acknowledged, so the client may keep their acknowledgements for 100 ms, to send\nseveral in one call. False without may_prefetch, for an ordered subscription, and for an isolated delivery.",
   "weir.v1.PulledDelivery": "A delivery that a pull client holds.",
   "weir.v1.PulledDelivery.name": "\"subscriptions/{id}/deliveries/{id}\".",
   "weir.v1.PulledDelivery.ack_id": "Identifies this lease in the calls that end or extend it.",

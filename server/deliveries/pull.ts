@@ -76,7 +76,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
   return {
     async pullDeliveries(request, context) {
       const ref = allowedRef(request.subscription, context);
-      const { acknowledged, leased, leaseMs, mayPrefetch, nextDueMs } = await puller.pull(
+      const { acknowledged, leased, leaseMs, mayPrefetch, mayDelayAcks, nextDueMs } = await puller.pull(
         ref,
         context,
         readPull(request, context),
@@ -84,6 +84,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
       const showsTraces = ownerOf(ref.id) === undefined;
       return {
         mayPrefetch,
+        mayDelayAcks,
         acceptsAcks: true,
         expiredAckIds: without(request.ackIds, acknowledged),
         moreDue: nextDueMs === 0,

@@ -196,6 +196,17 @@ describe("a pull subscription", () => {
     expect([pulled.mayPrefetch, pulled.deliveries.length]).toEqual([mayPrefetch, length]);
   });
 
+  it.each([
+    ["by default", {}, {}, true],
+    ["not if it is ordered", {}, { ordered: true }, false],
+    ["not with a limit", { maxInFlight: 5 }, {}, false],
+  ])("lets a client delay its acknowledgements: %s", async (_, destination, rest, mayDelayAcks) => {
+    const queue = await fixture.pull(destination, rest);
+    await queue.publish("a");
+    const pulled = await fixture.clients.deliveries.pullDeliveries({ subscription: queue.name });
+    expect(pulled).toMatchObject({ deliveries: [{}], mayDelayAcks });
+  });
+
   it("stops counting as failing when what failed is cancelled", async () => {
     const { deliveries, subscriptions } = fixture.clients;
     const queue = await fixture.pull({}, { retry: { delays: [millis(3_600_000)] } });

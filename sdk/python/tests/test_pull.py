@@ -46,7 +46,7 @@ def test_each_pull_of_an_ordered_key_carries_the_last_ack(
 def test_a_wait_holds_up_neither_an_ack_nor_a_stop_and_leases_nothing(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str
 ) -> None:
-    name, has_stopped, answers = subscribe(client, source, "a"), threading.Event(), []
+    name, has_stopped, answers = subscribe(client, source, "a", ordered=True), threading.Event(), []
 
     def outlive_the_consumer(body: bytes, forward: Forward) -> None:
         has_stopped.wait(2 * LIMIT)
@@ -59,6 +59,18 @@ def test_a_wait_holds_up_neither_an_ack_nor_a_stop_and_leases_nothing(
     has_stopped.set()
     until(lambda: answers)
     assert (answers[0].more_due, by_id(client, name)["b"].leased) == (True, False)
+
+
+def test_an_ack_that_nothing_waits_for_goes_with_the_next_pull_or_at_the_stop(
+    client: weir.Client, consuming: Consuming, proxy: Proxy, source: str
+) -> None:
+    name, seen = subscribe(client, source, "a"), []
+    with consuming(name, lambda event, _: seen.append(event.id)):
+        until(lambda: seen and len(proxy.pulls()) > 1)
+        assert not proxy.acks()
+        client.publish({"source": source, "type": "t", "id": "b"})
+        until(lambda: len(seen) == 2)
+    assert (len(proxy.requests["AckDeliveries"]), count(client, name, DELIVERED)) == (1, 2)
 
 
 def test_acks_that_an_older_server_ignores_are_sent_again(

@@ -22,6 +22,8 @@ export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs" | "isRate
   readonly leased: readonly LeasedDelivery[];
   readonly leaseMs: number;
   readonly mayPrefetch: boolean;
+  /** No other delivery waits for the acknowledgements of those that it has leased. */
+  readonly mayDelayAcks: boolean;
 }
 
 /**
@@ -79,6 +81,7 @@ export function pull(
       isRateLimited: choice?.isRateLimited === true,
       leaseMs: subscription.destination.leaseMs,
       mayPrefetch: allowsPrefetch(subscription),
+      mayDelayAcks: allowsPrefetch(subscription) && !queue.ordered && !choice?.runs[0]?.[0]?.isIsolated,
     };
   });
 }

@@ -23,7 +23,7 @@ from ._handler import OUTCOMES, DaemonThreads, PostponeDelivery, check_callback
 from ._leases import Calls, Lease, Leases
 from ._presence import Presence
 from ._pull import Puller
-from ._results import ACK, MAX_BATCH, RELEASE, Results, result_of
+from ._results import ACK, MAX_BATCH, RELEASE, Results, may_delay, result_of
 from ._tracing import ProcessSpans, within
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
@@ -92,7 +92,7 @@ class Consumer:
         self.presence = Presence(calls, self.name)
         self.leases = Leases(calls, self.watch, self.is_async, self.callbacks.notify_loss)
         self.results = Results(calls, self.leases, self.free_slot, self.callbacks.notify)
-        self.puller = Puller(calls, self.presence.headers, self.leases, self.results, self.receive)
+        self.puller = Puller(calls, self.presence.headers, self.leases, self.results, self.receive, self.prefetches)
         # The user's code runs outside the task group, which would wait for it.
         self.handler_tasks: set[asyncio.Task[None]] = set()
         self.waiting = deque[Lease]()
@@ -153,7 +153,7 @@ class Consumer:
         awaits_results = self.awaits_results()
         if self.puller.is_ready() and not awaits_results:
             self.pull()
-        self.results.flush(expects_pull=self.puller.carries_acks() and not awaits_results)
+        self.results.flush(expects_pull=self.puller.carries_acks(), is_awaited=awaits_results)
         timer = asyncio.get_running_loop().call_later(STOP_POLL, self.changed.set)
         await self.changed.wait()
         timer.cancel()
@@ -206,7 +206,7 @@ class Consumer:
 
     def should_delay_wait(self) -> bool:
         """Otherwise each event of an ordered key would take three calls: a wait, an acknowledgement and a pull."""
-        would_wait = self.puller.accepts_acks and not self.puller.is_more_due
+        would_wait = self.puller.accepts_acks and not self.puller.is_more_due and not may_delay(self.in_slots)
         return would_wait and any(max(each.run_time(), self.mean_duration) < QUICK_HANDLER for each in self.in_slots)
 
     def receive(self, leases: list[Lease]) -> None:

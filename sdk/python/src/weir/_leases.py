@@ -53,6 +53,7 @@ class Pull:
     may_release: bool
     may_postpone: bool
     """False for a server of Weir 0.6, which would hand a postponed delivery out again at once."""
+    may_delay_acks: bool
     extended: dict[str, "Lease"] = field(default_factory=dict)
     extending: asyncio.Task[None] = field(init=False)
 
@@ -104,7 +105,7 @@ class Leases:
         # lease for the response to arrive, plus any time that the event loop was blocked. The time of a slow call may
         # instead have gone into its response, so only an extension shows whether those leases still hold.
         term = Term(sent, now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
-        pull, last = Pull(seconds, now, response.may_prefetch, response.accepts_acks), None
+        pull, last = Pull(seconds, now, response.may_prefetch, response.accepts_acks, response.may_delay_acks), None
         for each in response.deliveries:
             delivery = (AsyncDelivery if self.is_async else Delivery)(each.name, each.attempt)
             last = pull.extended[each.ack_id] = Lease(each, delivery, pull, term, last if each.continues_run else None)

@@ -12,7 +12,7 @@ from protobuf.wkt import Duration
 
 from ._errors import WeirError, backoff, decoded_errors
 from ._leases import Calls, Lease, Leases
-from ._results import Results
+from ._results import Results, may_delay
 from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
 
 # Shorter than the idle timeout of common proxies.
@@ -35,12 +35,13 @@ class Puller:
         leases: Leases,
         results: Results,
         on_end: Callable[[list[Lease]], None],
+        prefetches: bool,
     ) -> None:
         self.calls, self.headers, self.leases, self.results, self.on_end = calls, headers, leases, results, on_end
         self.call: asyncio.Task[None] | None = None
         # What the last response said. Only a server that accepts acknowledgements knows `wait_only` and runs.
         self.accepts_acks, self.may_prefetch, self.is_more_due = False, False, True
-        self.is_waiting = False
+        self.prefetches, self.is_waiting = prefetches, False
         self.failures, self.sent, self.not_before = 0, 0.0, 0.0
         self.short_wait, self.short_until = WAIT, 0.0
 
@@ -53,6 +54,8 @@ class Puller:
 
     def start(self, request: PullDeliveriesRequest, acks: list[Lease]) -> None:
         """Pulls, or waits if there is no reason to. A wait keeps the counts, because it may reach an older server."""
+        if not self.is_more_due and may_delay(acks):
+            acks = []
         self.sent, request.ack_ids = time.monotonic(), self.results.carry(acks)
         if not (self.is_more_due or acks):
             wait = self.short_wait if self.sent < self.short_until else WAIT
@@ -87,6 +90,8 @@ class Puller:
             self.may_prefetch = response.may_prefetch
             expired = response.expired_ack_ids if response.accepts_acks else None
             if response.deliveries:
+                # A pull that finds several shows a busy queue, where pulling again is quicker than waiting to be woken.
+                response.may_delay_acks &= self.prefetches and len(response.deliveries) == 1
                 leased = self.leases.hold(response, self.sent, blocked)
             elif request.wait is not None and not response.more_due:
                 # The pause prevents a busy loop, because a server that is shutting down ends every wait at once.

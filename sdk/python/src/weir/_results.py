@@ -5,7 +5,7 @@ import math
 import time
 import traceback
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import datetime
 from itertools import islice
 from typing import Literal, NamedTuple
@@ -19,7 +19,7 @@ from ._leases import Calls, Lease, Leases
 from .gen.weir.v1 import delivery_pb as pb
 
 MAX_BATCH = 500
-# How long acknowledgements wait for a pull that can carry them.
+# How long acknowledgements wait for a pull that can carry them, or for more of them.
 LINGER = 0.1
 # If that pull has not returned after this long, they are sent again by themselves.
 MAX_CARRY = 1
@@ -69,6 +69,11 @@ def describe(error: BaseException) -> str:
     return b"".join(text[:share] for text in texts).decode(errors="ignore")
 
 
+def may_delay(acks: Iterable[Lease]) -> bool:
+    """Whether none of these acknowledgements is worth a call of its own."""
+    return all(lease.pull.may_delay_acks for lease in acks)
+
+
 class Results:
     """Each call begins with the oldest unconfirmed result of its kind, so a run is acknowledged in order."""
 
@@ -114,14 +119,15 @@ class Results:
         if expired is not None:
             self.confirm(ACK, acks, expired)
 
-    def flush(self, *, expects_pull: bool) -> None:
-        """Sends all results but the acknowledgements that a pull carries, or soon will."""
+    def flush(self, *, expects_pull: bool, is_awaited: bool) -> None:
+        """Sends all results but the acknowledgements that a pull carries, or that may wait a little longer."""
         now = time.monotonic()
         for result, queue in self.queues.items():
             added = next((self.unreported[lease] for lease in queue if lease in self.unreported), None)
             if added is None or result in self.sending:
                 continue
-            if result != ACK or now >= max(self.carried_until, added + LINGER if expects_pull else 0):
+            may_linger = not is_awaited and (expects_pull or may_delay(queue))
+            if result != ACK or now >= max(self.carried_until, added + LINGER if may_linger else 0):
                 self.sending.add(result)
                 self.calls.tasks.create_task(self.send_batch(result))
 
