@@ -10,6 +10,7 @@ import { runProcess } from "#runtime/process.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { SETTINGS as SERVER_SETTINGS } from "../server/context.ts";
+import { createSharedPulls } from "../server/deliveries/shared-pulls.ts";
 import { type Feature } from "../server/feature.ts";
 import { FEATURES } from "../server/features.ts";
 import { createServer } from "../server/server.ts";
@@ -46,11 +47,12 @@ await runProcess({
     );
     // Shared, so that what the server appends can go straight to the workers.
     const eventLog = process.resources.use(await openEventLog(config, log, budget));
-    const workers = await createWorkers({ ...process, budget, eventLog, log: log.scope("workers") });
+    const shared = { ...process, budget, eventLog, pulls: createSharedPulls() };
+    const workers = await createWorkers({ ...shared, log: log.scope("workers") });
     const features = [...FEATURES, ...workers.roles.map(reportRole)];
     // A hosting platform puts the one port on the internet.
     const protectsMetrics = !isLoopbackHost(config.process.host);
-    const server = await createServer({ ...process, budget, eventLog, log: log.scope("server") }, features, {
+    const server = await createServer({ ...shared, log: log.scope("server") }, features, {
       protectsMetrics,
     });
     // Services stop in reverse order, so the workers still store while the server finishes its calls.

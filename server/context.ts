@@ -22,6 +22,7 @@ import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { type Config } from "#runtime/config.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
+import { type SharedPulls } from "./deliveries/shared-pulls.ts";
 import { createSchemaRunner, type SchemaRunner } from "./event-types/schema-runner.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";
@@ -69,6 +70,8 @@ export type ServerProcess = ProcessContext<Exclude<(typeof SETTINGS)[number], "j
   readonly budget?: Budget;
   /** The event log, if the server and the workers share a process. */
   readonly eventLog?: EventLog;
+  /** Present if the server and the workers share a process. */
+  readonly pulls?: SharedPulls;
 };
 
 /** What more than one feature needs. Anything that a single feature uses is created in its own `feature.ts`. */

@@ -11,6 +11,7 @@ import { type Budget, createBudget, observePool } from "#postgres/db/budget/budg
 import { workerPools } from "#postgres/db/budget/pools.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { type LocalPulls } from "#postgres/deliveries/fan-out.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */
@@ -38,6 +39,8 @@ export type WorkerProcess = ProcessContext<(typeof SETTINGS)[number]> & {
   readonly budget?: Budget;
   /** The event log, if the server and the workers share a process. */
   readonly eventLog?: EventLog;
+  /** Present if the server and the workers share a process. */
+  readonly pulls?: LocalPulls;
 };
 
 /** What the roles of one worker process share. */

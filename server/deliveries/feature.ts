@@ -15,6 +15,7 @@ import { createPullWaiters } from "./pull-waiters.ts";
 import { createPullMethods } from "./pull.ts";
 import { createPuller, pullCapacityReached } from "./puller.ts";
 import { createRecordMethods } from "./records.ts";
+import { createSharedPulls } from "./shared-pulls.ts";
 
 const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 const LAST_SAVE_MS = 1_000;
@@ -28,6 +29,7 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
     config.tenants.tenantsOnly,
   );
   const { consumers, task } = trackConsumers(context);
+  const { memory } = context.pulls ?? createSharedPulls();
   const service = {
     ...createRecordMethods(context, context.storeOn(adminDatabase)),
     ...createRecoveryMethods(context, context.storeOn(context.readDatabase)),
@@ -36,7 +38,8 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
         database: pullDatabase,
         store: context.storeOn(pullDatabase),
         withPermit: createAdminLimiter(pulls, schema, context.eventLog.name, pullCapacityReached),
-        waiters: resources.use(createPullWaiters(adminDatabase.listener)),
+        waiters: resources.use(createPullWaiters(adminDatabase.listener, memory)),
+        memory,
         consumers,
         stopping,
       }),

@@ -2,6 +2,7 @@ import { type Listener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 import { EVENT_BACK_OFF_MS, repeat } from "#runtime/periodic.ts";
 import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
+import { type QueueMemory } from "./queue-memory.ts";
 
 /** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
 export interface PullWaiters extends Disposable {
@@ -20,18 +21,23 @@ const POLL_MS = 1_000;
 const HEAD_START_MS = 25;
 
 /** Connects to PostgreSQL only when the first pull waits. */
-export function createPullWaiters(notifications: Listener): PullWaiters {
+export function createPullWaiters(notifications: Listener, memory: Pick<QueueMemory, "forget">): PullWaiters {
   const queues = new Map<number, Set<Wakeup>>();
   let waiting = 0;
   const wakeFirst = (key: number): void => queues.get(key)?.values().next().value?.notify();
+  const wake = (key: number): void => {
+    memory.forget(key);
+    wakeFirst(key);
+  };
   const wakeAll = (): void => {
+    memory.forget();
     for (const key of queues.keys()) wakeFirst(key);
   };
   const disposed = new AbortController();
   const backOff = { activity: notifications, maxMs: EVENT_BACK_OFF_MS };
   void repeat({ intervalMs: POLL_MS, signal: disposed.signal, backOff }, wakeAll);
   const listener = notifications.on(DELIVERIES_CHANNEL, (payload) =>
-    payload ? wakeFirst(Number(payload)) : wakeAll(),
+    payload ? wake(Number(payload)) : wakeAll(),
   );
 
   return {

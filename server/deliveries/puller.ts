@@ -10,19 +10,21 @@ import { type LockedPullQueue, type PullQueue, withPullQueue } from "#postgres/d
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { wakePulls } from "#postgres/subscriptions/wakeups.ts";
 import { callerOf } from "../auth/auth.ts";
-import { createHoldCheck } from "../restores/check.ts";
+import { DELIVERY_HELD } from "../restores/check.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { workOf } from "../tenants/work.ts";
 import { type Consumer, type ConsumerTracker } from "./consumers.ts";
 import { createPullQueues } from "./pull-queues.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
+import { type QueueMemory } from "./queue-memory.ts";
 
 export interface PullOptions {
   readonly database: Database;
   readonly store: EventSource;
   readonly withPermit: AdminLimiter;
   readonly waiters: PullWaiters;
+  readonly memory: QueueMemory;
   readonly consumers: ConsumerTracker;
   /** Ends the waits when the server stops. */
   readonly stopping: AbortSignal;
@@ -89,10 +91,10 @@ export function createPuller({
   store,
   withPermit,
   waiters,
+  memory,
   consumers,
   stopping,
 }: PullOptions): Puller {
-  const rejectIfHeld = createHoldCheck();
   const usePullQueue = createPullQueues(database);
 
   function withQueue<T>(
@@ -133,15 +135,15 @@ export function createPuller({
   ): Promise<Pulled> {
     let pulled: Pulled;
     try {
-      await rejectIfHeld(database.pool);
       workOf(context).charge();
-      pulled = await pull(database, store, queue, demand, acks);
+      pulled = await memory.remember(queue, () => pull(database, store, queue, demand, acks));
     } catch (error) {
-      // The pull can fail on a database hold, a tenant's limit or an outage of the event store. Its
+      // The pull can fail on a tenant's limit or an outage of the event store. Its
       // acknowledgements are still recorded, or the client would have to handle those events again.
       if (acks.length > 0) await acknowledgeOnly(queue, acks);
       throw error;
     }
+    if (pulled.isHeld) throw toConnectError(DELIVERY_HELD);
     const { leased, hasUnblocked, nextDueMs, isRateLimited } = pulled;
     if (hasUnblocked && (nextDueMs === 0 || isRateLimited)) wake(queue);
     workOf(context).record({
@@ -167,6 +169,12 @@ export function createPuller({
     const isDone = ({ hasFound, nextDueMs }: Pulled): boolean =>
       hasFound || remaining(nextDueMs === 0 ? Math.max(waitMs, MAX_CLEARING_MS) : waitMs) <= 0;
 
+    async function recallOrPull(queue: PullQueue, leases: readonly PullLease[]): Promise<Pulled> {
+      // A call that cannot wait any longer reads the queue, because a notification may still be on its way.
+      const mayRecall = demand.isWaitOnly && leases.length === 0 && remaining(waitMs) > 0;
+      return (mayRecall ? memory.recall(queue.key) : undefined) ?? pullOnce(queue, context, demand, leases);
+    }
+
     using resources = new DisposableStack();
     let waiter: ReturnType<PullWaiters["join"]>;
     const first = await withQueue(ref, context, (queue) => {
@@ -177,7 +185,7 @@ export function createPuller({
         if (context.signal.aborted && consumer.instance !== "") consumers.note(queue.key, consumer);
       });
       if (waitMs > 0) waiter = resources.use(waiters.join(queue.key, demand.isWaitOnly === true));
-      return pullOnce(queue, context, demand, acks);
+      return recallOrPull(queue, acks);
     });
     if (isDone(first)) return first;
 
@@ -191,7 +199,7 @@ export function createPuller({
         await waiter.wait(Math.min(remaining(waitMs), dueMs), ended);
         if (stopping.aborted) break;
       }
-      pulled = await withQueue(ref, context, (queue) => pullOnce(queue, context, demand, []));
+      pulled = await withQueue(ref, context, (queue) => recallOrPull(queue, []));
     }
     return { ...pulled, acknowledged: first.acknowledged };
   }

@@ -22,23 +22,14 @@ export const KEY_HELD: Failure = {
     `An operator gets a key that works now from \`${weirCommand("keys create ID --local")}\`.`,
 };
 
-/** How long a server trusts that there is no hold, so that a pull rarely costs a statement more. */
-const RECHECK_MS = 1_000;
+/** What the operator's calls get during the hold if they would hand out an event or contact an endpoint. */
+export const DELIVERY_HELD: Failure = {
+  ...HELD,
+  message:
+    "Pulls and requests to endpoints are on hold after a restore, until an operator runs `weir restore --release`. Retry later.",
+};
 
 /** @throws ConnectError UNAVAILABLE (RESTORE_HOLD) while the database is on hold. */
-export type RejectIfHeld = (target: Queryable) => Promise<void>;
-
-/** Creates the check for the operator's calls that would hand out an event or contact an endpoint. */
-export function createHoldCheck(): RejectIfHeld {
-  let clearAt = -Infinity;
-  return async (target) => {
-    const now = performance.now();
-    if (now - clearAt < RECHECK_MS) return;
-    if ((await findHold(target)) !== undefined) {
-      const message =
-        "Pulls and requests to endpoints are on hold after a restore, until an operator runs `weir restore --release`. Retry later.";
-      throw toConnectError({ ...HELD, message });
-    }
-    clearAt = now;
-  };
+export async function rejectIfHeld(target: Queryable): Promise<void> {
+  if ((await findHold(target)) !== undefined) throw toConnectError(DELIVERY_HELD);
 }

@@ -3,7 +3,7 @@ import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { createHoldCheck } from "../restores/check.ts";
+import { rejectIfHeld } from "../restores/check.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { createSubscriptionGate } from "../rpc/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
@@ -14,7 +14,6 @@ import { createSubscriptionService } from "./service.ts";
 export function subscriptionsFeature(context: ServerContext): FeatureParts {
   const { config, resources, adminDatabase, adminLimiter, storeOn, tenantLimits } = context;
   const destinations = resources.use(createDestinations(config.webhooks));
-  const rejectIfHeld = createHoldCheck();
   const checkHold = (): Promise<void> =>
     rejectIfHeld(adminDatabase.pool).catch((error: unknown) => {
       throw toReadError(error) ?? error;

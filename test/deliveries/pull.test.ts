@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { getOption } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import pg from "pg";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
 import { scope } from "#gen/weir/v1/options_pb.ts";
@@ -74,14 +74,6 @@ describe("a pull subscription", () => {
       await queryOnce(fixture.weir.databaseUrl, "insert into admin.restore default values");
       onTestFinished(
         async () => void (await queryOnce(fixture.weir.databaseUrl, "delete from admin.restore")),
-      );
-      await vi.waitUntil(
-        () =>
-          pull(queue).then(
-            () => false,
-            () => true,
-          ),
-        30_000,
       );
     }
     const answer = await fixture.clients.deliveries.pullDeliveries(request).catch(weirErrorOf);

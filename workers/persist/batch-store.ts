@@ -13,7 +13,7 @@ import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { type Claim } from "#postgres/consumers/claims.ts";
 import { type Batch, NewConflictsError, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
+import { type LocalReceivers } from "#postgres/deliveries/fan-out.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { createListCheck } from "#postgres/erasures/list.ts";
 import { type ProgressHints } from "#postgres/log/progress-hints.ts";
@@ -26,11 +26,9 @@ import { FencedError } from "./fenced.ts";
 import { type Rejected, toIndexEntry } from "./index-entry.ts";
 
 /** Options for {@link createBatchStore}. */
-export interface BatchStoreOptions {
+export interface BatchStoreOptions extends LocalReceivers {
   readonly db: Database;
   readonly store: EventWriter<Tx>;
-  /** Gets the new deliveries directly. Absent if this worker does not deliver. */
-  readonly scheduler?: LocalScheduler | undefined;
   readonly writeDeadLetter: DeadLetterWriter;
   /** Makes room in the store for a batch's events before they are stored. */
   readonly prepare?: (events: readonly StoredEvent[]) => Promise<void>;
@@ -97,13 +95,14 @@ export function createBatchStore({
   db,
   store,
   scheduler,
+  pulls,
   writeDeadLetter,
   prepare,
   hints,
   telemetry,
   log,
 }: BatchStoreOptions): BatchStore {
-  const writer = createBatchWriter(db, store, scheduler);
+  const writer = createBatchWriter(db, store, { scheduler, pulls });
   const applyErasures = createListCheck(db);
   const needDeadLetters = createConflictCheck(applyErasures);
   const pending = new Map<string, PendingDeadLetters>();

@@ -14,7 +14,7 @@ import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
 import { createFindStart } from "./starting-offset.ts";
 
 /** Options for {@link createPersist}. */
-export interface PersistOptions extends Pick<BatchStoreOptions, "store" | "scheduler" | "prepare"> {
+export interface PersistOptions extends Pick<BatchStoreOptions, "store" | "scheduler" | "pulls" | "prepare"> {
   readonly db: Database;
   readonly writeDeadLetter: DeadLetterWriter;
   /** By default, every hint is sent. */

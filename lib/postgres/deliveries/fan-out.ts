@@ -24,11 +24,23 @@ export interface LocalScheduler {
  */
 export type OnCommit = (created: readonly CreatedDelivery[]) => Iterable<number>;
 
-/** Who is told of new deliveries. */
-export interface FanOutContext {
-  readonly db: Pick<Database, "notifierOf">;
+/** The pulls that wait in the process that stores events. */
+export interface LocalPulls {
+  /** Called when a due delivery of this subscription has been committed, before its pulls are woken. */
+  noteDue(key: number): void;
+}
+
+/** Who takes new deliveries in the process that stores events. */
+export interface LocalReceivers {
   /** Absent if this process does not deliver. */
-  readonly scheduler: LocalScheduler | undefined;
+  readonly scheduler?: LocalScheduler | undefined;
+  /** Absent if this process has no server. */
+  readonly pulls?: LocalPulls | undefined;
+}
+
+/** Who is told of new deliveries. */
+export interface FanOutContext extends LocalReceivers {
+  readonly db: Pick<Database, "notifierOf">;
 }
 
 /** The deliveries of one transaction. */
@@ -51,27 +63,34 @@ export async function beginFanOut(
   tx: Tx,
   events: readonly StoredEvent[],
   locked: LockedRecipients,
-  { db, scheduler }: FanOutContext,
+  { db, scheduler, pulls }: FanOutContext,
 ): Promise<FanOut> {
-  const keys = { push: new Set<number>(), pull: new Set<number>() };
+  const webhooks = new Set<number>();
+  const pulled = new Set<Recipient>();
 
   // A generator, so that only one parsed payload and one statement's rows are in memory at a time.
   function* matches(match: Matcher<Recipient>): Generator<Match> {
     for (const stored of events) {
       const recipients = match(examine(stored));
-      for (const { key, destination } of recipients) (isPush(destination) ? keys.push : keys.pull).add(key);
+      for (const recipient of recipients) {
+        if (isPush(recipient.destination)) webhooks.add(recipient.key);
+        else pulled.add(recipient);
+      }
       yield { stored, recipients };
     }
   }
 
   const matcher = await readRecipients(tx, events, locked);
   const insert = await beginCreating(tx, matcher ? matches(matcher) : [], scheduler ? MAX_HANDOVER : 0);
-  const onCommit = scheduler?.expect(keys.push);
+  const onCommit = scheduler?.expect(webhooks);
   return {
     statements: insert.statements,
     committed(results) {
-      wakePulls(db, keys.pull);
-      wakeQueues(db, onCommit?.(insert.created(results)) ?? keys.push);
+      for (const { key, delayMs } of pulled) {
+        if (!delayMs) pulls?.noteDue(key);
+        wakePulls(db, [key]);
+      }
+      wakeQueues(db, onCommit?.(insert.created(results)) ?? webhooks);
     },
   };
 }

@@ -5,7 +5,7 @@ import { type EventWriter } from "#core/store/writer.ts";
 import { classify, isWrongAssumption } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
 import { type TransactionSource, type Tx } from "../db/tx.ts";
-import { type LocalScheduler } from "../deliveries/fan-out.ts";
+import { type LocalReceivers } from "../deliveries/fan-out.ts";
 import { type Claim } from "../consumers/claims.ts";
 import { createListCheck } from "../erasures/list.ts";
 import { createAssumptions } from "./assumptions.ts";
@@ -44,7 +44,7 @@ interface Queued extends ClaimedBatch {
 export function createBatchWriter(
   db: Database,
   store: EventWriter<Tx>,
-  scheduler?: LocalScheduler,
+  receivers: LocalReceivers = {},
 ): BatchWriter {
   const applyErasures = createListCheck(db);
   const assumptions = createAssumptions();
@@ -60,14 +60,14 @@ export function createBatchWriter(
   }
 
   async function commitAlone(batch: ClaimedBatch): Promise<PersistResult> {
-    const [result] = await commitBatches(db, store, await withErasures([batch]), { scheduler });
+    const [result] = await commitBatches(db, store, await withErasures([batch]), receivers);
     return result!;
   }
 
   /** Tries the way with the fewest round trips first. */
   async function commitTogether(batches: readonly Queued[]): Promise<readonly PersistResult[]> {
     const traced = { ...db, startSpan: () => startSpans(batches) };
-    const options = { scheduler, lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS, onRead: assumptions.learn };
+    const options = { ...receivers, lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS, onRead: assumptions.learn };
     const assumed = assumptions.about(batches.flatMap(({ batch }) => batch.events));
     if (assumed !== undefined) {
       try {

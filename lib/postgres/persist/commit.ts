@@ -14,7 +14,7 @@ import {
   type TransactionSource,
   type Tx,
 } from "../db/tx.ts";
-import { beginFanOut, type FanOut, type LocalScheduler } from "../deliveries/fan-out.ts";
+import { beginFanOut, type FanOut, type LocalReceivers } from "../deliveries/fan-out.ts";
 import { RUNNING_ERASURES, withholdErased } from "../erasures/running.ts";
 import { findPastOutcomes, hasOldEvents, type PastOutcomes } from "../retention/rereads.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
@@ -78,10 +78,7 @@ export class NewConflictsError extends RollbackError {
 }
 
 /** Options for {@link commitBatches}. */
-export interface CommitOptions extends TransactionOptions {
-  /** Absent if this process does not deliver. */
-  readonly scheduler?: LocalScheduler | undefined;
-}
+export type CommitOptions = TransactionOptions & LocalReceivers;
 
 /** Options for {@link commitNewEvents}. */
 export interface NewEventsOptions extends CommitOptions {
@@ -163,7 +160,7 @@ export async function commitBatches(
     if (events.length === 0) return results;
     const [locked, erasures] = await tx.pipeline([lockRecipients(events), RUNNING_ERASURES]);
     const kept = await withholdErased(tx, events, erasures!);
-    const fanOut = await beginFanOut(tx, kept, locked!, { db, scheduler: options.scheduler });
+    const fanOut = await beginFanOut(tx, kept, locked!, { ...options, db });
     const created = fanOut.statements.length === 0 ? [] : await tx.pipeline(fanOut.statements);
     announce = () => fanOut.committed(created);
     return results;
@@ -200,7 +197,7 @@ export async function commitNewEvents(
         onRead?.(delivered, locked!, erasures!);
       }
       const kept = assumed ? delivered : await withholdErased(tx, delivered, erasures!);
-      fanOut = await beginFanOut(tx, kept, assumed?.locked ?? locked!, { db, scheduler: options.scheduler });
+      fanOut = await beginFanOut(tx, kept, assumed?.locked ?? locked!, { ...options, db });
       return [...inserts, ...fanOut.statements];
     },
     options,

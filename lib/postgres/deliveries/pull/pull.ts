@@ -22,6 +22,10 @@ export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs" | "isRate
   readonly leased: readonly LeasedDelivery[];
   readonly leaseMs: number;
   readonly mayPrefetch: boolean;
+  /** The database is on hold after a restore. */
+  readonly isHeld: boolean;
+  /** The subscription is active, and the database is not on hold. */
+  readonly isActive: boolean;
   /** No other delivery waits for the acknowledgements of those that it has leased. */
   readonly mayDelayAcks: boolean;
 }
@@ -69,7 +73,7 @@ export function pull(
     const { subscription } = locked;
     const acknowledged = recordAcks(locked, results.slice(0, ackStatements.length));
     const choice =
-      subscription.state === "ACTIVE"
+      subscription.state === "ACTIVE" && !subscription.isHeld
         ? await choose(locked, store, queue, demand, { read, results: results.slice(ackStatements.length) })
         : undefined;
     const hasFound = choice !== undefined && choice.runs.length > 0;
@@ -81,6 +85,8 @@ export function pull(
       isRateLimited: choice?.isRateLimited === true,
       leaseMs: subscription.destination.leaseMs,
       mayPrefetch: allowsPrefetch(subscription),
+      isHeld: subscription.isHeld,
+      isActive: choice !== undefined,
       mayDelayAcks: allowsPrefetch(subscription) && !queue.ordered && !choice?.runs[0]?.[0]?.isIsolated,
     };
   });

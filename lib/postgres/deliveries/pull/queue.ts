@@ -8,6 +8,7 @@ import { type Statement } from "../../db/pipeline.ts";
 import { type Database } from "../../db/pool.ts";
 import { selectList } from "../../db/select-list.ts";
 import { pipelinedTransaction, RollbackError, type Tx } from "../../db/tx.ts";
+import { IS_HELD } from "../../restores/hold.ts";
 import { subscriptions } from "../../schema/tables/deliveries.ts";
 import { QUEUE_SETTINGS, type SubscriptionRow } from "../../subscriptions/queue.ts";
 import { isNamed, type SubscriptionRef } from "../../subscriptions/restriction.ts";
@@ -33,6 +34,8 @@ export interface LockedPullQueue {
   readonly tx: Tx;
   readonly subscription: Pick<SubscriptionRow, "key" | "id" | "state" | "retry"> & {
     readonly destination: PullDestination;
+    /** The database is on hold after a restore. */
+    readonly isHeld: boolean;
   };
 }
 
@@ -60,6 +63,7 @@ const COLUMNS = selectList<LockedPullQueue["subscription"]>({
   state: subscriptions.state,
   retry: subscriptions.retry,
   destination: subscriptions.destination,
+  isHeld: IS_HELD,
 });
 
 const LOCK = "select from delivery.queue where subscription = $1 for no key update";

@@ -1,0 +1,62 @@
+import { type Pulled } from "#postgres/deliveries/pull/pull.ts";
+import { type PullQueue } from "#postgres/deliveries/pull/queue.ts";
+
+/**
+ * Remembers until when each queue has nothing due, so that a call that only waits needs no transaction. Whatever would wake a
+ * waiting pull must call `forget`. The periodic poll does so for all queues, which also limits their number.
+ */
+export interface QueueMemory {
+  /** Runs a pull. Its result is kept, unless the queue is forgotten or read again meanwhile. */
+  remember(queue: Pick<PullQueue, "key" | "ordered">, pull: () => Promise<Pulled>): Promise<Pulled>;
+  /** What a call that only waits would find, if that is known. Only one call is told of a due delivery. */
+  recall(key: number): Pulled | undefined;
+  /** Notes that this process has committed a due delivery. */
+  noteDue(key: number): void;
+  /** Forgets that this queue has nothing due. Without a key, it forgets everything. */
+  forget(key?: number): void;
+}
+
+interface Entry {
+  readonly ordered: boolean;
+  /** Absent while the pull is running. `until` is by `performance.now()`. */
+  empty?: { readonly pulled: Pulled; readonly until: number };
+  hasNewDelivery?: boolean;
+}
+
+export function createQueueMemory(): QueueMemory {
+  const entries = new Map<number, Entry>();
+  return {
+    async remember({ key, ordered }, pull) {
+      const startedAt = performance.now();
+      const entry: Entry = { ordered };
+      entries.set(key, entry);
+      const pulled = await pull();
+      // Without prefetching, a limit or a maximum age can keep even a new delivery from being handed out.
+      if (pulled.isActive && pulled.mayPrefetch)
+        entry.empty = {
+          pulled: { ...pulled, acknowledged: [], leased: [], hasFound: false },
+          until: startedAt + Math.min(pulled.nextDueMs, pulled.hasFound ? pulled.leaseMs : Infinity),
+        };
+      return pulled;
+    },
+    recall(key) {
+      const { empty, hasNewDelivery } = entries.get(key) ?? {};
+      if (empty === undefined) return undefined;
+      if (hasNewDelivery) {
+        entries.delete(key);
+        return { ...empty.pulled, hasFound: true, nextDueMs: 0 };
+      }
+      const nextDueMs = empty.until - performance.now();
+      return nextDueMs > 0 ? { ...empty.pulled, nextDueMs } : undefined;
+    },
+    noteDue(key) {
+      const entry = entries.get(key);
+      // In an ordered queue, any other unfinished delivery may be ahead of the new one.
+      if (entry?.empty && (!entry.ordered || entry.empty.until === Infinity)) entry.hasNewDelivery = true;
+    },
+    forget(key) {
+      if (key === undefined) entries.clear();
+      else if (!entries.get(key)?.hasNewDelivery) entries.delete(key);
+    },
+  };
+}
