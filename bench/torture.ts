@@ -97,8 +97,8 @@ if (noKafka && (name === "opensearch" || name === "tenant")) {
   process.stderr.write(`The run ${name} needs Kafka.\n`);
   process.exit(2);
 }
-if (serve && name !== "cluster" && name !== "tail") {
-  process.stderr.write("Only the runs cluster and tail take --serve.\n");
+if (serve && !["cluster", "shop", "tail"].includes(name)) {
+  process.stderr.write("Only the runs cluster, shop and tail take --serve.\n");
   process.exit(2);
 }
 const seed = Number(values.seed ?? randomInt(2 ** 31));

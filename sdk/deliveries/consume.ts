@@ -162,7 +162,7 @@ export async function consume<Data>(
 
   async function reportStop(): Promise<void> {
     isReportingStop = true;
-    await presence.reportStop();
+    await presence.reportStop(loop.abandonedWaitId());
     isReportingStop = false;
     wake();
   }

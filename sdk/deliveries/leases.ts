@@ -38,7 +38,7 @@ export interface LeaseOptions extends Omit<ResultQueueOptions, "send">, Pick<Eve
   readonly subscription: string;
 }
 
-/** When a call was sent, by `performance.now()`, and how long the event loop was blocked during it. */
+/** The earliest start of a call's leases, by `performance.now()`, and how long the event loop was blocked during it. */
 export interface CallTimes {
   readonly sentAt: number;
   readonly blockedMs: number;

@@ -1,3 +1,4 @@
+import { Code, ConnectError } from "@connectrpc/connect";
 import { INSTANCE_HEADER } from "../../lib/core/subscriptions/consumer.ts";
 import { pause } from "../timers.ts";
 import { VERSION } from "../version.ts";
@@ -23,7 +24,8 @@ export interface Presence {
   readonly headers: Readonly<Record<string, string>>;
   /** Sends heartbeats until `signal` aborts, except while `isWaiting`, since a wait is a sign of life itself. */
   keepAlive(isWaiting: () => boolean, signal: AbortSignal): Promise<void>;
-  reportStop(): Promise<void>;
+  /** Weir also releases whatever it has leased to the wait that the stop has cancelled. */
+  reportStop(abandonedWaitId?: bigint): Promise<void>;
 }
 
 export function createPresence(
@@ -33,14 +35,16 @@ export function createPresence(
   const identity = { consumer: name, client: `@weir/sdk ${VERSION}` };
   const headers = { [INSTANCE_HEADER]: crypto.getRandomValues(new Uint32Array(2)).join("-") };
 
-  async function report(stopped: boolean): Promise<void> {
+  async function report(stopped: boolean, abandonedWaitId?: bigint): Promise<void> {
     try {
       await service.reportConsumer(
-        { subscription, ...identity, stopped },
+        { subscription, ...identity, stopped, ...(abandonedWaitId ? { abandonedWaitId } : {}) },
         { headers, timeoutMs: REPORT_TIMEOUT_MS },
       );
-    } catch {
-      // Errors are ignored. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
+    } catch (error) {
+      // With a transport that sends JSON, Weir 0.7 rejects the wait's id as an unknown field.
+      if (abandonedWaitId && ConnectError.from(error).code === Code.InvalidArgument) await report(stopped);
+      // Other errors are ignored. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
     }
   }
 
@@ -54,7 +58,7 @@ export function createPresence(
         if (!isWaiting()) await report(false);
       }
     },
-    reportStop: () => report(true),
+    reportStop: (abandonedWaitId) => report(true, abandonedWaitId),
   };
 }
 

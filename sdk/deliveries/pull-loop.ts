@@ -1,4 +1,4 @@
-import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
@@ -10,8 +10,8 @@ import { type ResultQueue } from "./result-queue.ts";
 import { type Demand, type Scheduler } from "./scheduler.ts";
 import { createServerSupport } from "./server-support.ts";
 
-// A consumer makes two kinds of call. A pull leases deliveries and returns at once. A wait can last long, but leases nothing,
-// so neither a stop nor a proxy that cuts it off can leave a delivery leased to nobody.
+// A consumer makes two kinds of call. A pull leases deliveries and returns at once. A wait can last long, so a stop or a proxy
+// may cut it off. It therefore leases nothing, unless it has an id by which the consumer can tell Weir that it was cut off.
 
 /** Shorter than the idle timeout of common proxies. */
 const WAIT_MS = 20_000;
@@ -43,6 +43,8 @@ export interface PullLoopOptions extends Pick<
 export interface PullLoop {
   /** Resolves when the consumer stops. */
   run(): Promise<void>;
+  /** The id of a wait that was cut off, until Weir has been told. Otherwise 0. */
+  abandonedWaitId(): bigint;
   /** Whether its next call can come soon, and can carry acknowledgements. */
   carriesAcks(): boolean;
 }
@@ -54,6 +56,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   let isMoreDue = true;
   let isWaiting = false;
   let mayDelayAcks = false;
+  let abandonedWaitId = 0n;
   let shortened = { waitMs: WAIT_MS, until: 0 };
 
   async function call(
@@ -62,18 +65,23 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   ): Promise<PullDeliveriesResponse> {
     const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
     const response = await service.pullDeliveries(
-      { ...request, ...(server.acceptsName && presence.identity) },
+      { ...request, ...(server.mayBeCurrent && { ...presence.identity, abandonedWaitId }) },
       { signal, headers: presence.headers, timeoutMs: TIMEOUT_MS },
     );
     const count = response.deliveries.length;
     server.noteResponse(response);
+    abandonedWaitId = 0n;
     isMoreDue = server.isAtLeast07 ? response.moreDue : count >= request.maxCount;
     if (count === 0) return response;
     // A pull that finds several deliveries shows a busy queue, where pulling again is quicker than waiting to be woken.
-    mayDelayAcks = response.mayDelayAcks && scheduler.prefetches && count === 1;
+    mayDelayAcks = response.mayDelayAcks && scheduler.prefetches && (count === 1 || isWaiting);
+    const waitedMs = response.waited ? durationMs(response.waited) : 0;
     options.onDeliveries(
       { ...response, mayDelayAcks },
-      { sentAt, blockedMs: options.blockedMs() - blockedBefore },
+      {
+        sentAt: Math.min(sentAt + waitedMs, performance.now()),
+        blockedMs: options.blockedMs() - blockedBefore,
+      },
     );
     return response;
   }
@@ -99,6 +107,8 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       prefetchCount,
       waitOnly: server.isAtLeast07,
       wait: durationFromMs(waitMs),
+      waitId:
+        server.handsOver && scheduler.prefetches ? crypto.getRandomValues(new BigInt64Array(1))[0]! : 0n,
     };
     isWaiting = true;
     acks.schedule();
@@ -107,6 +117,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       // The pause prevents a busy loop, because a server that is shutting down ends every wait at once.
       if (!isMoreDue && deliveries.length === 0) await pause(backoffMs(0), stopping);
     } catch (error) {
+      abandonedWaitId = request.waitId;
       const halfMs = Math.floor((performance.now() - startedAt) / 2);
       // Weir's own errors have a reason, so a proxy may have cut this call off. If it did so after 10 s, the next waits last 5 s.
       if (weirErrorOf(error)?.reason === undefined && halfMs >= MIN_WAIT_MS)
@@ -165,5 +176,5 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     }
   }
 
-  return { run, carriesAcks: () => server.isAtLeast07 && !isWaiting };
+  return { run, abandonedWaitId: () => abandonedWaitId, carriesAcks: () => server.isAtLeast07 && !isWaiting };
 }

@@ -11,11 +11,12 @@ import { createRecoveryMethods } from "../recoveries/methods.ts";
 import { createAdminLimiter } from "../rpc/admin-limiter.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { type ConsumerTracker, createConsumerTracker } from "./consumers.ts";
+import { createLostWaitsTask } from "./lost-waits.ts";
 import { createPullWaiters } from "./pull-waiters.ts";
 import { createPullMethods } from "./pull.ts";
 import { createPuller, pullCapacityReached } from "./puller.ts";
+import { createQueueMemory } from "./queue-memory.ts";
 import { createRecordMethods } from "./records.ts";
-import { createSharedPulls } from "./shared-pulls.ts";
 
 const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 const LAST_SAVE_MS = 1_000;
@@ -29,7 +30,9 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
     config.tenants.tenantsOnly,
   );
   const { consumers, task } = trackConsumers(context);
-  const { memory } = context.pulls ?? createSharedPulls();
+  const { memory = createQueueMemory(), handovers } = context.pulls ?? {};
+  const tasks = [task];
+  if (handovers) tasks.push(createLostWaitsTask(pullDatabase, handovers, context.log.scope("deliveries")));
   const service = {
     ...createRecordMethods(context, context.storeOn(adminDatabase)),
     ...createRecoveryMethods(context, context.storeOn(context.readDatabase)),
@@ -40,12 +43,13 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
         withPermit: createAdminLimiter(pulls, schema, context.eventLog.name, pullCapacityReached),
         waiters: resources.use(createPullWaiters(adminDatabase.listener, memory)),
         memory,
+        handovers,
         consumers,
         stopping,
       }),
     ),
   };
-  return { rpcServices: [rpcService(DeliveryService, ["postgresql"], service)], tasks: [task] };
+  return { rpcServices: [rpcService(DeliveryService, ["postgresql"], service)], tasks };
 }
 
 function trackConsumers({ queueDatabase: database, config, log }: ServerContext): {

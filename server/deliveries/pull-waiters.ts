@@ -10,7 +10,7 @@ export interface PullWaiters extends Disposable {
   join(subscription: number, isWaitOnly: boolean): Waiter | undefined;
 }
 
-interface Waiter extends Pick<Wakeup, "wait">, Disposable {
+interface Waiter extends Wakeup, Disposable {
   isFirst(): boolean;
 }
 
@@ -51,7 +51,7 @@ export function createPullWaiters(notifications: Listener, memory: Pick<QueueMem
       const isFirst = (): boolean => queue.values().next().value === wakeup;
       return {
         isFirst,
-        wait: (ms, signal) => wakeup.wait(ms, signal),
+        ...wakeup,
         [Symbol.dispose]() {
           const wasFirst = isFirst();
           waiting -= 1;

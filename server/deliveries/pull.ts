@@ -73,18 +73,24 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
     return { expiredAckIds: without(request.ackIds, current) };
   }
 
+  async function abandonWait(ref: SubscriptionRef, context: HandlerContext, waitId: bigint): Promise<void> {
+    // A tenant's wait leases nothing.
+    if (waitId !== 0n && ownerOf(ref.id) === undefined) await puller.abandon(ref, context, waitId);
+  }
+
   return {
     async pullDeliveries(request, context) {
       const ref = allowedRef(request.subscription, context);
-      const { acknowledged, leased, leaseMs, mayPrefetch, mayDelayAcks, nextDueMs } = await puller.pull(
-        ref,
-        context,
-        readPull(request, context),
-      );
+      const valid = readPull(request, context);
+      await abandonWait(ref, context, request.abandonedWaitId);
+      const { acknowledged, leased, leaseMs, mayPrefetch, mayDelayAcks, mayHandOver, nextDueMs, waitedMs } =
+        await puller.pull(ref, context, valid);
       const showsTraces = ownerOf(ref.id) === undefined;
       return {
         mayPrefetch,
         mayDelayAcks,
+        mayHandOver,
+        ...(waitedMs !== undefined && { waited: toDuration(waitedMs) }),
         acceptsAcks: true,
         expiredAckIds: without(request.ackIds, acknowledged),
         moreDue: nextDueMs === 0,
@@ -144,6 +150,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
       const violations = createViolationCollector();
       const consumer = readConsumer(request, context, violations);
       await puller.report(ref, context, valueOf(violations.result(() => consumer)), request.stopped);
+      await abandonWait(ref, context, request.abandonedWaitId);
       return {};
     },
 
@@ -159,13 +166,14 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
 }
 
 function readPull(request: PullDeliveriesRequest, context: HandlerContext): PullRequest {
-  const { maxCount, prefetchCount, acceptsRuns, maxRunLength, waitOnly } = request;
+  const { maxCount, prefetchCount, acceptsRuns, maxRunLength, waitOnly, waitId } = request;
   const violations = createViolationCollector();
   if (maxCount < 0)
     violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
   if (prefetchCount < 0) violations.add("prefetch_count", "INVALID_REQUEST", `Use 0 to ${MAX_COUNT}.`);
   if (maxRunLength < 0)
     violations.add("max_run_length", "INVALID_REQUEST", "Use a positive number, or 0 for no limit.");
+  if (waitId !== 0n && !waitOnly) violations.add("wait_id", "INVALID_REQUEST", "Set it only with wait_only.");
   const waitMs = readDuration(request.wait, "wait", { min: 0, max: MAX_WAIT_MS }, violations) ?? 0;
   const acks = readAckIds(request.ackIds, violations);
   const count = Math.min(maxCount || DEFAULT_COUNT, MAX_COUNT);
@@ -177,7 +185,8 @@ function readPull(request: PullDeliveriesRequest, context: HandlerContext): Pull
         maxRunLength: acceptsRuns ? maxRunLength || MAX_COUNT : 1,
       };
   const consumer = readConsumer(request, context, violations);
-  return valueOf(violations.result(() => ({ demand, acks, waitMs, consumer })));
+  const handover = waitId === 0n ? undefined : { waitId, count: Math.min(count + prefetchCount, MAX_COUNT) };
+  return valueOf(violations.result(() => ({ demand, acks, waitMs, consumer, handover })));
 }
 
 function readConsumer(

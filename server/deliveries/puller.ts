@@ -15,6 +15,8 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { workOf } from "../tenants/work.ts";
 import { type Consumer, type ConsumerTracker } from "./consumers.ts";
+import { allowsHandover, type Handovers, type OpenWait } from "./handovers.ts";
+import { abandonWait } from "./lost-waits.ts";
 import { createPullQueues } from "./pull-queues.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
 import { type QueueMemory } from "./queue-memory.ts";
@@ -25,6 +27,8 @@ export interface PullOptions {
   readonly withPermit: AdminLimiter;
   readonly waiters: PullWaiters;
   readonly memory: QueueMemory;
+  /** Undefined if the process has no workers. */
+  readonly handovers: Handovers | undefined;
   readonly consumers: ConsumerTracker;
   /** Ends the waits when the server stops. */
   readonly stopping: AbortSignal;
@@ -36,12 +40,23 @@ export interface PullRequest {
   readonly acks: readonly PullLease[];
   readonly waitMs: number;
   readonly consumer: Consumer;
+  /** Lets storing answer the wait with up to `count` new deliveries. */
+  readonly handover: { readonly waitId: bigint; readonly count: number } | undefined;
+}
+
+/** The result of a call of PullDeliveries. */
+interface PullResult extends Pulled {
+  readonly mayHandOver: boolean;
+  /** After a handover, how long the call had lasted before its leases began. */
+  readonly waitedMs?: number;
 }
 
 /** Runs the transactions of pull clients within the server's limits, and wakes the pulls that wait for their effects. */
 export interface Puller {
   /** Commits the acknowledgements, and then pulls until it finds deliveries or the wait is over. */
-  pull(ref: SubscriptionRef, context: HandlerContext, request: PullRequest): Promise<Pulled>;
+  pull(ref: SubscriptionRef, context: HandlerContext, request: PullRequest): Promise<PullResult>;
+  /** Ends a wait on whichever server has it, and releases its deliveries. */
+  abandon(ref: SubscriptionRef, context: HandlerContext, waitId: bigint): Promise<void>;
   /** Returns the leases that were still current. */
   acknowledge(
     ref: SubscriptionRef,
@@ -92,6 +107,7 @@ export function createPuller({
   withPermit,
   waiters,
   memory,
+  handovers,
   consumers,
   stopping,
 }: PullOptions): Puller {
@@ -158,8 +174,8 @@ export function createPuller({
   async function pullOrWait(
     ref: SubscriptionRef,
     context: HandlerContext,
-    { demand, acks, waitMs, consumer }: PullRequest,
-  ): Promise<Pulled> {
+    { demand, acks, waitMs, consumer, handover }: PullRequest,
+  ): Promise<PullResult> {
     const started = performance.now();
     const limitMs = Math.min(
       (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS,
@@ -177,6 +193,7 @@ export function createPuller({
 
     using resources = new DisposableStack();
     let waiter: ReturnType<PullWaiters["join"]>;
+    let open: OpenWait | undefined;
     const first = await withQueue(ref, context, (queue) => {
       consumers.note(queue.key, consumer);
       // A consumer that is killed during a wait was alive until then, so one that started meanwhile is not its successor.
@@ -185,27 +202,41 @@ export function createPuller({
         if (context.signal.aborted && consumer.instance !== "") consumers.note(queue.key, consumer);
       });
       if (waitMs > 0) waiter = resources.use(waiters.join(queue.key, demand.isWaitOnly === true));
+      if (waiter && handover)
+        open = resources.use(
+          handovers?.open({ queue, waitId: handover.waitId }, handover.count, context.signal, waiter),
+        );
       return recallOrPull(queue, acks);
     });
-    if (isDone(first)) return first;
 
-    const ended = AbortSignal.any([context.signal, stopping]);
+    let ended: AbortSignal | undefined;
     let pulled = first;
     while (!isDone(pulled)) {
       if (pulled.nextDueMs > 0) {
         if (waiter === undefined) throw pullCapacityReached();
         // If all pulls woke when the rate allows the next lease, all but one would read the queue in vain.
         const dueMs = pulled.isRateLimited && !waiter.isFirst() ? Infinity : pulled.nextDueMs;
+        ended ??= AbortSignal.any([context.signal, stopping]);
         await waiter.wait(Math.min(remaining(waitMs), dueMs), ended);
-        if (stopping.aborted) break;
+        if (stopping.aborted || open?.isOver()) break;
       }
       pulled = await withQueue(ref, context, (queue) => recallOrPull(queue, []));
     }
-    return { ...pulled, acknowledged: first.acknowledged };
+    const mayHandOver = handovers !== undefined && allowsHandover(pulled.handover);
+    const result = { ...pulled, acknowledged: first.acknowledged, mayHandOver };
+    // If storing has failed, its retry may already have made a delivery due.
+    if (open?.isOver()) result.nextDueMs = 0;
+    const handedOver = await open?.take();
+    if (handedOver === undefined) return result;
+    const { leased, leaseMs, isMoreDue, reservedAt } = handedOver;
+    const nextDueMs = isMoreDue ? 0 : pulled.nextDueMs;
+    return { ...result, leased, leaseMs, nextDueMs, waitedMs: Math.floor(reservedAt - started) };
   }
 
   return {
     pull: pullOrWait,
+    abandon: (ref, context, waitId) =>
+      withQueue(ref, context, (queue) => abandonWait(database, { queue, waitId })),
     acknowledge: (ref, context, acks) => withQueue(ref, context, (queue) => acknowledgeOnly(queue, acks)),
     // The empty transaction checks that the cached queue still exists. If its subscription was recreated,
     // this runs again with the new one.

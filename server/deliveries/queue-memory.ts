@@ -10,6 +10,8 @@ export interface QueueMemory {
   remember(queue: Pick<PullQueue, "key" | "ordered">, pull: () => Promise<Pulled>): Promise<Pulled>;
   /** What a call that only waits would find, if that is known. Only one call is told of a due delivery. */
   recall(key: number): Pulled | undefined;
+  /** The terms of a handover, if the queue is known to have nothing due. */
+  handoverTerms(key: number): Pulled["handover"];
   /** Notes that this process has committed a due delivery. */
   noteDue(key: number): void;
   /** Forgets that this queue has nothing due. Without a key, it forgets everything. */
@@ -48,6 +50,10 @@ export function createQueueMemory(): QueueMemory {
       }
       const nextDueMs = empty.until - performance.now();
       return nextDueMs > 0 ? { ...empty.pulled, nextDueMs } : undefined;
+    },
+    handoverTerms(key) {
+      const { empty, hasNewDelivery } = entries.get(key) ?? {};
+      return empty && !hasNewDelivery && performance.now() < empty.until ? empty.pulled.handover : undefined;
     },
     noteDue(key) {
       const entry = entries.get(key);

@@ -1,12 +1,23 @@
 import { type LocalPulls } from "#postgres/deliveries/fan-out.ts";
+import { allowsHandover, createHandovers, type Handovers } from "./handovers.ts";
 import { createQueueMemory, type QueueMemory } from "./queue-memory.ts";
 
 /** What a server shares with the workers of its process, so that storing can answer its waiting pulls. */
 export interface SharedPulls extends LocalPulls {
   readonly memory: QueueMemory;
+  readonly handovers: Handovers;
 }
 
 export function createSharedPulls(): SharedPulls {
   const memory = createQueueMemory();
-  return { memory, noteDue: (key) => memory.noteDue(key) };
+  const handovers = createHandovers();
+  return {
+    memory,
+    handovers,
+    noteDue: (key) => memory.noteDue(key),
+    reserve(key) {
+      const terms = memory.handoverTerms(key);
+      return allowsHandover(terms) ? handovers.reserve(key, terms) : undefined;
+    },
+  };
 }

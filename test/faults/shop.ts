@@ -16,7 +16,7 @@ const SERVICES = ["billing", "mail", "orders"] as const;
 type Service = (typeof SERVICES)[number];
 
 /** `parts` are Weir's. The three services are killed first, and then at random like the others. */
-export interface ShopOptions extends KillOptions<Part>, Pick<PlatformOptions, "eventLog"> {
+export interface ShopOptions extends KillOptions<Part>, Pick<PlatformOptions, "eventLog" | "serve"> {
   /** The number of orders. */
   readonly events: number;
 }
@@ -30,6 +30,8 @@ export interface ShopResult {
   >;
   /** How many events the backup lacked. Undefined without a restore, which needs pg_dump and the log in PostgreSQL. */
   readonly lostInRestore: number | undefined;
+  /** How many deliveries storing handed to a waiting service during the kills. It needs `serve`. */
+  readonly handovers: number;
   /** How often billing got an order that it had billed. */
   readonly repeats: number;
   /** How many orders have each shape of chain. */
@@ -43,10 +45,10 @@ const READERS = 4;
 
 /** Runs orders through the example shop's services while they and Weir are killed and Weir is restored, and then checks every order. */
 export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
-  const { events: orders, eventLog } = options;
+  const { events: orders, eventLog, serve = false } = options;
   const hasRestore = eventLog === "postgres" && findPgDump() !== undefined;
   const duringKills = hasRestore ? Math.ceil(orders * 0.8) : orders;
-  await using platform = await startPlatform({ eventLog, outbox: true });
+  await using platform = await startPlatform({ eventLog, serve, outbox: true });
   await using pool = openPool(platform.applicationUrl, 2);
   await createTables(pool);
   await pool.query("create table run as select 0 as admitted, 0 as repeats");
@@ -65,7 +67,9 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   }
   async function admit(): Promise<void> {
     for (let admitted = 0; admitted < duringKills;) {
-      admitted = Math.min(duringKills, admitted + 10);
+      admitted = Math.min(duringKills, admitted + (serve ? 1 : 10));
+      // Only a service without a backlog waits for a handover.
+      if (serve) await pause(failed.signal, 40);
       await killer.admit(admitted / duringKills);
       await query(`update run set admitted = ${admitted}`);
     }
@@ -75,6 +79,10 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   const killAndRestart = (part: Part | Service): Promise<void> =>
     isService(part) ? services.killAndRestart(part) : platform.killAndRestart(part);
   const killed = await runTogether(killer.run({ progress, killAndRestart }), admit(), failed);
+  const { length: handovers } = await queryOnce(
+    platform.databaseUrl,
+    "select from delivery.delivery where wait_id is not null",
+  );
   const lostInRestore = hasRestore ? await backUpAndRestore(platform, orders - duringKills) : undefined;
 
   // Each service can finish only after the one before it.
@@ -98,7 +106,7 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
     Object.values(counts).every((count) => count === orders) &&
     chains[WHOLE] === orders - 1 &&
     chains[STOPPED] === 1;
-  return { isWell, killed, counts, lostInRestore, repeats, chains };
+  return { isWell, killed, counts, lostInRestore, handovers, repeats, chains };
 }
 
 function isService(part: string): part is Service {

@@ -38,7 +38,7 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
   beforeAll(installPackage, TIMEOUT_MS);
   beforeAll(async () => {
     weir = await startWeir({
-      workers: true,
+      serve: true,
       env: {
         WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
         WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",

@@ -53,9 +53,9 @@ export interface DueBatch {
 }
 
 /** A read ends with the delivery that brings its payloads to this size. */
-const MAX_READ_BYTES = 4 * 1024 * 1024;
+export const MAX_READ_BYTES: number = 4 * 1024 * 1024;
 /** A new delivery is due from the start of its transaction, so the next read starts this long before the present. */
-const COMMIT_MARGIN_MICROS = 1_000_000n;
+export const COMMIT_MARGIN_MICROS = 1_000_000n;
 
 /** How often a queue is read while its deliveries wait for a cancellation or an undo. */
 export const RECHECK_MS = 250;

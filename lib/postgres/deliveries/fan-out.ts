@@ -9,6 +9,7 @@ import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { beginCreating, type CreatedDelivery, type Match } from "./create.ts";
+import { beginHandover, type ReservedWait } from "./pull/handover.ts";
 import { type LockedRecipients, readRecipients, type Recipient } from "../subscriptions/recipients.ts";
 import { wakePulls, wakeQueues } from "../subscriptions/wakeups.ts";
 
@@ -28,6 +29,8 @@ export type OnCommit = (created: readonly CreatedDelivery[]) => Iterable<number>
 export interface LocalPulls {
   /** Called when a due delivery of this subscription has been committed, before its pulls are woken. */
   noteDue(key: number): void;
+  /** Finds a wait that can take new deliveries of this subscription. */
+  reserve(key: number): ReservedWait | undefined;
 }
 
 /** Who takes new deliveries in the process that stores events. */
@@ -45,13 +48,15 @@ export interface FanOutContext extends LocalReceivers {
 
 /** The deliveries of one transaction. */
 export interface FanOut {
-  /** Must run before the commit. */
+  /** Must run last before the commit. */
   readonly statements: readonly Statement[];
   /** Tells whoever delivers them. Call it after the commit, with the results of the statements. */
   committed(results: readonly pg.QueryResult[]): void;
+  /** Call it instead if the transaction fails, or may have. */
+  failed(): void;
 }
 
-/** More deliveries than this are a backlog, which the scheduler reads at its own pace. */
+/** More deliveries than this are a backlog, which the scheduler and the consumers read at their own pace. */
 const MAX_HANDOVER = 500;
 
 /**
@@ -66,7 +71,17 @@ export async function beginFanOut(
   { db, scheduler, pulls }: FanOutContext,
 ): Promise<FanOut> {
   const webhooks = new Set<number>();
-  const pulled = new Set<Recipient>();
+  const pulled = new Set<number>();
+  /** By pull subscription, the events whose deliveries are due at once. It is incomplete beyond MAX_HANDOVER of them. */
+  const due = new Map<number, StoredEvent[]>();
+  let dueCount = 0;
+
+  function notePulled({ key, delayMs }: Recipient, stored: StoredEvent): void {
+    pulled.add(key);
+    if (delayMs || ++dueCount > MAX_HANDOVER) return;
+    if (!due.has(key)) due.set(key, []);
+    due.get(key)!.push(stored);
+  }
 
   // A generator, so that only one parsed payload and one statement's rows are in memory at a time.
   function* matches(match: Matcher<Recipient>): Generator<Match> {
@@ -74,7 +89,7 @@ export async function beginFanOut(
       const recipients = match(examine(stored));
       for (const recipient of recipients) {
         if (isPush(recipient.destination)) webhooks.add(recipient.key);
-        else pulled.add(recipient);
+        else notePulled(recipient, stored);
       }
       yield { stored, recipients };
     }
@@ -83,13 +98,16 @@ export async function beginFanOut(
   const matcher = await readRecipients(tx, events, locked);
   const insert = await beginCreating(tx, matcher ? matches(matcher) : [], scheduler ? MAX_HANDOVER : 0);
   const onCommit = scheduler?.expect(webhooks);
+  const handover =
+    pulls && dueCount <= MAX_HANDOVER ? beginHandover(due, (key) => pulls.reserve(key)) : undefined;
   return {
-    statements: insert.statements,
+    statements: [...insert.statements, ...(handover?.statements ?? [])],
+    failed: () => handover?.failed(),
     committed(results) {
-      for (const { key, delayMs } of pulled) {
-        if (!delayMs) pulls?.noteDue(key);
-        wakePulls(db, [key]);
-      }
+      for (const key of handover?.committed(results.slice(insert.statements.length)) ?? [])
+        pulled.delete(key);
+      for (const key of pulled) if (due.has(key)) pulls?.noteDue(key);
+      wakePulls(db, pulled);
       wakeQueues(db, onCommit?.(insert.created(results)) ?? webhooks);
     },
   };

@@ -1,3 +1,5 @@
+import type pg from "pg";
+
 import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventWriter, type Written } from "#core/store/writer.ts";
 
@@ -137,7 +139,8 @@ export async function commitBatches(
       },
     })),
   );
-  let announce: (() => void) | undefined;
+  let fanOut: FanOut | undefined;
+  let created: readonly pg.QueryResult[] = [];
   const work = async (tx: Tx): Promise<readonly PersistResult[]> => {
     if (!(await advanceCheckpoints(tx, batches))) {
       if (batches.length === 1) return [{ outcome: "fenced" }];
@@ -160,13 +163,15 @@ export async function commitBatches(
     if (events.length === 0) return results;
     const [locked, erasures] = await tx.pipeline([lockRecipients(events), RUNNING_ERASURES]);
     const kept = await withholdErased(tx, events, erasures!);
-    const fanOut = await beginFanOut(tx, kept, locked!, { ...options, db });
-    const created = fanOut.statements.length === 0 ? [] : await tx.pipeline(fanOut.statements);
-    announce = () => fanOut.committed(created);
+    fanOut = await beginFanOut(tx, kept, locked!, { ...options, db });
+    if (fanOut.statements.length > 0) created = await tx.pipeline(fanOut.statements);
     return results;
   };
-  const committed = await transaction(db, work, options);
-  announce?.();
+  const committed = await transaction(db, work, options).catch((error: unknown) => {
+    fanOut?.failed();
+    throw error;
+  });
+  fanOut?.committed(created);
   return committed;
 }
 
@@ -202,6 +207,7 @@ export async function commitNewEvents(
     },
     options,
   ).catch((error: unknown) => {
+    fanOut?.failed();
     if (!isUniqueViolation(error)) throw error;
   });
   if (results === undefined) return undefined;

@@ -14,6 +14,8 @@ export const IS = {
   leased: "(leased_at is not null)",
   /** It was leased together with others of its order key, so the client may not have begun it. */
   inRun: "(leased_at is not null and suspicion is not distinct from 'IN_RUN')",
+  /** The transaction that stored its event leased it to a waiting client, which may not have received it. */
+  handedOver: "(wait_id is not null and leased_at is not distinct from stored_at)",
   /** It is leased, and will be cancelled unless the client acknowledges it. */
   cancelling: `(leased_at is not null and failure_reason is not distinct from '${CANCELLED.failureReason}')`,
   finished: "(finished_at is not null)",
@@ -73,8 +75,14 @@ export const CHANGE = {
     update(
       ids,
       `${IS.waiting} or ${IS.parked}`,
-      `leased_at = ${time}, due_at = ${leaseEnd(leaseMs)}, suspicion = case when ${isInRun} then 'IN_RUN' else ${LEAVE_RUN} end`,
+      `leased_at = ${time}, due_at = ${leaseEnd(leaseMs)}, wait_id = null,
+      suspicion = case when ${isInRun} then 'IN_RUN' else ${LEAVE_RUN} end`,
     ),
+
+  /** Leases deliveries that this transaction has created. `table` has their `id`, and each one's `wait` and `lease_ms`. */
+  handOver: (table: string): string => `
+    update delivery.delivery set leased_at = now(), due_at = ${leaseEnd(`${table}.lease_ms`)}, wait_id = ${table}.wait
+    from ${table} where ${isListedIn(table)} and ${unindexed(IS.waiting)}`,
 
   acknowledge: (ids: string): string =>
     update(

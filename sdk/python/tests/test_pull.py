@@ -73,6 +73,38 @@ def test_an_ack_that_nothing_waits_for_goes_with_the_next_pull_or_at_the_stop(
     assert (len(proxy.requests["AckDeliveries"]), count(client, name, DELIVERED)) == (1, 2)
 
 
+@pytest.mark.parametrize("fate", ["arrives", "is cut off", "meets a stop"])
+def test_a_handover_is_attempt_1_and_is_never_left_leased(
+    client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, fate: str
+) -> None:
+    name, has_stopped = subscribe(client, source, "", lease=60), threading.Event()
+    handed: list[str] = []
+    attempts: dict[str, int] = {}
+
+    def intercept(body: bytes, forward: Forward) -> Answer | None:
+        response = pb.PullDeliveriesResponse.from_binary((answer := forward(body)).body)
+        if response.waited is None:
+            return answer
+        handed.append(response.deliveries[0].name)
+        if fate == "meets a stop":
+            has_stopped.wait(LIMIT)
+        return answer if fate == "arrives" else None
+
+    def is_handed_over(event_id: str) -> bool:
+        """An event that meets the server's poll is pulled instead."""
+        until(lambda: proxy.pulls() and proxy.pulls()[-1].wait_id)
+        client.publish({"source": source, "type": "t", "id": event_id})
+        until(lambda: event_id in attempts or (handed and fate == "meets a stop"))
+        return bool(handed)
+
+    proxy.faults[PULL] = [intercept] * 1000
+    with consuming(name, lambda event, delivery: attempts.update({event.id: delivery.attempt})):
+        last = next(filter(is_handed_over, IDS))
+    has_stopped.set()
+    assert (attempts.get(last), by_id(client, name)[last].leased) == (None if fate == "meets a stop" else 1, False)
+    assert any(each.abandoned_wait_id for each in proxy.pulls()) == (fate == "is cut off")
+
+
 def test_acks_that_an_older_server_ignores_are_sent_again(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str
 ) -> None:

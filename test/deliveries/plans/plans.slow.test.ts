@@ -22,7 +22,7 @@ beforeAll(async () => {
   await db.pool.query("analyze delivery.delivery");
   // The other roles find deliveries by id or event alone, and rightly read a tiny table in full.
   const env = { WEIR_WORKER_ROLES: "persist,deliver" };
-  fixture = resources.use(await startDeliveryFixture({ databaseUrl: url, env }));
+  fixture = resources.use(await startDeliveryFixture({ databaseUrl: url, env, serve: true, workers: false }));
 });
 afterAll(() => resources.disposeAsync());
 

@@ -68,6 +68,7 @@ export async function runWorkload(fixture: DeliveryFixture, db: Database, count:
   await deliveries.cancelDelivery({ name: newest!.name });
   await deliveries.retryDelivery({ name: newest!.name });
   await subscriptions.deleteSubscription({ name: subscription });
+  await handOverAndAbandon(fixture);
   await takeTurns(fixture, count / 2);
 }
 
@@ -104,6 +105,22 @@ async function takeTurns(fixture: DeliveryFixture, count: number): Promise<void>
     await deliveries.releaseDeliveries({ subscription, ackIds: held.deliveries.map(({ ackId }) => ackId) });
     await consume(fixture, subscription, count, "ackDeliveries");
   }
+}
+
+/** Publishes until an event finds the wait open and its queue free. */
+async function handOverAndAbandon(fixture: DeliveryFixture): Promise<void> {
+  const { deliveries } = fixture.clients;
+  const queue = await fixture.pull();
+  const subscription = queue.name;
+  for (let waitId = 1n; waitId <= 20n; waitId++) {
+    const waiting = deliveries.pullDeliveries({ subscription, waitOnly: true, waitId, wait: millis(25_000) });
+    await queue.publish(`${waitId}`);
+    const isHandedOver = (await waiting).deliveries.length > 0;
+    await deliveries.reportConsumer({ subscription, abandonedWaitId: waitId });
+    await consume(fixture, subscription, 1, "ackDeliveries");
+    if (isHandedOver) return;
+  }
+  throw new Error("No delivery was handed over.");
 }
 
 async function consume(

@@ -60,6 +60,8 @@ export interface PullOptions {
   readonly acks?: number;
   /** Isolated deliveries let the others go first. */
   readonly isOthersTurn?: boolean;
+  /** Until its next pull, the client waits for storing to hand it deliveries. */
+  readonly keepsWaiting?: boolean;
 }
 
 /** `nth` counts round the events, deliveries or attempts that exist by then. A command with nothing to act on is skipped. */
@@ -74,7 +76,7 @@ export type Command =
   | { readonly do: "wait" | "set delay"; readonly hours: number }
   | { readonly do: "wait briefly"; readonly ms: number }
   | { readonly do: "set sharing"; readonly sharing: Sharing }
-  | { readonly do: "repeat" | "retry" | "erase" | "release"; readonly nth: number }
+  | { readonly do: "repeat" | "retry" | "erase" | "release" | "abandon wait"; readonly nth: number }
   | { readonly do: "stop job" | "pause" | "resume" | "expire" | "restart" | "count" };
 
 const of = fc.constantFrom;
@@ -118,6 +120,7 @@ const anyCommand = fc.oneof(
     maxRunLength: of(1, 3, 500),
     acks: of(0, 0, 1, 3),
     isOthersTurn: fc.boolean(),
+    keepsWaiting: of(false, true, true),
   }),
   command(8, "end attempt", { nth, outcome: of("SUCCEEDED", "RETRYABLE", "RETRYABLE", "REJECTED") }),
   command(6, "start job", {
@@ -130,6 +133,7 @@ const anyCommand = fc.oneof(
   command(1, "repeat", { nth }),
   command(2, "retry", { nth }),
   command(2, "release", { nth }),
+  command(1, "abandon wait", { nth }),
   command(3, "postpone", { nth, hours: of(0.95, 2.95) }),
   command(1, "set delay", { hours: of(0, 0, 2.95) }),
   command(2, "count", {}),

@@ -80,6 +80,20 @@ export function testAgainstModel(seed: number, defaultRuns: number): Compare {
       numRuns: Math.max(numRuns, MIN_SHARING_RUNS),
     }),
   );
+
+  it(`handovers behave like the model, with the seed ${seed}`, { timeout }, async () => {
+    const taken = { handovers: 0 };
+    const settings: Settings = { kind: "pull", ordered: false, maxAge: undefined, delays: [0.5] };
+    const wait: Command = { do: "begin attempts", limit: 2, keepsWaiting: true };
+    await fc.assert(
+      fc.asyncProperty(
+        anyCommands,
+        async (commands) => void (await run(db, clock, settings, [wait, ...commands], taken)),
+      ),
+      { ...options, seed },
+    );
+    assert(taken.handovers > 0, "No delivery was handed over.");
+  });
   return compare;
 }
 
@@ -89,6 +103,7 @@ async function run(
   clock: Clock,
   settings: Settings,
   commands: readonly Command[],
+  taken = { handovers: 0 },
 ): Promise<readonly Status[]> {
   const published = (settings.history ?? []).map((key, index): Event => ({
     id: `e${index}`,
@@ -139,9 +154,26 @@ async function run(
         const event = pick(published, command.nth);
         return event && accept(event);
       }
-      case "store":
+      case "store": {
         model.store(command.key, command.count);
-        return real.store(command.key, command.count);
+        await real.store(command.key, command.count);
+        const begun = real.receiver.begun.flat();
+        taken.handovers += begun.length;
+        await compare();
+        for (const { id, attempt } of model.inFlight)
+          if (begun.includes(id)) attempt!.waitId = real.receiver.lastWaitId?.();
+        return;
+      }
+      case "abandon wait": {
+        const waitId = pick(
+          model.inFlight.flatMap(({ attempt }) => attempt!.waitId ?? []),
+          command.nth,
+        );
+        if (waitId === undefined) return;
+        for (const delivery of model.inFlight)
+          if (delivery.attempt!.waitId === waitId) model.release(delivery);
+        return real.receiver.abandon!(waitId);
+      }
       case "begin attempts": {
         const acknowledged = settings.kind === "push" ? [] : model.inFlight.slice(0, command.acks ?? 0);
         for (const delivery of acknowledged) model.endAttempt(delivery, "SUCCEEDED");

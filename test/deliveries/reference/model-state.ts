@@ -41,6 +41,8 @@ export interface Delivery extends Event {
 interface Attempt {
   readonly startedAt: number;
   readonly isInRun: boolean;
+  /** The wait to which storing handed it over. */
+  waitId?: bigint | undefined;
   /** The delivery was retried or recovered meanwhile, and is owed another attempt however this one ends. */
   isSuperseded?: boolean;
   /** The subscription was changed meanwhile, so a failure causes no wait. */

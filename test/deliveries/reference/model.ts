@@ -147,14 +147,14 @@ export class Model {
     else delivery.notBefore = this.now + hours;
   }
 
-  /** A lease that has run out is a failed attempt unless it is in a run, from when a pull or a worker notices it. */
+  /** A lease that has run out is a failed attempt unless it is in a run or was handed over, from when a pull or a worker notices it. */
   expireLeases(by: "pull" | "worker"): void {
     if (!this.isPulled || (by === "pull" && this.isPaused)) return;
     const leases = this.inFlight.map((delivery) => ({ delivery, start: delivery.attempt!.startedAt }));
     const { lastExpiry } = this;
     for (const { delivery, start } of leases.filter((lease) => this.now > lease.start + LEASE)) {
       this.lastExpiry = Math.max(this.lastExpiry, start + LEASE);
-      if (delivery.attempt!.isInRun) {
+      if (delivery.attempt!.isInRun || delivery.attempt!.waitId !== undefined) {
         this.release(delivery);
         delivery.suspicion = "run expired";
         continue;

@@ -144,6 +144,7 @@ export async function createRealSubscription(
     const batch = { events, deadLetters: [], skips: [], nextOffset: BigInt(part.stored) };
     await commitBatches(db, store, [{ claim: claims[partition]!, batch }], {
       scheduler: to?.scheduler,
+      pulls: to?.pulls,
     });
     await to?.flush?.();
   }

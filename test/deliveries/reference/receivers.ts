@@ -8,10 +8,17 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { type EventSource, readDue } from "#postgres/deliveries/due.ts";
-import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
+import { type LocalReceivers } from "#postgres/deliveries/fan-out.ts";
 import { claimQueues, reloadQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
-import { extend, fail, postpone, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
-import { acknowledge, pull } from "#postgres/deliveries/pull/pull.ts";
+import {
+  extend,
+  fail,
+  postpone,
+  type PullLease,
+  release,
+  releaseWait,
+} from "#postgres/deliveries/pull/leases.ts";
+import { acknowledge, type HandoverTerms, pull } from "#postgres/deliveries/pull/pull.ts";
 import { type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -29,12 +36,14 @@ import { type Clock } from "./clock.ts";
 import { type Outcome, type PullOptions } from "./commands.ts";
 
 /** The way in which a subscription's deliveries are attempted. */
-export interface Receiver {
+export interface Receiver extends LocalReceivers {
   /** The ids of the events whose attempts have begun, in runs. The caller empties it. */
   readonly begun: string[][];
   /** How long the last pull would have waited before it looked again. */
   readonly waitMs?: number;
-  readonly scheduler?: LocalScheduler;
+  /** The id of the wait that storing has reserved last. */
+  lastWaitId?(): bigint;
+  abandon?(waitId: bigint): Promise<unknown>;
   /** Begins attempts, reading `limit` deliveries at a time. Returns whether it has looked at all that are due. */
   begin(limit: number, options: PullOptions, acknowledged: readonly string[]): Promise<boolean>;
   /** Ends the attempt of this event, and records it. */
@@ -58,14 +67,33 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
   const begun: string[][] = [];
   const servers: [PullQueue, PullQueue] = [queue, { ...queue }];
   let waitMs = 0;
+  // Unlike a server, it hears of no change, so the storing transaction has to notice them all.
+  let waiting: (HandoverTerms & { readonly count: number }) | undefined;
+  let waitId = 0n;
   return {
     begun,
+    pulls: {
+      noteDue() {},
+      reserve: () =>
+        waiting && {
+          ...waiting,
+          waitId: ++waitId,
+          committed(leased) {
+            assert(leased.length <= waiting!.count, "The wait has too many deliveries.");
+            for (const lease of leased) leases.set(lease.eventId, lease);
+            begun.push(...leased.map(({ eventId }) => [eventId]));
+          },
+          failed: () => assert.fail("The handover has failed."),
+        },
+    },
+    lastWaitId: () => waitId,
+    abandon: (id) => withPullQueue(db, queue, [], (locked) => releaseWait(locked, id)),
     get waitMs() {
       return waitMs;
     },
     async begin(
       count,
-      { maxRunLength = 1, prefetchCount = 0, server = 0, asksFirst, isOthersTurn },
+      { maxRunLength = 1, prefetchCount = 0, server = 0, asksFirst, keepsWaiting, isOthersTurn },
       acknowledged,
     ) {
       const acks = acknowledged.map((id) => leases.get(id)!);
@@ -82,6 +110,8 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
           if (!lease.continuesRun) begun.push([]);
           assert(begun.at(-1)!.push(lease.eventId) <= maxRunLength, "A run is too long.");
         }
+        waiting =
+          keepsWaiting && pulled.nextDueMs > 0 ? pulled.handover && { ...pulled.handover, count } : undefined;
         if (pulled.nextDueMs !== 0) return true;
         if (pulled.leased.length > 0) return false;
       }

@@ -76,3 +76,21 @@ it("a postponed retry keeps its time through a resume and an undo, and holds up 
   ]);
   expect(statuses).toEqual(["DELIVERED", "PENDING"]);
 });
+
+it.each<Command>([
+  { do: "wait", hours: 2 },
+  { do: "abandon wait", nth: 0 },
+])("a handover that ends with $do uses no attempt, but the next lease does", async (ending) => {
+  const settings = { kind: "pull", ordered: false, maxAge: undefined, delays: [] } as const;
+  const lost = [
+    { ...BEGIN, keepsWaiting: true },
+    { ...PUBLISH, count: 1 },
+  ];
+  expect(await run(settings, [...lost, { do: "end attempt", nth: 0, outcome: "SUCCEEDED" }])).toEqual([
+    "DELIVERED",
+  ]);
+  expect(await run(settings, [...lost, ending])).toEqual(["PENDING"]);
+  expect(await run(settings, [...lost, ending, BEGIN, { do: "wait", hours: 2 }])).toEqual([
+    "RETRIES_EXHAUSTED",
+  ]);
+});

@@ -74,6 +74,12 @@ export async function release(
   return current;
 }
 
+/** Like {@link release}, for what storing has leased to a wait. */
+export async function releaseWait(locked: QueueLock, waitId: bigint): Promise<void> {
+  const leased = await readHandedOver(locked.tx, { key: locked.subscription.key, waitId });
+  await giveBack(locked, leased, CHANGE.release(IDS));
+}
+
 /** A time in milliseconds since 1970, or a delay from now by the database's clock. */
 export type DueTime = number | { readonly delayMs: number };
 
@@ -163,8 +169,8 @@ select id, case when leased_at < (select pull_expired_at from delivery.queue whe
 from delivery.delivery as expired where id = any($2::int8[])`;
 
 /**
- * Ends a batch of expired leases, and returns how many. Each is a failed attempt, except in a run, where Weir cannot tell
- * which deliveries the client has begun.
+ * Ends a batch of expired leases, and returns how many. Each is a failed attempt, except in a run or after a handover,
+ * where Weir cannot tell which deliveries the client has begun.
  */
 export async function expireLeases(locked: QueueLock, store: EventSource): Promise<number> {
   const expired = await readExpired(locked.tx, { key: locked.subscription.key });
@@ -180,7 +186,9 @@ export async function expireLeases(locked: QueueLock, store: EventSource): Promi
   const orderKeys = expired.filter(({ isInRun }) => isInRun).map(({ orderKey }) => orderKey);
   if (orderKeys.length > 0)
     await giveBack(locked, await readRuns(locked.tx, { key, orderKeys }), CHANGE.expireRun(IDS));
-  const single = expired.filter(({ isInRun }) => !isInRun);
+  const handedOver = expired.filter(({ isHandedOver }) => isHandedOver);
+  if (handedOver.length > 0) await giveBack(locked, handedOver, CHANGE.release(IDS));
+  const single = expired.filter(({ isInRun, isHandedOver }) => !isInRun && !isHandedOver);
   await endLeases(locked, store, single, { outcome: "RETRYABLE", error: LEASE_EXPIRED }, (delivery) =>
     afterExpiry({ ...delivery, nextExpiryMs: nextExpiries.get(delivery.id) ?? Infinity }, retry, leaseMs),
   );
@@ -200,6 +208,9 @@ const readRuns = prepared("deliveries.leased-runs", (db) =>
     sql`${sql.raw(IS.inRun)} and array_position(${sql.placeholder("orderKeys")}::int8[], order_key) > 0`,
   ),
 );
+const readHandedOver = prepared("deliveries.handed-over", (db) =>
+  selectInQueue(db, sql`${sql.raw(IS.handedOver)} and wait_id = ${sql.placeholder("waitId")}`),
+);
 const readListed = prepared("deliveries.listed-leases", (db) =>
   selectLeased(
     db,
@@ -218,6 +229,7 @@ function selectLeased(db: Orm, condition: SQL) {
       ...QUEUED_DELIVERY,
       isCancelling: sql<boolean>`${sql.raw(IS.cancelling)}`,
       isInRun: sql<boolean>`${sql.raw(IS.inRun)}`,
+      isHandedOver: sql<boolean>`${sql.raw(IS.handedOver)}`,
       suspicion: deliveries.suspicion,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
       ageFrom: sql<number>`date_part('epoch', ${sql.raw(AGE_START)}) * 1000`,

@@ -15,6 +15,15 @@ export interface LeasedDelivery extends DueDelivery, PullLease {
   readonly continuesRun: boolean;
 }
 
+/** A subscription as a pull found it. Storing hands over its deliveries only while it is unchanged. */
+export interface HandoverTerms {
+  readonly uid: string;
+  readonly revision: number;
+  readonly leaseMs: number;
+  /** When the queue was read, in microseconds since 1970. */
+  readonly readAt: bigint;
+}
+
 /** What a pull did. */
 export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs" | "isRateLimited"> {
   /** It has leased deliveries, or could have. */
@@ -26,6 +35,8 @@ export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs" | "isRate
   readonly isHeld: boolean;
   /** The subscription is active, and the database is not on hold. */
   readonly isActive: boolean;
+  /** Undefined if only a pull may lease its deliveries. */
+  readonly handover: HandoverTerms | undefined;
   /** No other delivery waits for the acknowledgements of those that it has leased. */
   readonly mayDelayAcks: boolean;
 }
@@ -87,9 +98,22 @@ export function pull(
       mayPrefetch: allowsPrefetch(subscription),
       isHeld: subscription.isHeld,
       isActive: choice !== undefined,
+      handover: choice && handoverTerms(locked, queue, choice),
       mayDelayAcks: allowsPrefetch(subscription) && !queue.ordered && !choice?.runs[0]?.[0]?.isIsolated,
     };
   });
+}
+
+function handoverTerms(
+  { subscription }: LockedPullQueue,
+  { uid, ordered }: PullQueue,
+  { usage }: Choice,
+): HandoverTerms | undefined {
+  const { tenant, revision, destination } = subscription;
+  // Order, turns and limits need a read of the queue, and a tenant's pulls are charged to its budget.
+  if (ordered || destination.fairBy !== undefined || !allowsPrefetch(subscription) || tenant !== null)
+    return undefined;
+  return { uid, revision, leaseMs: destination.leaseMs, readAt: BigInt(usage.now) };
 }
 
 function lease(

@@ -32,7 +32,7 @@ export interface PullQueue extends Readonly<Pick<SubscriptionRow, "key" | "uid" 
 /** A transaction that holds a pull subscription's queue lock, and the subscription as of that lock. */
 export interface LockedPullQueue {
   readonly tx: Tx;
-  readonly subscription: Pick<SubscriptionRow, "key" | "id" | "state" | "retry"> & {
+  readonly subscription: Pick<SubscriptionRow, "key" | "id" | "state" | "retry" | "revision" | "tenant"> & {
     readonly destination: PullDestination;
     /** The database is on hold after a restore. */
     readonly isHeld: boolean;
@@ -62,6 +62,8 @@ const COLUMNS = selectList<LockedPullQueue["subscription"]>({
   id: subscriptions.id,
   state: subscriptions.state,
   retry: subscriptions.retry,
+  revision: subscriptions.revision,
+  tenant: subscriptions.tenant,
   destination: subscriptions.destination,
   isHeld: IS_HELD,
 });

@@ -113,6 +113,7 @@ export const deliveries = schema.table("delivery", {
   notBefore: timestampMicros("not_before"),
   suspicion: text().$type<Suspicion>(),
   cancelledAt: timestampMicros("cancelled_at"),
+  waitId: int8("wait_id"),
 });
 
 const outcome = customType<{ data: Outcome }>({ dataType: () => "delivery.outcome" });

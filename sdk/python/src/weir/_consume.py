@@ -92,7 +92,7 @@ class Consumer:
         self.presence = Presence(calls, self.name)
         self.leases = Leases(calls, self.watch, self.is_async, self.callbacks.notify_loss)
         self.results = Results(calls, self.leases, self.free_slot, self.callbacks.notify)
-        self.puller = Puller(calls, self.presence.headers, self.leases, self.results, self.receive, self.prefetches)
+        self.puller = Puller(calls, self.presence, self.leases, self.results, self.receive, self.prefetches)
         # The user's code runs outside the task group, which would wait for it.
         self.handler_tasks: set[asyncio.Task[None]] = set()
         self.waiting = deque[Lease]()
@@ -132,7 +132,7 @@ class Consumer:
             self.stopping.set()
             if self.stop_timeout is not None:
                 deadline.reschedule(asyncio.get_running_loop().time() + self.stop_timeout)
-            while self.puller.call or self.waiting or self.has_work(self.max_lease + GRACE):
+            while self.puller.call or self.puller.wait_id or self.waiting or self.has_work(self.max_lease + GRACE):
                 await self.step()
         finally:
             self.is_closed = True

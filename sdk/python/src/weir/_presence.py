@@ -38,10 +38,11 @@ class Presence:
             if not is_waiting():
                 await self.report(stopped=False)
 
-    async def report(self, *, stopped: bool) -> None:
+    async def report(self, *, stopped: bool, abandoned_wait_id: int = 0) -> None:
         request = ReportConsumerRequest(
             subscription=self.calls.subscription, consumer=self.name, client=self.client, stopped=stopped
         )
+        request.abandoned_wait_id = abandoned_wait_id
         # Errors are ignored. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
         with suppress(WeirError), decoded_errors():
             await self.calls.service.report_consumer(request, headers=self.headers, timeout_ms=REPORT_TIMEOUT_MS)

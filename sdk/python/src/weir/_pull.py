@@ -1,10 +1,11 @@
 """Fetches a consumer's deliveries, with one call at a time. All durations are in seconds.
 
-There are two kinds of call. A pull leases deliveries and returns at once. A wait can last long, but leases nothing, so
-neither a stop nor a proxy that cuts it off can leave a delivery leased to nobody.
+There are two kinds of call. A pull leases deliveries and returns at once. A wait can last long, so a stop or a proxy
+may cut it off. It therefore leases nothing, unless it has an id by which the consumer can tell Weir that it was.
 """
 
 import asyncio
+import secrets
 import time
 from collections.abc import Callable
 
@@ -12,6 +13,7 @@ from protobuf.wkt import Duration
 
 from ._errors import WeirError, backoff, decoded_errors
 from ._leases import Calls, Lease, Leases
+from ._presence import Presence
 from ._results import Results, may_delay
 from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
 
@@ -31,17 +33,19 @@ class Puller:
     def __init__(
         self,
         calls: Calls,
-        headers: dict[str, str],
+        presence: Presence,
         leases: Leases,
         results: Results,
         on_end: Callable[[list[Lease]], None],
         prefetches: bool,
     ) -> None:
-        self.calls, self.headers, self.leases, self.results, self.on_end = calls, headers, leases, results, on_end
+        self.calls, self.presence, self.leases, self.results, self.on_end = calls, presence, leases, results, on_end
         self.call: asyncio.Task[None] | None = None
         # What the last response said. Only a server that accepts acknowledgements knows `wait_only` and runs.
         self.accepts_acks, self.may_prefetch, self.is_more_due = False, False, True
         self.prefetches, self.is_waiting = prefetches, False
+        # A wait keeps its id until Weir has answered it, or has been told that it was cut off.
+        self.may_hand_over, self.wait_id = False, 0
         self.failures, self.sent, self.not_before = 0, 0.0, 0.0
         self.short_wait, self.short_until = WAIT, 0.0
 
@@ -57,10 +61,13 @@ class Puller:
         if not self.is_more_due and may_delay(acks):
             acks = []
         self.sent, request.ack_ids = time.monotonic(), self.results.carry(acks)
+        request.abandoned_wait_id = self.wait_id
         if not (self.is_more_due or acks):
             wait = self.short_wait if self.sent < self.short_until else WAIT
             request.wait = Duration.from_seconds(wait if self.accepts_acks else min(wait, OLDER_SERVER_WAIT))
             self.is_waiting = request.wait_only = self.accepts_acks
+            if self.is_waiting and self.may_hand_over and self.prefetches:
+                self.wait_id = request.wait_id = secrets.randbits(63)
         self.call = self.calls.tasks.create_task(self.send(request, acks))
 
     def stop(self) -> None:
@@ -68,13 +75,17 @@ class Puller:
         if self.call is not None and (self.is_waiting or time.monotonic() >= self.sent + LAST_PULL):
             self.call.cancel()
             self.call = None
+        # The stop itself is reported only once the handlers have finished, which can take long.
+        if self.call is None and self.wait_id:
+            self.calls.tasks.create_task(self.presence.report(stopped=False, abandoned_wait_id=self.wait_id))
+            self.wait_id = 0
 
     async def send(self, request: PullDeliveriesRequest, acks: list[Lease]) -> None:
         blocked, leased, expired = self.leases.watch.blocked(), [], None
         try:
             with decoded_errors():
                 response = await self.calls.service.pull_deliveries(
-                    request, headers=self.headers, timeout_ms=TIMEOUT * 1000
+                    request, headers=self.presence.headers, timeout_ms=TIMEOUT * 1000
                 )
         except WeirError as error:
             now = time.monotonic()
@@ -87,12 +98,13 @@ class Puller:
             self.failures, self.accepts_acks, self.is_more_due = self.failures + 1, False, True
         else:
             self.failures, self.accepts_acks, self.is_more_due = 0, response.accepts_acks, response.more_due
-            self.may_prefetch = response.may_prefetch
+            self.may_prefetch, self.may_hand_over, self.wait_id = response.may_prefetch, response.may_hand_over, 0
             expired = response.expired_ack_ids if response.accepts_acks else None
             if response.deliveries:
                 # A pull that finds several shows a busy queue, where pulling again is quicker than waiting to be woken.
-                response.may_delay_acks &= self.prefetches and len(response.deliveries) == 1
-                leased = self.leases.hold(response, self.sent, blocked)
+                response.may_delay_acks &= self.prefetches and (len(response.deliveries) == 1 or self.is_waiting)
+                waited = (response.waited or Duration()).to_seconds()
+                leased = self.leases.hold(response, min(self.sent + waited, time.monotonic()), blocked)
             elif request.wait is not None and not response.more_due:
                 # The pause prevents a busy loop, because a server that is shutting down ends every wait at once.
                 self.not_before = time.monotonic() + backoff(0)

@@ -1,0 +1,154 @@
+import type pg from "pg";
+
+import { occurredAt } from "#core/event-time.ts";
+import { type StoredEvent } from "#core/event.ts";
+
+import { encodeArray } from "../../db/encoding/binary-format.ts";
+import { type Statement } from "../../db/pipeline.ts";
+import { IS_HELD } from "../../restores/hold.ts";
+import { isDeliveryOf } from "../../schema/delivery-lookups.ts";
+import { CHANGE, IS_DUE, unindexed } from "../../schema/delivery-states.ts";
+import { eventHash } from "../../schema/keys.ts";
+import { COMMIT_MARGIN_MICROS, MAX_READ_BYTES } from "../due.ts";
+import { admit, GATE_COLUMNS, type GateRow, selectRules } from "../gate.ts";
+import { type HandoverTerms, type LeasedDelivery } from "./pull.ts";
+import { PULL_SETTINGS } from "./queue.ts";
+
+// Leases new deliveries to waiting pulls, in the transaction that creates them. Its statements can share a round trip with
+// COMMIT, so they check everything themselves. docs/internals/decisions/delivery.md explains the design.
+
+/** A waiting pull that is set aside for one storing transaction. Exactly one of its methods must be called. */
+export interface ReservedWait extends HandoverTerms {
+  readonly waitId: bigint;
+  /** The most deliveries that it takes. */
+  readonly count: number;
+  /** Gives it what was leased, which may be nothing. */
+  committed(leased: readonly LeasedDelivery[], isMoreDue: boolean): void;
+  /** Whatever may have been leased to it must be released. */
+  failed(): void;
+}
+
+/** The handovers of one transaction. */
+export interface Handover {
+  /** They must follow the insert of the deliveries, and come last, because they change the planner's settings. */
+  readonly statements: readonly Statement[];
+  /** Answers the waits, and returns the subscriptions that have no new delivery left. */
+  committed(results: readonly pg.QueryResult[]): ReadonlySet<number>;
+  failed(): void;
+}
+
+// Storing never waits for a queue. The keys of those that it gets reach the next statement in a setting. That has to be a
+// separate statement, to see a pause or a cancellation that committed just before the lock.
+const LOCK = `
+select set_config('weir.locked_queues', array(
+    select locked.subscription from unnest((select $1::int4[])) as key, lateral (
+      select subscription from delivery.queue where subscription = key for no key update skip locked
+    ) as locked)::text, true),
+  ${Object.entries(PULL_SETTINGS)
+    .map(([name, value]) => `set_config('${name}', '${value}', true)`)
+    .join(", ")}`;
+
+// The new deliveries are due at now(). The search for earlier ones starts at the last pull, because an old snapshot can keep
+// any number of finished deliveries at the front of the index, and those must not slow storing down.
+const HAS_BACKLOG = `(
+  select true from delivery.delivery where subscription = offer.key and due_at >= offer.since and due_at < now()
+  order by due_at limit 1) is not null`;
+
+// Every change of a subscription raises its revision, including a pause and its deletion.
+const LEASE = `
+with offered as materialized (
+  select found.* from unnest((select $1::int4[]), (select $2::text[]), (select $3::int4[]), (select $4::timestamptz[]),
+      (select $5::int8[]), (select $6::int4[]), (select $7::timestamptz[]), (select $8::text[]))
+    with ordinality as offer (key, uid, known_revision, since, wait, lease_ms, time, hash, number), lateral (
+    select id, wait, lease_ms, number::int4, ${GATE_COLUMNS} from delivery.delivery, (${selectRules("offer.key")}) as rules
+    where ${isDeliveryOf("offer.time", "offer.hash::uuid", "offer.key")} and ${unindexed(`stored_at = now() and ${IS_DUE}`)}
+      and revision = known_revision and recovery is null offset 0
+  ) as found
+  where offer.key = any(current_setting('weir.locked_queues')::int4[]) and not ${IS_HELD} and not ${HAS_BACKLOG}
+    and offer.uid = (select uid::text from delivery.subscription where key = offer.key and state = 'ACTIVE')
+), leased as (${CHANGE.handOver("offered")})
+select * from offered`;
+
+interface Offer {
+  readonly key: number;
+  readonly wait: ReservedWait;
+  readonly stored: StoredEvent;
+}
+
+/**
+ * Prepares to lease the deliveries of these events, by subscription key, to the waits that `reserve` finds.
+ * Returns undefined if it finds none.
+ */
+export function beginHandover(
+  events: ReadonlyMap<number, readonly StoredEvent[]>,
+  reserve: (key: number) => ReservedWait | undefined,
+): Handover | undefined {
+  const offers = [...events].flatMap(([key, all]) => {
+    const wait = reserve(key);
+    return wait === undefined ? [] : fitting(all, wait.count).map((stored) => ({ key, wait, stored }));
+  });
+  if (offers.length === 0) return undefined;
+  const waits = new Map(offers.map(({ key, wait }) => [key, wait]));
+  return {
+    statements: [
+      { name: "handover.lock", text: LOCK, values: [encodeArray("int4", [...waits.keys()])] },
+      leasing(offers),
+    ],
+    committed([, result]) {
+      const rows: readonly (GateRow & { readonly number: number })[] = result!.rows;
+      const rowsByKey = Map.groupBy(rows, ({ number }) => offers[number - 1]!.key);
+      const emptied = new Set<number>();
+      for (const [key, wait] of waits) {
+        const leased = (rowsByKey.get(key) ?? []).map((row) => toLeased(row, offers[row.number - 1]!.stored));
+        if (leased.every((each) => each !== undefined)) {
+          if (leased.length === events.get(key)!.length) emptied.add(key);
+          wait.committed(leased, !emptied.has(key));
+        } else wait.failed();
+      }
+      return emptied;
+    },
+    failed: () => waits.forEach((wait) => wait.failed()),
+  };
+}
+
+/** The first events, within the limits of one response. */
+function fitting(events: readonly StoredEvent[], count: number): readonly StoredEvent[] {
+  let bytes = 0;
+  return events.slice(0, count).filter(({ event }) => {
+    const fits = bytes < MAX_READ_BYTES;
+    bytes += event.data?.bytes.byteLength ?? 0;
+    return fits;
+  });
+}
+
+/** Returns undefined if the gate refuses the delivery. */
+function toLeased(row: GateRow, stored: StoredEvent): LeasedDelivery | undefined {
+  const admission = admit(row, stored);
+  if (admission.verdict !== "attempt") return undefined;
+  return { ...admission.delivery, leasedAt: admission.delivery.storedAt, continuesRun: false };
+}
+
+function leasing(offers: readonly Offer[]): Statement {
+  const keys = offers.map(({ key }) => key);
+  const uids = offers.map(({ wait }) => wait.uid);
+  const revisions = offers.map(({ wait }) => wait.revision);
+  const searchStarts = offers.map(({ wait }) => wait.readAt - COMMIT_MARGIN_MICROS);
+  const waitIds = offers.map(({ wait }) => wait.waitId);
+  const leases = offers.map(({ wait }) => Math.ceil(wait.leaseMs));
+  const times = offers.map(({ stored }) => occurredAt(stored));
+  const hashes = offers.map(({ stored }) => eventHash(stored.event));
+  return {
+    name: "handover.lease",
+    text: LEASE,
+    values: [
+      encodeArray("int4", keys),
+      encodeArray("text", uids),
+      encodeArray("int4", revisions),
+      encodeArray("timestamptz", searchStarts),
+      encodeArray("int8", waitIds),
+      encodeArray("int4", leases),
+      encodeArray("timestamptz", times),
+      encodeArray("text", hashes),
+    ],
+  };
+}

@@ -1,0 +1,207 @@
+import { beforeAll, expect, it, onTestFinished, vi } from "vitest";
+
+import { type StoredEvent } from "#core/event.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { beginFanOut } from "#postgres/deliveries/fan-out.ts";
+import { pull } from "#postgres/deliveries/pull/pull.ts";
+import { commitBatches, commitNewEvents } from "#postgres/persist/commit.ts";
+import { lockRecipients } from "#postgres/subscriptions/recipients.ts";
+import { pauseSubscription, updateSubscription } from "#postgres/subscriptions/store.ts";
+
+import { abandonWait, createLostWaitsTask } from "../../../server/deliveries/lost-waits.ts";
+import { createSharedPulls } from "../../../server/deliveries/shared-pulls.ts";
+import { createTestDatabase } from "../../support/database.ts";
+import { silentLogger } from "../../support/logger.ts";
+import { openDatabase } from "../fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
+
+// No wake-up reaches the server's memory of the queues here, so the storing transaction has to notice every change itself.
+
+let db: Database;
+const pulls = createSharedPulls();
+
+beforeAll(async () => {
+  const resources = new AsyncDisposableStack();
+  db = resources.use(openDatabase(resources.use(await createTestDatabase()).url));
+  const stop = new AbortController();
+  const running = createLostWaitsTask(db, pulls.handovers, silentLogger).run(stop.signal);
+  resources.defer(() => running);
+  resources.defer(() => stop.abort());
+  return () => resources.disposeAsync();
+});
+
+/** An empty queue, with a consumer that waits for up to three deliveries. */
+async function startWaiting(options: QueueOptions = {}) {
+  const [queue, store, call] = [await createQueue(db, options), createEventStore(db), new AbortController()];
+  const ref = { queue: queue.pullQueue, waitId: -7n };
+  await pulls.memory.remember(ref.queue, () => pull(db, store, ref.queue, { count: 1, isWaitOnly: true }));
+  const open = () => pulls.handovers.open(ref, 3, call.signal, { notify() {} });
+  const wait = open();
+  return {
+    ...queue,
+    ref,
+    call,
+    wait,
+    open,
+    taken: async () => (await wait.take())?.leased.map(({ eventId }) => eventId) ?? [],
+    async commit(
+      events: readonly StoredEvent[] = [queue.event("a")],
+      commit: typeof commitNewEvents = commitNewEvents,
+    ) {
+      const claim = await takeOver(db, { group: "persist", topic: queue.topic, partition: 0, owner: "a" });
+      const batch = { events, deadLetters: [], skips: [], nextOffset: events.at(-1)!.position.offset + 1n };
+      return commit(db, store, [{ claim, batch }], { pulls });
+    },
+    /** Commits a delivery, but leaves it to the caller to tell the wait. */
+    fanOut: (beforeCommit?: () => Promise<unknown>) =>
+      transaction(db, async (tx) => {
+        const events = [queue.event("a")];
+        const fanOut = await beginFanOut(tx, events, await tx.query(lockRecipients(events)), {
+          db,
+          pulls,
+        });
+        const results = await tx.pipeline(fanOut.statements);
+        await beforeCommit?.();
+        return { committed: () => fanOut.committed(results), failed: () => fanOut.failed() };
+      }),
+    leaseCount: async () => {
+      const text = "select from delivery.delivery where subscription = $1 and leased_at is not null";
+      return (await db.pool.query(text, [queue.key])).rowCount;
+    },
+  };
+}
+
+type Waiting = Awaited<ReturnType<typeof startWaiting>>;
+
+it.each([commitNewEvents, commitBatches])(
+  "%o gives a wait what it asked for, and leaves the rest",
+  async (commit) => {
+    const queue = await startWaiting();
+    await queue.commit(
+      ["a", "b", "c", "d"].map((id) => queue.event(id)),
+      commit,
+    );
+    const { leased, isMoreDue } = (await queue.wait.take())!;
+    expect([leased.map(({ stored }) => stored.event.id), isMoreDue]).toEqual([["a", "b", "c"], true]);
+    expect(await queue.pull({}, leased)).toMatchObject([{ eventId: "d" }]);
+    expect(await queue.states()).toEqual(["a DELIVERED", "b DELIVERED", "c DELIVERED", "d PENDING"]);
+  },
+);
+
+it("a handover ends with the payload that fills the response", async () => {
+  const queue = await startWaiting();
+  const data = { bytes: new Uint8Array(2 * 1024 * 1024), protoType: undefined };
+  const events = ["a", "b", "c"].map((id) => queue.event(id));
+  await queue.commit(events.map((stored) => ({ ...stored, event: { ...stored.event, data } })));
+  expect(await queue.taken()).toEqual(["a", "b"]);
+});
+
+it.each<QueueOptions>([
+  { ordered: true },
+  { maxAgeMs: MINUTE },
+  { destination: { ...PULL, coalesce: true } },
+  { destination: { ...PULL, maxInFlight: 5 } },
+  { destination: { ...PULL, fairBy: "subject" } },
+  { destination: { ...PULL, leaseMs: 2 * MINUTE } },
+])("a subscription with %j hands nothing over", async (options) => {
+  const queue = await startWaiting(options);
+  await queue.commit();
+  expect([await queue.taken(), await queue.drain()]).toEqual([[], ["a"]]);
+});
+
+const update = (values: Parameters<typeof updateSubscription>[1]) => (queue: Waiting) =>
+  queue.locked((locked) => updateSubscription(locked, values));
+
+async function placeHold(): Promise<void> {
+  await db.pool.query("insert into admin.restore default values");
+  onTestFinished(async () => void (await db.pool.query("delete from admin.restore")));
+}
+
+it.each<[string, (queue: Waiting) => Promise<unknown>]>([
+  ["a pause", (queue) => queue.locked(pauseSubscription)],
+  ["a new limit", update({ destination: { ...PULL, maxPerSecond: 1 } })],
+  ["a new lease", update({ destination: { ...PULL, leaseMs: 1_000 } })],
+  ["a new delay", update({ delayMs: MINUTE })],
+  ["the start of a cancellation", (queue) => queue.cancel()],
+  ["the start of a hold", placeHold],
+  ["another process has stored an event", (queue) => queue.store({ earlier: 0 })],
+])("nothing is handed over after %s", async (_, change) => {
+  const queue = await startWaiting();
+  await change(queue);
+  await queue.fanOut();
+  expect(await queue.leaseCount()).toBe(0);
+});
+
+it("storing does not wait for a busy queue", async () => {
+  const queue = await startWaiting();
+  await queue.locked(() => queue.commit());
+  expect([await queue.taken(), await queue.drain()]).toEqual([[], ["a"]]);
+});
+
+it("a pause returns only after a handover in progress has committed", async () => {
+  const queue = await startWaiting();
+  const blocked =
+    "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
+  let leasesAtPause: Promise<unknown> | undefined;
+  await queue.fanOut(() => {
+    leasesAtPause = queue.locked(pauseSubscription).then(queue.leaseCount);
+    return vi.waitUntil(async () => (await db.pool.query(blocked)).rowCount, 20_000);
+  });
+  expect(await leasesAtPause).toBe(1);
+});
+
+it("a wait whose transaction is rolled back ends without deliveries", async () => {
+  const queue = await startWaiting();
+  const repeated = queue.event("a");
+  expect(await queue.commit([repeated, { ...queue.event("a"), event: repeated.event }])).toBeUndefined();
+  expect([queue.wait.isOver(), await queue.taken()]).toEqual([true, []]);
+});
+
+it.each([
+  "the response to COMMIT is lost",
+  "the wait has ended",
+  "the call is aborted",
+  "the wait is abandoned",
+])("a delivery is released if %s before storing can pass it on", async (fault) => {
+  const queue = await startWaiting();
+  const storing = await queue.fanOut();
+  expect(await queue.leaseCount()).toBe(1);
+  if (fault === "the wait has ended") await queue.wait.take();
+  if (fault === "the call is aborted") queue.call.abort();
+  if (fault === "the wait is abandoned") pulls.handovers.abandon(queue.key, queue.ref.waitId);
+  if (fault === "the response to COMMIT is lost") storing.failed();
+  else storing.committed();
+  expect(await queue.taken()).toEqual([]);
+  await expect.poll(queue.leaseCount).toBe(0);
+  expect(await queue.states()).toEqual(["a PENDING"]);
+});
+
+it("a server that hears late of an abandoned wait releases what it has answered it with", async () => {
+  const queue = await startWaiting();
+  await queue.commit();
+  expect(await queue.taken()).toEqual(["a"]);
+  pulls.handovers.abandon(queue.key, queue.ref.waitId);
+  await expect.poll(queue.leaseCount).toBe(0);
+});
+
+it("a wait that arrives after it was abandoned gets nothing", async () => {
+  const queue = await startWaiting();
+  await abandonWait(db, queue.ref);
+  const late = queue.open();
+  await queue.commit();
+  expect([await late.take(), await queue.drain()]).toEqual([undefined, ["a"]]);
+});
+
+it("abandoning a wait releases its own lease, and no other or later one", async () => {
+  const queue = await startWaiting();
+  await queue.commit();
+  await abandonWait(db, { ...queue.ref, waitId: 8n });
+  expect(await queue.pull()).toEqual([]);
+  await abandonWait(db, queue.ref);
+  expect(await queue.pull()).toMatchObject([{ attemptCount: 0 }]);
+  await abandonWait(db, queue.ref);
+  expect(await queue.pull()).toEqual([]);
+});
