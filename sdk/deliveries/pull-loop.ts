@@ -114,8 +114,9 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     acks.schedule();
     try {
       const { deliveries } = await call(request, stopping);
+      const hasEndedEarly = performance.now() - startedAt < waitMs / 2;
       // The pause prevents a busy loop, because a server that is shutting down ends every wait at once.
-      if (!isMoreDue && deliveries.length === 0) await pause(backoffMs(0), stopping);
+      if (hasEndedEarly && !isMoreDue && deliveries.length === 0) await pause(backoffMs(0), stopping);
     } catch (error) {
       abandonedWaitId = request.waitId;
       const halfMs = Math.floor((performance.now() - startedAt) / 2);

@@ -107,7 +107,7 @@ class Puller:
                 leased = self.leases.hold(response, min(self.sent + waited, time.monotonic()), blocked)
             elif request.wait is not None and not response.more_due:
                 # The pause prevents a busy loop, because a server that is shutting down ends every wait at once.
-                self.not_before = time.monotonic() + backoff(0)
+                self.not_before = self.sent + backoff(0)
         self.call, self.is_waiting = None, False
         self.results.end_carry(acks, expired)
         self.on_end(leased)
