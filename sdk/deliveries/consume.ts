@@ -15,6 +15,22 @@ import { createPresence } from "./presence.ts";
 import { createPullLoop } from "./pull-loop.ts";
 import { createScheduler, type Task } from "./scheduler.ts";
 
+// The consumer. It pulls deliveries, runs a handler for each, and tells Weir the results.
+// docs/internals/walkthroughs/consume.md follows one from its start to its stop. This file connects three parts:
+//
+// - The pull loop fetches deliveries, and waits when none is due (pull-loop.ts). It leaves out the request fields that
+//   an older server lacks (server-support.ts).
+// - The scheduler decides when a handler begins, and how many deliveries to fetch (scheduler.ts). handler.ts calls the
+//   application's code.
+// - The lease keeper extends each lease until its delivery has a result, and then sends that (leases.ts).
+//   Acknowledgements and releases go in batches (result-queue.ts).
+//
+// A "task" in this folder is a pulled delivery with its lease and its handler's call. A "run" is a series of deliveries
+// with one order key that were pulled together, and must be handled in order.
+//
+// presence.ts tells Weir that the consumer is alive, or that it stops. `consumeBatch` is the same consumer with a
+// batcher, which gives several tasks to one call of the handler (consume-batch.ts, batcher.ts).
+
 export type { ConsumedDelivery, ConsumeHandler };
 
 /** Options of `consume`. */

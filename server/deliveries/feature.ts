@@ -18,6 +18,23 @@ import { createPuller, pullCapacityReached } from "./puller.ts";
 import { createQueueMemory } from "./queue-memory.ts";
 import { createRecordMethods } from "./records.ts";
 
+// The server's side of delivery. Most of this folder serves pull clients, and docs/internals/walkthroughs/pull.md
+// follows one pull through it. Leases are kept in PostgreSQL, so each call of a client can go to any server.
+//
+// pull.ts validates a call, and puller.ts runs its transactions, whose SQL is in lib/postgres/deliveries/pull/. A call
+// that waits for deliveries holds no connection while it sleeps. The server keeps four things in memory:
+//
+// - Which queue a subscription's name refers to (pull-queues.ts).
+// - Which calls are waiting, so that a notification can wake the first of them (pull-waiters.ts).
+// - Until when a queue has nothing due, so that a wait can begin without a transaction (queue-memory.ts).
+// - Which consumers have called, so that a pull needs no write to record that (consumers.ts).
+//
+// In `weir serve`, the transaction that stores an event can lease its delivery to a waiting call. This is a "handover"
+// (handovers.ts, shared-pulls.ts). If the delivery does not reach the client, lost-waits.ts releases it.
+//
+// The rest is for every kind of subscription: records.ts shows and repairs deliveries, explain.ts says why an event has
+// none, and monitor.ts reports the state of delivery in gauges and /readyz.
+
 const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 const LAST_SAVE_MS = 1_000;
 

@@ -9,6 +9,21 @@ import { type PullLease } from "./leases.ts";
 import { type LockedPullQueue, type PullQueue, withPullQueue } from "./queue.ts";
 import { type Demand, readingQueue } from "./read-queue.ts";
 
+// The transactions of pull clients. docs/internals/walkthroughs/pull.md follows one pull through them.
+//
+// A "lease" in this folder gives one delivery to one client. It is part of the delivery's row: `leased_at` identifies
+// it, and `due_at` is its end. Leases change only under the "queue lock", on the subscription's row in delivery.queue,
+// so two pulls cannot lease the same delivery at once. A pull has five steps:
+//
+// 1. Take that lock, and read the subscription (queue.ts).
+// 2. Apply the acknowledgements that came with the request (acks.ts).
+// 3. Read the due deliveries (read-queue.ts). With `fair_by`, their groups take turns (turns.ts, ungrouped.ts).
+// 4. Choose which to hand out (choose.ts), and end those that a later event replaces (coalescing.ts).
+// 5. Lease them, and commit.
+//
+// leases.ts extends leases, and ends those that are not acknowledged. handover.ts leases new deliveries without a pull,
+// in the transaction that stores their events.
+
 /** A delivery that a pull has leased. */
 export interface LeasedDelivery extends DueDelivery, PullLease {
   /** It belongs to the same run as the delivery before it. */
