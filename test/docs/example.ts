@@ -32,3 +32,6 @@ export const notRun = (reason: string, ...blocks: readonly string[]): Example[] 
 /** The entries of blocks that this test runs. */
 export const runBy = (test: string, ...blocks: readonly string[]): Example[] =>
   blocks.map((has) => ({ has, runBy: test }));
+
+/** A shell command that waits until an event that matches the filter is stored. */
+export const stored = (filter: string): string => `eventually "weir search '${filter}' | grep specversion"`;
