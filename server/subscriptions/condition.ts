@@ -45,11 +45,15 @@ export function describeCondition({
   return sentences.filter(Boolean).join(" ");
 }
 
-function adviseOnLimits(sharing: Sharing, { code, reachedLimit }: Lateness): string {
+function adviseOnLimits(sharing: Sharing, { code, reachedLimit, isUngrouped }: Lateness): string {
   if (reachedLimit !== null) {
     const remedy =
       reachedLimit === "maxPerSecond" ? "Raise it if you can." : "Raise it, or make the handler faster.";
-    return `Deliveries wait for the limit of ${describeLimits(sharing, [reachedLimit])}, so more consumers would not help. ${remedy}`;
+    const cause =
+      reachedLimit === "maxInFlightPerGroup" && isUngrouped
+        ? `They count as one group, because their events lack ${sharing.fairBy} or they were queued before that field was chosen. Check its spelling.`
+        : undefined;
+    return `Deliveries wait for the limit of ${describeLimits(sharing, [reachedLimit])}, so more consumers would not help. ${cause ?? remedy}`;
   }
   // A limit that sets the pace is not reached at every moment, so this cannot rule one out.
   const limits = describeLimits(sharing);

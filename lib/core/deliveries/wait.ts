@@ -58,6 +58,8 @@ export interface DeliverySituation extends Circumstances {
   /** Set if its event was looked up and not found. */
   readonly isEventMissing?: boolean;
   readonly orderKey: bigint | null;
+  /** 0 if its event lacked the field of `fairBy`, and null if it was queued without `fairBy`. */
+  readonly groupKey: bigint | null;
   readonly notBefore: bigint | null;
   readonly dueAt: bigint | null;
   readonly leasedAt: bigint | null;
@@ -79,7 +81,18 @@ export function describeWait(delivery: DeliverySituation): string {
     describeObstacle(obstacle),
   );
   if (reasons !== "") return reasons;
-  return isPull ? describeWaitForPull(delivery) : "It is due, and is being sent or waits for its turn.";
+  return isPull
+    ? join(describeWaitForPull(delivery), describeMissingGroup(delivery))
+    : "It is due, and is being sent or waits for its turn.";
+}
+
+function describeMissingGroup({ sharing: { fairBy }, groupKey }: DeliverySituation): string {
+  if (fairBy === undefined || (groupKey ?? 0n) !== 0n) return "";
+  const cause =
+    groupKey === null
+      ? "It was queued before groups were turned on"
+      : `Its event lacks ${fairBy}, or it was queued before that field was chosen`;
+  return `${cause}. All such deliveries count as one group.`;
 }
 
 function describeWaitForPull({ sharing, reachedLimit }: Circumstances): string {

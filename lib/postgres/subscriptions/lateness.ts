@@ -2,6 +2,7 @@ import { WEIR_SOURCE } from "#core/own-events.ts";
 import { type PullLimit } from "#core/subscriptions/sharing.ts";
 
 import { microsSql } from "../db/encoding/columns.ts";
+import { NO_GROUP } from "../schema/keys.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
 import {
   HAS_UNEXAMINED,
@@ -37,6 +38,8 @@ export interface Lateness {
   readonly awaitsRecovery: boolean;
   /** Whether a consumer has held one of them for all of `late_after`. */
   readonly hasHangingHandler: boolean;
+  /** Whether none of them has a group. */
+  readonly isUngrouped: boolean;
   /** The limit of a pull subscription that holds some of them back at this moment. */
   readonly reachedLimit: PullLimit | null;
 }
@@ -93,6 +96,7 @@ export function selectLateness(limit: number): string {
       'places', json_build_object(${places.join(", ")}),
       'since', ${microsSql(`min(clock_start) + ${LATE_AFTER}`)}::text,
       'hasRecentSuccess', (queue.last_success_at >= ${LATE_CUTOFF}) is true,
+      'isUngrouped', bool_and(first_group = ${NO_GROUP}) is true,
       'hasHangingHandler', bool_or(first_hangs) is true,
       'reachedLimit', case
         when bool_or(first_due_at <= now() and first_group in (${FULL_GROUPS})) then 'maxInFlightPerGroup'

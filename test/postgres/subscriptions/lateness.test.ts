@@ -195,11 +195,24 @@ test.each([
   await queue.pull();
   // The rate stays used up, however slowly this test runs.
   await run("update delivery.queue set next_lease_at = next_lease_at + '1 min'");
-  expect(await queue.waitOf("a3")).toBe(`It is due, and waits for the subscription's limit of ${limit}.`);
+  const isAbsent = Object.values(sharing).includes("ext.absent");
+  const cause =
+    " Its event lacks ext.absent, or it was queued before that field was chosen. All such deliveries count as one group.";
+  expect(await queue.waitOf("a3")).toBe(
+    `It is due, and waits for the subscription's limit of ${limit}.${isAbsent ? cause : ""}`,
+  );
   const [finding] = await findings();
   expect(finding!.code).toBe("SUBSCRIPTION_FALLING_BEHIND");
   expect(finding!.detail).toContain(`the limit of ${limit}, so more consumers would not help`);
   expect(finding!.detail).not.toMatch(/keep up|hangs/);
+  expect(finding!.detail.includes("their events lack")).toBe(isAbsent);
+});
+
+test("a delivery says that it was queued before groups were turned on", async () => {
+  const queue = await startShared({});
+  await queue.add("a1");
+  await run(`update delivery.subscription set destination = destination || '{"fairBy": "subject"}'`);
+  expect(await queue.waitOf("a1")).toContain("before groups were turned on");
 });
 
 test("a handler that hangs and fills its group is reported after a resume, while other groups take their turns", async () => {
