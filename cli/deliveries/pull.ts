@@ -23,6 +23,8 @@ type Print = (event: Event) => Promise<boolean>;
 
 /** Few enough to print within their lease, even for a slow reader. */
 const BATCH = 10;
+/** Even the lowest rate limit allows a delivery within this time. */
+const RATE_WAIT = { seconds: 1n };
 const NOT_PRINTED = "weir deliveries pull stopped before it printed the event.";
 
 /** Adds `weir deliveries pull`. */
@@ -103,14 +105,16 @@ async function takeDue(
   }
 
   let taken = 0;
+  let wait = {};
   while (taken < options.limit && !signal.aborted) {
     const maxCount = Math.min(options.limit - taken, BATCH);
-    const { deliveries } = await withinLimits(async () =>
+    const { deliveries, rateLimited } = await withinLimits(async () =>
       signal.aborted
-        ? { deliveries: [] }
-        : await client.deliveries.pullDeliveries({ subscription, maxCount }),
+        ? { deliveries: [], rateLimited: false }
+        : await client.deliveries.pullDeliveries({ subscription, maxCount, wait }),
     );
-    if (deliveries.length === 0) break;
+    if (deliveries.length === 0 && !rateLimited) break;
+    wait = deliveries.length === 0 ? RATE_WAIT : {};
     taken += deliveries.length;
     const [printed, left]: [string[], string[]] = [[], []];
     for (const { ackId, event } of deliveries) ((await print(event!)) ? printed : left).push(ackId);

@@ -33,8 +33,10 @@ export interface BatchCalls {
  */
 export interface Batcher extends Pick<BatchCalls, "combine"> {
   readonly maxWaitMs: number;
-  /** The most deliveries in the next batch. */
+  /** The most deliveries in the next batch. It is 1 in an outage, and then doubles with each success. */
   size(): number;
+  /** Whether every call seems to fail. */
+  isInOutage(): boolean;
   /**
    * Returns the next batch, or how many milliseconds to wait for more deliveries. `ready` must not be empty. It has those
    * that could begin, in order, each with the delivery of its run that would have to be in the same batch.
@@ -46,8 +48,10 @@ export interface Batcher extends Pick<BatchCalls, "combine"> {
   isSuspect(member: BatchMember): boolean;
   /** Whether these waiting deliveries leave memory for more. */
   hasRoom(waiting: Iterable<BatchMember>): boolean;
-  /** Whether the last pull left deliveries that are due. */
+  /** Whether the last pull left deliveries that are due, even if they wait for the rate limit. */
   isMoreDue: boolean;
+  /** Whether the server is known to take deliveries back. */
+  canRelease: boolean;
 }
 
 export function createBatcher(calls: BatchCalls, maxSize: number, maxWaitMs: number): Batcher {
@@ -55,12 +59,15 @@ export function createBatcher(calls: BatchCalls, maxSize: number, maxWaitMs: num
   const halves = new WeakMap<BatchMember, BatchMember>();
   const fits = ({ call }: BatchMember): boolean => calls.inspect(call).fitsSchema;
   let failuresInRow = 0;
+  let size = maxSize;
 
   return {
     maxWaitMs,
     isMoreDue: true,
+    canRelease: false,
     combine: (members) => calls.combine(members),
-    size: () => (failuresInRow < OUTAGE_FAILURES ? maxSize : 1),
+    size: () => size,
+    isInOutage: () => failuresInRow >= OUTAGE_FAILURES,
     isSuspect: (member) => halves.has(member),
     next(ready, mayWait) {
       const first = ready.keys().next().value!;
@@ -72,22 +79,23 @@ export function createBatcher(calls: BatchCalls, maxSize: number, maxWaitMs: num
         if (previous !== undefined && !batch.has(previous)) continue;
         batch.add(member);
         bytes += calls.inspect(member.call).bytes;
-        if (batch.size >= this.size() || bytes >= MAX_BYTES) return [...batch];
+        if (batch.size >= size || bytes >= MAX_BYTES) return [...batch];
       }
-      // Once nothing more is due, the time in Weir's queue counts too. An ordered key or a limit of the subscription can hold
+      // Once nothing more is due, the time in Weir's queue counts too. An ordered key or an in-flight limit can hold
       // a backlog back until this batch is acknowledged, and every batch would then wait in vain.
       const queuedMs = this.isMoreDue ? 0 : Date.now() - calls.inspect(first.call).acceptedAt;
       const remainingMs = maxWaitMs - Math.max(performance.now() - first.receivedAt, queuedMs);
       return mayWait && !halves.has(first) && remainingMs > 0 ? remainingMs : [...batch];
     },
     record(batch, failure) {
-      if (failure === undefined) failuresInRow = 0;
+      if (failure === undefined) [failuresInRow, size] = [0, Math.min(2 * size, maxSize)];
       else if (batch.length > 1) {
         const middle = Math.ceil(batch.length / 2);
         for (const [index, member] of batch.entries())
           halves.set(member, batch[index < middle ? 0 : middle]!);
       } else if (fits(batch[0]!)) {
         failuresInRow += 1;
+        if (this.isInOutage()) size = 1;
         const isDeliberate =
           failure.error instanceof RejectDelivery || failure.error instanceof PostponeDelivery;
         if (!isDeliberate) return Math.min(failuresInRow - 1, MAX_PAUSE_MS);

@@ -69,8 +69,11 @@ export async function consumeBatch<Data>(
     ...service,
     async pullDeliveries(...args) {
       const response = await service.pullDeliveries(...args);
-      // Weir 0.6 sets neither field.
-      batcher.isMoreDue = response.acceptsAcks ? response.moreDue : response.deliveries.length > 0;
+      // Weir 0.6 sets none of these fields.
+      batcher.isMoreDue = response.acceptsAcks
+        ? response.moreDue || response.rateLimited
+        : response.deliveries.length > 0;
+      batcher.canRelease = response.acceptsAcks;
       return response;
     },
   };

@@ -140,7 +140,15 @@ export async function consume<Data>(
   const expectsPull = (): boolean => loop.carriesAcks();
   const isAwaited = (): boolean => scheduler.awaitsResults();
   const leases = createLeaseKeeper({ ...shared, expectsPull, isAwaited });
-  const scheduler = createScheduler({ concurrency, prefetch, maxLeaseMs, blockedMs, onChange, batcher });
+  const scheduler = createScheduler({
+    concurrency,
+    prefetch,
+    maxLeaseMs,
+    blockedMs,
+    onChange,
+    batcher,
+    recheck: leases.recheck,
+  });
   let wake = (): void => {};
   const nextChange = (): Promise<void> => new Promise((resolve) => (wake = resolve));
   const presence = createPresence(shared, consumerName);

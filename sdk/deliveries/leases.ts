@@ -9,6 +9,7 @@ import { type EventLoopWatch } from "./event-loop.ts";
 import { explainLoss } from "./lost-leases.ts";
 import {
   createResultQueue,
+  MAX_BATCH,
   type Receipt,
   type ResultQueue,
   type ResultQueueOptions,
@@ -20,6 +21,8 @@ const ENDED = "The lease has ended.";
 
 /** A pulled delivery's lease, which is extended until one of its methods is called. None of them rejects. */
 export interface Lease {
+  readonly ackId: string;
+  readonly leaseMs: number;
   /** Aborted if the lease is abandoned, or has ended by Weir's word or by the local clock. */
   readonly signal: AbortSignal;
   /** Whether Weir granted or extended it so recently that its time cannot be up. If not, an extension is under way. */
@@ -31,6 +34,8 @@ export interface Lease {
   release(): Promise<void>;
   /** Aborts the signal and lets the lease expire. A result can still be sent. */
   abandon(reason: Error): void;
+  /** Aborts the signal and reports the loss, because Weir says that the lease has ended. */
+  lose(): void;
 }
 
 export interface LeaseOptions extends Omit<ResultQueueOptions, "send">, Pick<EventLoopWatch, "blockedMs"> {
@@ -64,6 +69,8 @@ export interface LeaseKeeper {
   readonly acks: ResultQueue;
   /** Takes over the leases of a pull that has just returned. */
   keep(pulled: PulledLeases): Lease[];
+  /** Asks Weir about leases whose deliveries have not begun, and aborts the signals of those that must not. It never rejects. */
+  readonly recheck: (leases: readonly Lease[]) => Promise<void>;
   /** Cancels the results that are being sent, whose promises may then never settle, and sends no more. */
   close(): void;
 }
@@ -159,6 +166,27 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
       }
     }
     return "unknown";
+  }
+
+  // A batch can come from thousands of pulls, so this does not use their own extensions, which take a call each.
+  async function recheck(leases: readonly Lease[]): Promise<void> {
+    for (let start = 0; start < leases.length; start += MAX_BATCH) {
+      const part = leases.slice(start, start + MAX_BATCH);
+      const leaseMs = Math.max(...part.map((lease) => lease.leaseMs));
+      const request = {
+        subscription,
+        ackIds: part.map(({ ackId }) => ackId),
+        lease: durationFromMs(leaseMs),
+      };
+      let unwanted = part;
+      await sendUntil(performance.now() + leaseMs, async (callOptions) => {
+        const response = await service.extendLeases(request, callOptions);
+        for (const lease of part) if (response.expiredAckIds.includes(lease.ackId)) lease.lose();
+        unwanted = part.filter(({ ackId }) => response.cancellingAckIds.includes(ackId));
+        return response;
+      });
+      for (const lease of unwanted) lease.abandon(new Error(ENDED));
+    }
   }
 
   const keep: LeaseKeeper["keep"] = ({
@@ -267,18 +295,22 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
     });
     void extendWhileHeld(Math.max(0, intervalMs - durationMs));
     return Array.from(held, ([ackId, { signal }]) => ({
+      ackId,
+      leaseMs,
       signal,
       isConfirmed: () => performance.now() < term.sentAt + leaseMs,
       ack: () => end(ackId, (deadline) => acks.add(ackId, deadline, mayDelayAcks)),
       fail: (thrown) => end(ackId, (deadline) => fail(ackId, thrown, deadline)),
       release: () => end(ackId, (deadline) => releases.add(ackId, deadline)),
       abandon: (reason) => void drop(ackId, reason),
+      lose: () => lose(ackId, performance.now() >= term.sentAt + leaseMs),
     }));
   };
 
   return {
     acks,
     keep,
+    recheck,
     close() {
       isClosed = true;
       timers.clearAll();

@@ -12,7 +12,13 @@ const MAX_LEASE_MS = 60_000;
 const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 const names = (length: number): string[] => Array.from({ length }, (_, index) => `e${index}`);
 
-function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0, batcher?: Batcher) {
+function setUp(
+  concurrency?: number,
+  prefetch?: boolean,
+  blockedMs = () => 0,
+  batcher?: Batcher,
+  recheckMs = ACK_MS,
+) {
   const scheduler = createScheduler({
     concurrency,
     prefetch,
@@ -20,6 +26,7 @@ function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0, ba
     batcher,
     maxLeaseMs: MAX_LEASE_MS,
     onChange() {},
+    recheck: () => pause(recheckMs),
   });
   const log = { run: [], ack: [], fail: [], release: [], abandon: [], report: [] } as Record<
     string,
@@ -34,6 +41,9 @@ function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0, ba
           () => (note(what)(), pause(ms));
         const { signal } = new AbortController();
         const lease = {
+          ackId: name,
+          leaseMs: MAX_LEASE_MS,
+          lose() {},
           signal,
           isConfirmed: () => true,
           ack: take("ack"),
@@ -186,12 +196,12 @@ test("after a handler has blocked the event loop, the next begins only when Weir
 });
 
 /** One handler of batches, which does `run` if it gets several deliveries. */
-function setUpBatches(run: () => Promise<unknown>) {
+function setUpBatches(run: () => Promise<unknown>, recheckMs?: number) {
   const calls = {
     inspect: () => ({ fitsSchema: true, bytes: 0, acceptedAt: Infinity }),
     combine: () => ({ run, giveUp() {}, report() {} }),
   };
-  return setUp(1, true, undefined, createBatcher(calls, 100, 1_000));
+  return setUp(1, true, undefined, createBatcher(calls, 100, 1_000), recheckMs);
 }
 
 test("a slow search for a bad event releases nothing", async () => {
@@ -217,4 +227,16 @@ test("a handler of batches that keeps failing gets at most 20 calls a second", a
   await pass(1_000);
   expect(log["fail"]!.length).toBeGreaterThan(10);
   expect(log["fail"]!.length).toBeLessThanOrEqual(20);
+});
+
+test("a batch begins after one slow recheck while more deliveries keep arriving, and a prompt one needs none", async () => {
+  const { log, add } = setUpBatches(() => pause(1), 2_000);
+  add(names(100), 1);
+  await pass(100);
+  expect(log["ack"]!.splice(0)).toEqual(names(100));
+  for (const name of names(8)) {
+    add([name], 1);
+    await pass(400);
+  }
+  expect(log["ack"]).toEqual(names(3));
 });

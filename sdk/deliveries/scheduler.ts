@@ -3,13 +3,13 @@ import { type Batcher } from "./batcher.ts";
 import { PostponeDelivery } from "./errors.ts";
 import { type EventLoopWatch } from "./event-loop.ts";
 import { type DeliveryCall, type HandlerCall } from "./handler.ts";
-import { type Lease } from "./leases.ts";
+import { type Lease, type LeaseKeeper } from "./leases.ts";
 import { MAX_BATCH } from "./result-queue.ts";
 
 const DEFAULT_CONCURRENCY = 10;
 /** A consumer prefetches what its handlers can finish in this time. */
 const PREFETCH_MS = 200;
-/** A delivery that has not begun after this long is released. */
+/** A delivery that has not begun after this long is released. One that had to wait for its batch is rechecked instead. */
 const MAX_WAIT_MS = 500;
 /** How long an isolated delivery waits for the others to finish, and how long it then holds up new ones. */
 const ISOLATION_MS = 1_000;
@@ -67,7 +67,7 @@ export interface Scheduler {
   abandonAll(reason: Error): void;
 }
 
-export interface SchedulerOptions extends Pick<EventLoopWatch, "blockedMs"> {
+export interface SchedulerOptions extends Pick<EventLoopWatch, "blockedMs">, Pick<LeaseKeeper, "recheck"> {
   readonly concurrency: number | undefined;
   readonly prefetch: boolean | undefined;
   readonly maxLeaseMs: number;
@@ -85,6 +85,9 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   let waiting = new Map<Task, Task | undefined>();
   /** When a task last waited for Weir to confirm its lease. That wait does not count, or a slow network would let none begin. */
   const unconfirmedAt = new WeakMap<Task, number>();
+  /** When Weir last answered a recheck of a task. Infinity during one, so that a slow answer does not get the task released. */
+  const recheckedAt = new WeakMap<Task, number>();
+  let isRechecking = false;
   const succeeded = new WeakSet<Task>();
   /** The tasks that have a slot. */
   const active = new Set<Task>();
@@ -109,26 +112,55 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   const maxAbandoned = batcher ? MAX_ABANDONED_BATCHES : MAX_ABANDONED;
   const freeSlots = (): number => slots - activeCalls.size - Math.max(0, abandonedCalls.size - maxAbandoned);
   const batchSize = (): number => batcher?.size() ?? 1;
-  const mayBegin = (): boolean => freeSlots() > 0 && catchUpUntil === undefined;
+  const mayBegin = (): boolean => freeSlots() > 0 && catchUpUntil === undefined && !isRechecking;
+  const isStale = (task: Task, now: number): boolean =>
+    now - (recheckedAt.get(task) ?? task.receivedAt) >= MAX_WAIT_MS;
   const perHandler = (): number => Math.min(Math.floor(PREFETCH_MS / meanMs!), MAX_BATCH);
   const awaitsResults = (): boolean =>
     isStopping || isolation !== undefined || catchUpUntil !== undefined || unsent.size >= MAX_UNSENT;
 
   function advance(): void {
     let delayMs = TICK_MS;
+    if (batcher?.isInOutage()) holdFew(batcher);
     for (let ready = dispatch(); batcher && ready.size > 0 && mayBegin(); ready = dispatch()) {
       const next = batcher.next(ready, !isStopping && isolation === undefined && waiting.size < batchSize());
       if (typeof next === "number") {
         delayMs = Math.min(delayMs, next);
         break;
       }
-      void run(next);
-      checkEventLoop(true);
+      begin(next);
     }
     if (isolation !== undefined && performance.now() >= isolation.until) isolation = undefined;
     if (waiting.size > 0 || isolation !== undefined || catchUpUntil !== undefined)
       tick ??= setTimeout(onTick, delayMs);
     onChange();
+  }
+
+  /** Keeps one task for each slot. If only one group's events fail, Weir's turns then bring the others' events forward. */
+  function holdFew({ canRelease }: Batcher): void {
+    prefetch = 0;
+    const rest = [...waiting.keys()].slice(slots).filter(({ isIsolated }) => !isIsolated);
+    if (canRelease && rest.length > 0)
+      void settle(rest, Promise.all(rest.map(({ lease }) => lease.release())));
+  }
+
+  /** Calls the handler, unless a batch has waited so long that its events may have been erased or cancelled. */
+  function begin(tasks: readonly Task[]): void {
+    const now = performance.now();
+    const firstStale = batcher ? tasks.findIndex((task) => isStale(task, now)) : -1;
+    if (firstStale === 0) return void recheck(tasks);
+    // Tasks that arrived during a slow recheck are left for the next batch, or this one might never begin.
+    void run(firstStale < 0 ? tasks : tasks.slice(0, firstStale));
+    checkEventLoop(true);
+  }
+
+  async function recheck(tasks: readonly Task[]): Promise<void> {
+    isRechecking = true;
+    for (const task of tasks) recheckedAt.set(task, Infinity);
+    await options.recheck(tasks.map(({ lease }) => lease));
+    for (const task of tasks) recheckedAt.set(task, performance.now());
+    isRechecking = false;
+    advance();
   }
 
   /** Begins or gives up the waiting tasks whose time has come. Those that could begin in a batch are returned instead. */
@@ -147,7 +179,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       const mustKeep = batcher !== undefined && (batcher.isSuspect(task) || task.isIsolated);
       const shouldRelease = mustKeep
         ? isStopping
-        : task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS);
+        : task.mayRelease && (isStopping || (waitedMs >= MAX_WAIT_MS && isStale(task, now)));
       const isAlone = waiting.size + active.size + unsent.size === 1;
       // A lease that has run out is released too. Unless Weir has already recorded the expiry, the delivery
       // then loses no attempt.
@@ -166,8 +198,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       else if (running.has(task.name)) continue;
       else if (batcher && !task.isIsolated) ready.set(task, unfinished);
       else if (!task.isIsolated || isAlone || waitedMs >= 0) {
-        void run([task]);
-        checkEventLoop(true);
+        begin([task]);
         now = performance.now();
       }
     }

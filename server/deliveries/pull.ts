@@ -83,8 +83,9 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
       const ref = allowedRef(request.subscription, context);
       const valid = readPull(request, context);
       await abandonWait(ref, context, request.abandonedWaitId);
+      const pulled = await puller.pull(ref, context, valid);
       const { acknowledged, leased, leaseMs, mayPrefetch, mayDelayAcks, mayHandOver, nextDueMs, waitedMs } =
-        await puller.pull(ref, context, valid);
+        pulled;
       const showsTraces = ownerOf(ref.id) === undefined;
       return {
         mayPrefetch,
@@ -94,6 +95,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
         acceptsAcks: true,
         expiredAckIds: without(request.ackIds, acknowledged),
         moreDue: nextDueMs === 0,
+        rateLimited: nextDueMs > 0 && pulled.isRateLimited,
         lease: toDuration(leaseMs),
         deliveries: leased.map((delivery) => ({
           name: formatChildName("deliveries", ref.id, delivery.id),
@@ -154,13 +156,17 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
       return {};
     },
 
-    extendLeases(request, context) {
+    async extendLeases(request, context) {
       const violations = createViolationCollector();
       const requestedMs = readDuration(request.lease, "lease", LEASE_RANGE, violations);
-      return withLeases(request, violations, context, (locked, leases) => {
+      let cancellingAckIds: string[] = [];
+      const { expiredAckIds } = await withLeases(request, violations, context, async (locked, leases) => {
         workOf(context).charge({ bytes: leases.length * WRITTEN_BYTES.delivery });
-        return extend(locked, leases, requestedMs ?? locked.subscription.destination.leaseMs);
+        const extended = await extend(locked, leases, requestedMs ?? locked.subscription.destination.leaseMs);
+        cancellingAckIds = extended.filter(({ isCancelling }) => isCancelling).map(formatAckId);
+        return extended;
       });
+      return { expiredAckIds, cancellingAckIds };
     },
   };
 }

@@ -157,8 +157,8 @@ describe("weir deliveries", () => {
     expect(await weir(`deliveries cancel ${name}`)).toMatchObject({ code: 1 });
   });
 
-  test("pulls events with a token for that subscription alone, and acknowledges those that it printed", async () => {
-    const queue = await fixture.pull({}, { ordered: true });
+  test("pulls events with a token for that subscription alone, waits for its rate, and acknowledges those that it printed", async () => {
+    const queue = await fixture.pull({ maxPerSecond: 2 }, { ordered: true });
     const id = queue.source.slice(1);
     await queue.publish(
       { id: "a", data: '{"n":12345678901234567890}', datacontenttype: "application/json" },

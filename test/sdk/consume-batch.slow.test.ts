@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 
@@ -189,6 +190,55 @@ test("one ordered key fills batches, and its backlog does not wait for more", as
   await expectStates(subscription, { "DELIVERED 1": 45 });
   expect(calls.flat()).toEqual(ofKey("a", 45).map(({ id }) => id));
   expect(calls.length).toBeLessThan(6);
+});
+
+test("leaves out what has ended or is being cancelled since the batch began to wait", async () => {
+  const subscription = await fixture.pull({ lease: millis(HOUR_MS) });
+  await subscription.publish("ended", "cancelling");
+  const { calls } = start(subscription, { maxSize: 3, maxWaitMs: HOUR_MS });
+  await expectStates(subscription, { leased: 2 });
+  await weir.deliveries.cancelDelivery({ name: (await subscription.delivery("ended")).name });
+  await weir.deliveries.cancelDeliveries({
+    subscription: subscription.name,
+    filter: 'id = "cancelling"',
+    dryRun: false,
+  });
+  await expect.poll(async () => (await subscription.delivery("cancelling")).failureReason).toBeTruthy();
+  // The promise holds for deliveries that have waited for half a second.
+  await sleep(600);
+  await subscription.publish("a", "b", "c");
+  await subscription.until("a", "DELIVERED");
+  expect(calls).toEqual([["a", "b", "c"]]);
+  await expect
+    .poll(() => subscription.delivery("cancelling"))
+    .toMatchObject({ leased: false, attemptCount: 0 });
+});
+
+test.each([0, 500])(
+  "one group's bad events do not hold up another's, with maxInFlight %d",
+  async (maxInFlight) => {
+    const subscription = await fixture.pull({ fairBy: "subject", maxInFlight }, { retry });
+    await subscription.publish(...ofKey("bad", 200));
+    const { calls, handled } = start(subscription, { maxSize: 100 }, async (events) => {
+      if ([15, 30].includes(calls.length))
+        await subscription.publish({ id: `good${calls.length}`, subject: "good" });
+      if (events.some(({ subject }) => subject === "bad")) throw new Error("bad");
+    });
+    await expect.poll(() => handled).toEqual(["good15", "good30"]);
+    expect(calls.findLastIndex((ids) => ids.includes("good30"))).toBeLessThan(40);
+    expect(Math.max(...calls.slice(15).map(({ length }) => length))).toBeLessThan(5);
+  },
+);
+
+test.each([
+  ["fills batches", 100, false, [30]],
+  ["does not make an ordered key wait for more", 9, true, [1, 1, 1]],
+])("a backlog behind a rate limit %s", async (_, maxPerSecond, ordered, sizes) => {
+  const subscription = await fixture.pull({ maxPerSecond }, { ordered });
+  await subscription.publish(...ofKey("a", sizes.length * sizes[0]!));
+  using _now = vi.spyOn(Date, "now").mockReturnValue(Date.now() + HOUR_MS);
+  const { calls } = start(subscription, { maxSize: 30, maxWaitMs: HOUR_MS });
+  await expect.poll(() => calls.map(({ length }) => length)).toEqual(sizes);
 });
 
 test("an isolated delivery comes alone", async () => {

@@ -27,12 +27,13 @@ def subscribe(
     attempts: int = 21,
     *,
     ordered: bool = False,
+    max_per_second: int = 0,
 ) -> str:
     """Creates a pull subscription with one delivery for each id, and returns its name."""
     subscription = Subscription(
         filter=f'source = "{source}"',
         ordered=ordered,
-        destination=oneof("pull", Pull(lease=Duration(seconds=lease))),
+        destination=oneof("pull", Pull(lease=Duration(seconds=lease), max_per_second=max_per_second)),
         retry=RetryPolicy(delays=[Duration.from_seconds(0.01)] * (attempts - 1)),
     )
     request = CreateSubscriptionRequest(subscription_id=source[1:], subscription=subscription)

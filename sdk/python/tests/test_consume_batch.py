@@ -1,5 +1,6 @@
 import asyncio
 import threading
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -10,6 +11,8 @@ from conftest import LIMIT, Proxy, async_client, until
 from test_consume import deliveries, subscribe
 
 import weir
+from weir.gen.weir.v1 import delivery_pb as pb
+from weir.gen.weir.v1.delivery_connect import DeliveryServiceClientSync
 from weir.testing import create_test_client
 
 HOUR = 3600
@@ -74,6 +77,43 @@ def test_an_outage_takes_about_one_call_for_each_attempt(client: weir.Client, so
     with batches(client, name, lambda _: 1 / 0, max_size=16) as calls:
         until(lambda: states(client, name) == {"FAILED 2": 20})
     assert len(calls) < 47
+
+
+def test_an_outage_holds_few_and_batches_grow_back(client: weir.Client, source: str) -> None:
+    def handle(ids: list[str]) -> object:
+        return weir.RetryDelivery("down", delay=HOUR) if int(ids[0]) < 5 else recovered.wait(LIMIT)
+
+    name, recovered = subscribe(client, source, IDS), threading.Event()
+    with batches(client, name, handle) as calls:
+        until(lambda: states(client, name) == {"RETRYING 1": 5, "leased": 1, "PENDING 0": 34})
+        recovered.set()
+        until(lambda: states(client, name) == {"RETRYING 1": 5, "DELIVERED 1": 35})
+    sizes = [len(ids) for ids in calls[calls.index(["5"]) :]]
+    assert sizes[:2] == [1, 2]
+    assert max(sizes) >= 8
+
+
+def test_what_is_cancelled_while_it_waits_is_left_out(client: weir.Client, source: str) -> None:
+    name, service = subscribe(client, source, IDS[:2], lease=HOUR), client.service(DeliveryServiceClientSync)
+    with batches(client, name, max_size=3, max_wait=HOUR) as calls:
+        until(lambda: states(client, name) == {"leased": 2})
+        service.cancel_delivery(pb.CancelDeliveryRequest(name=deliveries(client, name)[0].name))
+        service.cancel_deliveries(pb.CancelDeliveriesRequest(subscription=name, filter='type = "t"', dry_run=False))
+        until(lambda: all(each.failure_reason for each in deliveries(client, name)))
+        # The promise holds for deliveries that have waited for half a second.
+        time.sleep(0.6)
+        client.publish_all({"source": source, "type": "new", "id": each, "subject": "key"} for each in "abc")
+        until(lambda: bool(calls))
+    assert calls == [["a", "b", "c"]]
+    assert "leased" not in states(client, name)
+
+
+def test_a_rate_limit_lets_batches_fill(client: weir.Client, source: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    name, later = subscribe(client, source, IDS, max_per_second=100), time.time() + HOUR
+    monkeypatch.setattr(time, "time", lambda: later)
+    with batches(client, name, max_size=40, max_wait=HOUR) as calls:
+        until(lambda: bool(calls))
+    assert calls == [IDS]
 
 
 def test_an_abandoned_batch_makes_room_for_the_next(client: weir.Client, source: str) -> None:

@@ -143,7 +143,7 @@ export async function extend(
   locked: QueueLock,
   leases: readonly PullLease[],
   leaseMs: number,
-): Promise<readonly PullLease[]> {
+): Promise<readonly (PullLease & { readonly isCancelling: boolean })[]> {
   const current = await findCurrent(locked, leases);
   locked.tx.defer({
     text: CHANGE.extendLease(IDS, "$2"),

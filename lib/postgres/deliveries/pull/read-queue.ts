@@ -102,7 +102,7 @@ export function readingIsolated(store: EventSource, { key, settings, ungrouped }
   return prepareRead(store, [request], inTurns(true, settings.maxInFlightPerGroup));
 }
 
-/** Avoids reading events that the limits could never let this pull have. */
+/** Avoids reading events that the limits could never let this pull have, except for one that shows whether more are due. */
 function withinLimits(demand: Demand, limits: PullLimits): Demand {
-  return hasLimits(limits) ? { count: Math.min(demand.count, largestPull(limits)) } : demand;
+  return hasLimits(limits) ? { count: Math.min(demand.count, largestPull(limits) + 1) } : demand;
 }

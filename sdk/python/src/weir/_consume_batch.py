@@ -11,14 +11,15 @@ import time
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import takewhile
 from weakref import WeakKeyDictionary
 
 from ._callbacks import log
-from ._consume import STOP_POLL, Consumer
+from ._consume import RELEASE_AFTER, STOP_POLL, Consumer
 from ._event import to_event
 from ._handler import OUTCOMES, PostponeDelivery, RejectDelivery
 from ._leases import Lease
-from ._results import MAX_BATCH
+from ._results import MAX_BATCH, RELEASE
 
 MAX_SIZE = 10_000
 MAX_WAIT = 3600
@@ -51,9 +52,22 @@ class BatchConsumer(Consumer):
         # For each lease of a batch that failed, the first ack id of its half.
         self.halves = WeakKeyDictionary[Lease, str]()
         self.failures_in_row, self.paused_until, self.logged = 0, 0.0, -math.inf
+        # It is 1 in an outage, and then doubles with each success.
+        self.size = self.max_size
+        # When each lease arrived or was last rechecked. It is infinite during a recheck, so that a slow answer does
+        # not get the lease released.
+        self.checked = WeakKeyDictionary[Lease, float]()
+        self.is_rechecking = False
+
+    def receive(self, leases: list[Lease]) -> None:
+        self.checked.update((each, each.pull.received) for each in leases)
+        super().receive(leases)
+
+    def is_fresh(self, lease: Lease) -> bool:
+        return time.monotonic() < self.checked[lease] + RELEASE_AFTER
 
     def batch_size(self) -> int:
-        return self.max_size if self.failures_in_row < OUTAGE_FAILURES else 1
+        return self.size
 
     def run_length(self, ahead: int) -> int:
         return min(self.batch_size() + ahead, MAX_BATCH)
@@ -63,7 +77,7 @@ class BatchConsumer(Consumer):
             super().pull()
 
     def has_room(self) -> bool:
-        return super().has_room() and time.monotonic() >= self.paused_until
+        return super().has_room() and time.monotonic() >= self.paused_until and not self.is_rechecking
 
     def may_replace_abandoned(self) -> bool:
         # The leases of a batch began at the same time, and only the first has a slot.
@@ -75,19 +89,21 @@ class BatchConsumer(Consumer):
         # An isolated delivery makes the partial batch begin, and would be released each time if that is slow.
         if lease in self.halves or lease.pulled.isolated:
             return self.should_stop()
-        return super().should_release(lease, waited - self.max_wait)
+        return super().should_release(lease, 0 if self.is_fresh(lease) else waited - self.max_wait)
 
     def may_follow(self, previous: Lease, lease: Lease) -> bool:
         return previous.has_succeeded or (previous in self.batch and lease.pulled.name not in self.running)
 
     def admit(self, lease: Lease) -> bool:
         if lease.pulled.isolated:
-            return super().admit(lease)
+            return bool(self.fresh_part([lease])) and super().admit(lease)
         if self.halves.get(lease) == self.halves.get(next(iter(self.batch), lease)):
             self.batch[lease] = None
         return False
 
     async def dispatch_all(self) -> None:
+        if self.failures_in_row >= OUTAGE_FAILURES:
+            self.hold_few()
         while True:
             self.collect()
             if not (self.batch and self.has_room()):
@@ -95,10 +111,42 @@ class BatchConsumer(Consumer):
             if (remaining := self.time_to_wait()) > 0:
                 self.wake_in(remaining)
                 return
+            self.batch = dict.fromkeys(self.fresh_part(list(self.batch)))
+            if not self.batch:
+                return
             self.waiting = deque(each for each in self.waiting if each not in self.batch)
             self.begin(list(self.batch))
             # The handler begins now, so the next one is held back if it blocks the event loop.
             await asyncio.sleep(0)
+
+    def hold_few(self) -> None:
+        """Keeps one lease for each slot. If only one group's events fail, Weir's turns then bring others forward."""
+        self.ahead, kept = 0, deque[Lease]()
+        for lease in self.waiting:
+            if len(kept) < self.slots or lease.pulled.isolated or not self.puller.accepts_acks:
+                kept.append(lease)
+            else:
+                self.results.add(lease, RELEASE)
+        self.waiting = kept
+
+    def fresh_part(self, batch: list[Lease]) -> list[Lease]:
+        """Returns the leases that may begin. If none may, it asks Weir whether they were erased or cancelled."""
+        # Those that arrived during a slow recheck are left for the next batch, or this one might never begin.
+        if not (fresh := list(takewhile(self.is_fresh, batch))):
+            self.is_rechecking = True
+            self.checked.update(dict.fromkeys(batch, math.inf))
+            self.tasks.create_task(self.recheck(batch))
+        return fresh
+
+    async def recheck(self, batch: list[Lease]) -> None:
+        for start in range(0, len(batch), MAX_BATCH):
+            part = batch[start : start + MAX_BATCH]
+            if await self.leases.extend(max(each.pull.seconds for each in part), part, is_recheck=True) is None:
+                for lease in part:
+                    lease.lose()
+        self.checked.update(dict.fromkeys(batch, time.monotonic()))
+        self.is_rechecking = False
+        self.changed.set()
 
     def collect(self) -> None:
         """Puts the next batch together, and gives up the leases that cannot begin any more."""
@@ -118,9 +166,10 @@ class BatchConsumer(Consumer):
         if is_full or first in self.halves or self.should_stop() or self.is_isolating():
             return 0
         waited = time.monotonic() - first.pull.received
-        # Once nothing more is due, the time in Weir's queue counts too. An ordered key or a limit of the subscription
+        # Once nothing more is due, the time in Weir's queue counts too. An ordered key or an in-flight limit
         # can hold a backlog back until this batch is acknowledged, and every batch would then wait in vain.
-        if not self.puller.is_more_due and (event := first.pulled.event) is not None and event.receive_time is not None:
+        is_more_due = self.puller.is_more_due or self.puller.is_rate_limited
+        if not is_more_due and (event := first.pulled.event) is not None and event.receive_time is not None:
             waited = max(waited, time.time() - event.receive_time.to_datetime().timestamp())
         return self.max_wait - waited
 
@@ -145,6 +194,10 @@ class BatchConsumer(Consumer):
             self.paused_until = time.monotonic() + pause
             self.wake_in(pause)
         self.failures_in_row = 0 if error is None else self.failures_in_row + 1
+        if error is None:
+            self.size = min(2 * self.size, self.max_size)
+        elif self.failures_in_row >= OUTAGE_FAILURES:
+            self.size = 1
         super().finish(batch, error)
 
     def split(self, batch: list[Lease], error: BaseException) -> None:

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -118,20 +118,22 @@ class Leases:
                 # The local clock ends the leases too, because a consumer that is cut off gets no answer.
                 async with asyncio.timeout(term.expiry - time.monotonic()):
                     await asyncio.sleep(term.sent + pull.seconds / EXTENSIONS_PER_LEASE - time.monotonic())
-                    term = await self.extend(pull)
+                    term = await self.extend(pull.seconds, pull.extended.values())
         except TimeoutError:
             for lease in list(pull.extended.values()):
                 self.report_loss(lease, has_run_out=True)
         for lease in list(pull.extended.values()):
             lease.lose()
 
-    async def extend(self, pull: Pull) -> Term | None:
-        """Retries until it succeeds. Returns None if that would not help."""
-        duration, failures = Duration.from_seconds(pull.seconds), 0
+    async def extend(self, seconds: float, leases: Collection[Lease], *, is_recheck: bool = False) -> Term | None:
+        """Retries until it succeeds. Returns None if that would not help. A recheck gives cancelled ones up."""
+        duration, failures = Duration.from_seconds(seconds), 0
         request = pb.ExtendLeasesRequest(subscription=self.calls.subscription, lease=duration)
         while True:
-            sent = time.monotonic()
-            term, request.ack_ids = Term(sent, sent + pull.seconds, self.watch.blocked()), list(pull.extended)
+            sent, request.ack_ids = time.monotonic(), [each.pulled.ack_id for each in leases if each.is_held()]
+            if not request.ack_ids:
+                return None
+            term = Term(sent, sent + seconds, self.watch.blocked())
             try:
                 with decoded_errors():
                     response = await self.calls.service.extend_leases(request)
@@ -139,12 +141,15 @@ class Leases:
             except WeirError as error:
                 if not self.calls.should_retry(error, "extend the leases of"):
                     return None
-                await asyncio.sleep(min(pull.seconds / EXTENSIONS_PER_LEASE, backoff(failures, error.retry_after)))
+                await asyncio.sleep(min(seconds / EXTENSIONS_PER_LEASE, backoff(failures, error.retry_after)))
                 failures += 1
-        for ack_id in pull.extended.keys() & response.expired_ack_ids:
-            self.report_loss(pull.extended[ack_id])
-        for lease in pull.extended.values():
-            lease.term = term
+        for lease in [each for each in leases if each.is_held()]:
+            if lease.pulled.ack_id in response.expired_ack_ids:
+                self.report_loss(lease)
+            elif not is_recheck:
+                lease.term = term
+            elif lease.pulled.ack_id in response.cancelling_ack_ids:
+                lease.lose()
         return term
 
     def report_loss(self, lease: Lease, *, has_run_out: bool = False) -> None:

@@ -46,6 +46,7 @@ class Puller:
         self.prefetches, self.is_waiting = prefetches, False
         # A wait keeps its id until Weir has answered it, or has been told that it was cut off.
         self.may_hand_over, self.wait_id = False, 0
+        self.is_rate_limited = False
         self.failures, self.sent, self.not_before = 0, 0.0, 0.0
         self.short_wait, self.short_until = WAIT, 0.0
 
@@ -99,6 +100,7 @@ class Puller:
         else:
             self.failures, self.accepts_acks, self.is_more_due = 0, response.accepts_acks, response.more_due
             self.may_prefetch, self.may_hand_over, self.wait_id = response.may_prefetch, response.may_hand_over, 0
+            self.is_rate_limited = response.rate_limited
             expired = response.expired_ack_ids if response.accepts_acks else None
             if response.deliveries:
                 # A pull that finds several shows a busy queue, where pulling again is quicker than waiting to be woken.
