@@ -44,7 +44,7 @@ export interface ConsumeOptions {
   readonly concurrency?: number | undefined;
   /**
    * Fetches ahead at any `concurrency`, which makes quick handlers several times faster. It is on by default unless
-   * `concurrency` is set, and does nothing if the subscription has a maximum age or coalesces. The consumer holds what its handlers
+   * `concurrency` is set, and does nothing if the subscription has a maximum age, a limit or coalescing. The consumer holds what its handlers
    * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second.
    *
    * If you set it to true, consecutive events of an ordered key also come together, and run one after another. A crash can

@@ -10,6 +10,8 @@ export { CLI_CONSUMER } from "../../lib/core/subscriptions/consumer.ts";
 const HEARTBEAT_MS = 15_000;
 /** A report that fails is not repeated, so stopping takes at most this much longer during an outage. */
 const REPORT_TIMEOUT_MS = 2_000;
+/** A report that names a wait is worth repeating, because it may have met a dead connection from the transport's pool. */
+const MAX_TRIES = 3;
 
 /** The fields with which a consumer introduces itself. */
 export interface Identity {
@@ -35,16 +37,18 @@ export function createPresence(
   const identity = { consumer: name, client: `@weir/sdk ${VERSION}` };
   const headers = { [INSTANCE_HEADER]: crypto.getRandomValues(new Uint32Array(2)).join("-") };
 
-  async function report(stopped: boolean, abandonedWaitId?: bigint): Promise<void> {
+  async function report(stopped: boolean, abandonedWaitId?: bigint, tries = 1): Promise<void> {
     try {
       await service.reportConsumer(
         { subscription, ...identity, stopped, ...(abandonedWaitId ? { abandonedWaitId } : {}) },
         { headers, timeoutMs: REPORT_TIMEOUT_MS },
       );
     } catch (error) {
+      // Other reports can be lost. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
+      if (!abandonedWaitId || tries === MAX_TRIES) return;
       // With a transport that sends JSON, Weir 0.7 rejects the wait's id as an unknown field.
-      if (abandonedWaitId && ConnectError.from(error).code === Code.InvalidArgument) await report(stopped);
-      // Other errors are ignored. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
+      const isRejected = ConnectError.from(error).code === Code.InvalidArgument;
+      await report(stopped, isRejected ? undefined : abandonedWaitId, tries + 1);
     }
   }
 

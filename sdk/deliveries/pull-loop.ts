@@ -18,6 +18,9 @@ const WAIT_MS = 20_000;
 const MIN_WAIT_MS = 500;
 /** How long waits stay short after one was cut off. The cause may have been a crash rather than a proxy. */
 const SHORTENED_MS = 3_600_000;
+/** A consumer that was blocked for this long between the starts of two waits asks for no handover for a while. */
+const LONG_BLOCK_MS = 2_000;
+const NO_HANDOVER_MS = 3_600_000;
 const TIMEOUT_MS = WAIT_MS + 10_000;
 
 export interface PullLoopOptions extends Pick<
@@ -58,6 +61,8 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   let mayDelayAcks = false;
   let abandonedWaitId = 0n;
   let shortened = { waitMs: WAIT_MS, until: 0 };
+  let seenBlockedMs = 0;
+  let noHandoverUntil = 0;
 
   async function call(
     request: Parameters<typeof service.pullDeliveries>[0] & Pick<Demand, "maxCount">,
@@ -97,6 +102,14 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     }
   }
 
+  /** Deliveries that are handed to a blocked process wait for it, although other consumers may be idle. */
+  function wantsHandover(): boolean {
+    const blockedMs = options.blockedMs();
+    if (blockedMs - seenBlockedMs >= LONG_BLOCK_MS) noHandoverUntil = performance.now() + NO_HANDOVER_MS;
+    seenBlockedMs = blockedMs;
+    return server.handsOver && scheduler.prefetches && performance.now() >= noHandoverUntil;
+  }
+
   /** Waits until deliveries are due. It sends the counts too, because Weir 0.6 lacks `waitOnly`, and leases what becomes due. */
   async function wait({ maxCount, prefetchCount }: Demand): Promise<void> {
     const startedAt = performance.now();
@@ -107,8 +120,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       prefetchCount,
       waitOnly: server.isAtLeast07,
       wait: durationFromMs(waitMs),
-      waitId:
-        server.handsOver && scheduler.prefetches ? crypto.getRandomValues(new BigInt64Array(1))[0]! : 0n,
+      waitId: wantsHandover() ? crypto.getRandomValues(new BigInt64Array(1))[0]! : 0n,
     };
     isWaiting = true;
     acks.schedule();

@@ -869,7 +869,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.PullDeliveriesResponse": "The response of PullDeliveries.",
   "weir.v1.PullDeliveriesResponse.deliveries": "The leased deliveries. Empty if none became due in time.",
   "weir.v1.PullDeliveriesResponse.lease": "How long the leases last.",
-  "weir.v1.PullDeliveriesResponse.may_prefetch": "The client may hold deliveries that it cannot begin at once, and should release those that wait for half a second. False\nif the subscription has a maximum age or coalesces.",
+  "weir.v1.PullDeliveriesResponse.may_prefetch": "The client may hold deliveries that it cannot begin at once, and should release those that wait for half a second. False\nif the subscription has a maximum age, a limit or coalescing.",
   "weir.v1.PullDeliveriesResponse.accepts_acks": "Always true. Servers of Weir 0.6 and earlier do not set it. They ignore the request's fields from ack_ids on\nin a binary request, and reject them in JSON.",
   "weir.v1.PullDeliveriesResponse.expired_ack_ids": "The request's ack ids whose leases had already ended. They changed nothing.",
   "weir.v1.PullDeliveriesResponse.more_due": "More deliveries may be due, so the next pull need not wait.",

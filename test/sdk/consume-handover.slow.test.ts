@@ -38,6 +38,7 @@ function startConsumer(
   const handovers: PullDeliveriesResponse[] = [];
   const handled: string[] = [];
   const extendLeases = vi.fn<typeof deliveries.extendLeases>(deliveries.extendLeases);
+  const reportConsumer = vi.fn<typeof other.reportConsumer>(other.reportConsumer);
   const pullDeliveries: typeof deliveries.pullDeliveries = async (request, callOptions) => {
     requests.push(request);
     const response = await (request.abandonedWaitId ? other : deliveries).pullDeliveries(
@@ -52,7 +53,7 @@ function startConsumer(
   };
   const stopping = new AbortController();
   const ended = consume(
-    { ...deliveries, pullDeliveries, extendLeases, reportConsumer: other.reportConsumer },
+    { ...deliveries, pullDeliveries, extendLeases, reportConsumer },
     queue.name,
     ({ id }, { attempt }) => void handled.push(`${id} attempt ${attempt}`),
     { ...options, signal: stopping.signal, onLost() {} },
@@ -74,7 +75,7 @@ function startConsumer(
     }
     throw new Error("No event was handed over.");
   }
-  return { requests, handovers, handled, extendLeases, stop, publishUntilHandover };
+  return { requests, handovers, handled, extendLeases, reportConsumer, stop, publishUntilHandover };
 }
 
 const untilCancelled = (signal: AbortSignal): Promise<void> =>
@@ -100,10 +101,11 @@ test("a delivery whose response is cut off comes again before its lease ends, as
   await expect.poll(() => consumer.handled).toContain(`${id} attempt 1`);
 });
 
-test("a stop gives back what was on its way, and a pull gets the same delivery", async () => {
+test("a stop gives back what was on its way, even if it first meets a dead connection", async () => {
   const queue = await fixture.pull({ lease: millis(60_000) });
   const consumer = startConsumer(queue, untilCancelled);
   await consumer.publishUntilHandover();
+  consumer.reportConsumer.mockRejectedValueOnce(new ConnectError("reset", Code.Unavailable));
   await consumer.stop();
   const { deliveries } = await other.pullDeliveries({ subscription: queue.name });
   expect(deliveries).toEqual([{ ...consumer.handovers[0]!.deliveries[0], ackId: expect.any(String) }]);
@@ -133,6 +135,15 @@ test("a wait that is still open ends when it is named to another server", async 
 test("a consumer that does not prefetch asks for no handover", async () => {
   const { requests } = startConsumer(await fixture.pull(), undefined, { concurrency: 10 });
   await expect.poll(() => requests.at(-1)).toMatchObject({ waitOnly: true, waitId: 0n });
+});
+
+test("a consumer whose event loop was blocked leaves new deliveries for any consumer to pull", async () => {
+  const queue = await fixture.pull();
+  const { requests } = startConsumer(queue);
+  await expect.poll(() => requests.at(-1)?.waitId).toBeTruthy();
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_100);
+  await queue.publish("a");
+  await expect.poll(() => requests.at(-1), { timeout: 15_000 }).toMatchObject({ waitOnly: true, waitId: 0n });
 });
 
 test("only a wait can have an id", async () => {

@@ -98,6 +98,8 @@ def test_a_handover_is_attempt_1_and_is_never_left_leased(
         return bool(handed)
 
     proxy.faults[PULL] = [intercept] * 1000
+    # The first report meets a dead connection.
+    proxy.faults["ReportConsumer"] = [lambda *_: None]
     with consuming(name, lambda event, delivery: attempts.update({event.id: delivery.attempt})):
         last = next(filter(is_handed_over, IDS))
     has_stopped.set()

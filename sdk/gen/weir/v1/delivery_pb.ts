@@ -1372,7 +1372,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
 
   /**
    * The client may hold deliveries that it cannot begin at once, and should release those that wait for half a second. False
-   * if the subscription has a maximum age or coalesces.
+   * if the subscription has a maximum age, a limit or coalescing.
    *
    * @generated from field: bool may_prefetch = 3;
    */

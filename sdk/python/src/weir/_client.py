@@ -109,7 +109,7 @@ class Client(BaseClient):
         also limits the deliveries that are held, so each handler waits for Weir between two events.
 
         `prefetch` fetches ahead at any `concurrency`. It is on by default unless `concurrency` is set, and does nothing
-        if the subscription has a maximum age or coalesces. If you set it to True, consecutive events of an ordered key
+        with a maximum age, a limit or coalescing. If you set it to True, consecutive events of an ordered key
         also come together, and run one after another. A crash can then repeat several of them.
 
         A lease is extended while its handler runs. After `max_lease` seconds, the handler is abandoned: that is

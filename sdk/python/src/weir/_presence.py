@@ -15,6 +15,8 @@ from .gen.weir.v1.delivery_pb import ReportConsumerRequest
 # In seconds. Weir lists a consumer for a minute after each call.
 HEARTBEAT = 15
 REPORT_TIMEOUT_MS = 1000
+# A report that names a wait is worth repeating, because it may have met a dead connection from the pool.
+MAX_TRIES = 3
 MAX_NAME_LENGTH = 100
 
 
@@ -44,5 +46,7 @@ class Presence:
         )
         request.abandoned_wait_id = abandoned_wait_id
         # Errors are ignored. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
-        with suppress(WeirError), decoded_errors():
-            await self.calls.service.report_consumer(request, headers=self.headers, timeout_ms=REPORT_TIMEOUT_MS)
+        for _ in range(MAX_TRIES if abandoned_wait_id else 1):
+            with suppress(WeirError), decoded_errors():
+                await self.calls.service.report_consumer(request, headers=self.headers, timeout_ms=REPORT_TIMEOUT_MS)
+                return

@@ -24,6 +24,9 @@ OLDER_SERVER_WAIT = 2.0
 MIN_WAIT = 0.5
 # How long waits stay short after one was cut off. The cause may have been a crash rather than a proxy.
 SHORTENED_FOR = 3600
+# A consumer that was blocked for this long between the starts of two waits asks for no handover for a while.
+LONG_BLOCK = 2
+NO_HANDOVER_FOR = 3600
 TIMEOUT = 30
 # Stopping gives up on a pull that has taken this long.
 LAST_PULL = 10
@@ -46,6 +49,7 @@ class Puller:
         self.prefetches, self.is_waiting = prefetches, False
         # A wait keeps its id until Weir has answered it, or has been told that it was cut off.
         self.may_hand_over, self.wait_id = False, 0
+        self.seen_blocked, self.no_handover_until = 0.0, 0.0
         self.is_rate_limited = False
         self.failures, self.sent, self.not_before = 0, 0.0, 0.0
         self.short_wait, self.short_until = WAIT, 0.0
@@ -67,9 +71,17 @@ class Puller:
             wait = self.short_wait if self.sent < self.short_until else WAIT
             request.wait = Duration.from_seconds(wait if self.accepts_acks else min(wait, OLDER_SERVER_WAIT))
             self.is_waiting = request.wait_only = self.accepts_acks
-            if self.is_waiting and self.may_hand_over and self.prefetches:
+            if self.is_waiting and self.wants_handover():
                 self.wait_id = request.wait_id = secrets.randbits(63)
         self.call = self.calls.tasks.create_task(self.send(request, acks))
+
+    def wants_handover(self) -> bool:
+        """Deliveries that are handed to a blocked process wait for it, although other consumers may be idle."""
+        blocked = self.leases.watch.blocked()
+        if blocked - self.seen_blocked >= LONG_BLOCK:
+            self.no_handover_until = time.monotonic() + NO_HANDOVER_FOR
+        self.seen_blocked = blocked
+        return self.may_hand_over and self.prefetches and time.monotonic() >= self.no_handover_until
 
     def stop(self) -> None:
         """Cancels a wait, or a pull that seems to hang."""
