@@ -27,7 +27,7 @@ function lock(version: string, more: object = {}, packages: Readonly<Record<stri
   const manifest = { name: "clone", version, ...more };
   writeFileSync(
     join(clone, "package.json"),
-    JSON.stringify({ ...manifest, imports: { "#runtime/*": "./runtime/*" } }),
+    JSON.stringify({ ...manifest, imports: { "#runtime/*": "./lib/runtime/*" } }),
   );
   const lockfile = {
     ...manifest,
