@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient, Stage } from "../../sdk/index.ts";
+import { queryOnce } from "../faults/query.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { startWeir } from "../support/weir.ts";
 import { begin, createApplication, record } from "./application.ts";
@@ -28,6 +29,12 @@ it("stores each event once and in order when a worker is killed between publishi
     await expect.poll(idsInLog, PATIENT).toBe("abc");
     worker.kill();
     await worker.exited;
+    // The marks are sent with their COMMIT, so a session that has received them would finish without its worker.
+    await queryOnce(
+      shop.relayUrl,
+      `select pg_terminate_backend(pid, 30000) from pg_stat_activity
+      where datname = current_database() and usename = current_user and pid <> pg_backend_pid()`,
+    );
   }
   expect([await shop.count("outbox"), await shop.count("published")]).toEqual([3, 0]);
 
