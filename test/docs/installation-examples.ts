@@ -29,7 +29,9 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
     { has: "reindex", before: SETTINGS, prints: /^REINDEX$/m },
   ],
   "docs/operating/opensearch-move.md": [
-    { notRun: "It needs a cluster. test/event-store/opensearch/move.slow.test.ts runs the same commands." },
+    {
+      notRun: "It needs a cluster. test/event-store/opensearch/move.release.test.ts runs the same commands.",
+    },
   ],
   "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operating/runbook.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
