@@ -29,6 +29,10 @@ const NO_LIST =
   "WARNING: No list of erased events was given. Events that were erased after the backup come back whole, from the backup or " +
   "from the event log. They can be searched, and are delivered once the hold ends.";
 
+const CANCELLATIONS_UNDONE =
+  "Deliveries that were cancelled after the backup are no longer cancelled, and are sent once the hold ends. Cancel them " +
+  "again before that, when the outboxes have no resent entries pending. docs/reference/restores.md says how.";
+
 const LOG_RESTORED =
   "The event log is in this database, so events that were accepted after the backup are lost, unless an outbox or their " +
   "producer sends them again. Older tail cursors have expired.";
@@ -67,6 +71,7 @@ export async function holdRestored(
     `${describeHold(hold)} Ingest and storing go on. The API keys of the backup can only publish.`,
     ...(hasLog ? [LOG_RESTORED, await resendAfterRestore(db, hold, outboxes)] : []),
     describeList(hold, erased),
+    CANCELLATIONS_UNDONE,
     "These are as in the backup, even if they were revoked, deleted, changed or made private since:",
     (await listForReview(db)).map(describeReview).join("\n"),
     ...warnBeforeStarting((await findHold(db.pool)) ?? hold),

@@ -156,6 +156,7 @@ test("a restore resends from shortly before the backup, and names an outbox that
   };
   const { stdout } = await startCommand(["restore"], { cwd: tmpdir(), env }).ended;
   expect(stdout).toMatch(/outboxes\/gone: WARNING: It is unavailable.*\n.*outboxes\/shop: 2 pending again/);
+  expect(stdout).toMatch(/cancelled after the backup.*Cancel them again/);
   expect(stdout).toMatch(/Start no worker yet.*\n\nNext:/);
   expect(await idsOf("outbox")).toEqual(["5min", "0s"]);
 
