@@ -14,6 +14,7 @@ import { checkAuditLog } from "./audit-log.ts";
 import { reportChosenDatabase } from "./chosen-database.ts";
 import { checkDisk } from "./disk.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
+import { checkLostEvents } from "./lost-events.ts";
 import { isHealthy } from "./report.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkLogChoice, checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
@@ -45,6 +46,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     inTurn(() => run("Event store", ["database", "opensearch"], checkStore)),
     inTurn(() => run("Webhooks", ["database", "webhooks"], checkWebhooks)),
     inTurn(() => run("Outboxes", ["outbox"], diagnoseOutboxes)),
+    inTurn(() => run("Lost events", ["database", "outbox"], checkLostEvents)),
     inTurn(() => run("Event log", [], async () => diagnoseEventLog(await findUsedLog()))),
     inTurn(() =>
       run("API keys", ["database", "tenants", "admin"], (config) => checkApiKeys(config, sampleToken)),

@@ -41,7 +41,11 @@ export async function findPublishedRecords(
   return { confirmed, explanations };
 }
 
-function isOfEntry({ event }: LogRecord, { source, id, eventTime }: OutboxEntry): boolean {
+/** Whether a record holds the event of an entry. */
+export function isOfEntry(
+  { event }: Pick<LogRecord, "event">,
+  { source, id, eventTime }: OutboxEntry,
+): boolean {
   if (!event.ok) return false;
   const logged = event.value;
   return logged.event.source === source && logged.event.id === id && occurredAt(logged) === eventTime;

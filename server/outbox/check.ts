@@ -1,24 +1,34 @@
 import { formatOutboxName } from "#core/outbox/name.ts";
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { RelayState } from "#gen/weir/admin/v1/outbox_pb.ts";
+import { isReadOnly } from "#postgres/db/errors.ts";
 import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
+import { listLosses } from "#postgres/restores/losses.ts";
 
+import { type ServerContext } from "../context.ts";
 import { type Finding, levelOfCount, type Report, type Summary } from "../status/finding.ts";
+import { describeLoss, lookForLoss } from "./losses.ts";
 import { toOutboxMessage } from "./mappers.ts";
 import { type OutboxCheck, type Outboxes } from "./outboxes.ts";
 
 const LARGE_BACKLOG = 10_000n;
 
-/** Finds the outboxes that are not being relayed, or that have poisoned entries. */
-export async function checkOutboxes(outboxes: Outboxes): Promise<Report> {
+/** Finds the outboxes that are not being relayed, that have poisoned entries, or whose events Weir has lost. */
+export async function checkOutboxes(context: ServerContext): Promise<Report> {
+  const { outboxes } = context;
   const all = Array.from(outboxes.databases, async ([id, db]) => [id, await read(outboxes, db)] as const);
   const [findings, summaries]: [Finding[], Summary[]] = [[], []];
-  for (const [id, check] of await Promise.all(all)) {
+  const [checks, losses] = await Promise.all([Promise.all(all), findLosses(context)]);
+  for (const [id, check] of checks) {
     const { relayState, pending = 0n, poisoned = 0n, lastError } = toOutboxMessage(id, check);
     const about = {
       severity: "problem",
       resource: formatOutboxName(id),
       ...(lastError && { lastError }),
     } as const;
+    const lostSince = losses.get(id);
+    if (lostSince !== undefined)
+      findings.push({ ...about, code: "OUTBOX_EVENTS_LOST", ...describeLoss(id, lostSince) });
     const counts = `pending: ${pending.toLocaleString("en")}, poisoned: ${poisoned.toLocaleString("en")}`;
     if (relayState !== RelayState.RUNNING) {
       const detail =
@@ -35,9 +45,29 @@ export async function checkOutboxes(outboxes: Outboxes): Promise<Report> {
       const title = `Outbox ${id}: ${poisoned.toLocaleString("en")} poisoned ${poisoned === 1n ? "entry" : "entries"}`;
       const detail = `Entries ${counts}. To see why they were not published, run: weir outbox entries ${id}`;
       findings.push({ ...about, code: "OUTBOX_POISONED", title, detail, level: levelOfCount(poisoned) });
-    } else summaries.push({ part: about.resource, detail: `relay running, ${counts}` });
+    } else if (lostSince === undefined)
+      summaries.push({ part: about.resource, detail: `relay running, ${counts}` });
   }
   return { findings, summaries };
+}
+
+async function findLosses({
+  outboxes,
+  adminDatabase,
+  eventLog,
+  persist,
+}: ServerContext): Promise<ReadonlyMap<string, bigint>> {
+  if (outboxes.databases.size === 0) return new Map();
+  const available = [...outboxes.databases.values()].filter(
+    ({ id }) => !(outboxes.checks.get(id) instanceof OutboxError),
+  );
+  const look = (outbox: OutboxDatabase): Promise<void> =>
+    lookForLoss(adminDatabase, eventLog.admin, outbox).catch((error: unknown) => {
+      // These have their own findings, and the next check goes on from the same entry.
+      if (!(error instanceof OutboxError) && !isReadOnly(error)) throw error;
+    });
+  if (persist.topic === POSTGRES_TOPICS.events) await Promise.all(available.map(look));
+  return listLosses(adminDatabase);
 }
 
 /** Where reading would be slow, the periodic check's result is recent enough. */

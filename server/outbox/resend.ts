@@ -11,6 +11,7 @@ import {
   readPublishedSpan,
 } from "#postgres/outbox/resend.ts";
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
+import { clearLoss } from "#postgres/restores/losses.ts";
 import { noteResent } from "#postgres/restores/outboxes.ts";
 import { readLastRetention } from "#postgres/retention/sizes.ts";
 import { countTimeSensitive } from "#postgres/subscriptions/time-sensitive.ts";
@@ -65,7 +66,10 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
     const batch = await readPublishedBatch(outbox, rest);
     const last = batch.at(-1);
     if (last === undefined) {
-      if (!dryRun) await noteResent(db, outbox.id, since);
+      if (!dryRun) {
+        await noteResent(db, outbox.id, since);
+        await clearLoss(db, outbox.id, since, rest.until);
+      }
       return { ...counts, warnings, rest: undefined };
     }
     const listed = await findItems(

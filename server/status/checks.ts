@@ -72,7 +72,7 @@ export function listChecks(
     { name: "deliver role", needsWrites: true, run: (signal) => checkDeliverRole(queueDatabase, signal) },
     { name: "consumers", needsWrites: true, run: (signal) => checkConsumers(storing, signal) },
     { name: "dead letters", run: () => checkDeadLetters(context) },
-    { name: "outboxes", run: () => checkOutboxes(context.outboxes) },
+    { name: "outboxes", run: () => checkOutboxes(context) },
     { name: "sources", scope: "sources.read", run: (signal) => checkSources(database, signal) },
     { name: "key expiry", run: () => checkKeys(database, maxListed) },
     { name: "node", run: () => Promise.resolve(checkNode()) },

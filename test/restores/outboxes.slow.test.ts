@@ -50,7 +50,9 @@ beforeAll(async () => {
 afterAll(() => stack.disposeAsync());
 beforeEach(async () => {
   await shop.owner.query("truncate weir.outbox, weir.published, weir.relays");
-  await db.pool.query("delete from admin.restore; delete from admin.database_size");
+  await db.pool.query(
+    "delete from admin.restore; delete from admin.database_size; delete from admin.outbox_check",
+  );
 });
 
 const cli = async (...args: string[]) =>
@@ -58,6 +60,8 @@ const cli = async (...args: string[]) =>
 const resend = (since: string, flag = "--yes") => cli("outbox", "resend", "shop", "--since", since, flag);
 const restore = (erased: readonly ErasedItem[] = []) =>
   holdRestored(db, erased, { databases: [outbox], outboxRetentionMs: 7 * DAY_MS, eventRetention: undefined });
+let worker: Promise<unknown> | undefined;
+const startWorkerOnce = () => (worker ??= weir.startWorker());
 const rowsOf = async (table: string) =>
   (await shop.owner.query(`select * from weir.${table} order by seq`)).rows;
 const idsOf = async (table: string) => (await rowsOf(table)).map(({ id }) => id);
@@ -216,11 +220,76 @@ test("the journey of a lost event names the command that brings it back, even if
     expect(await where(name)).not.toMatch(/in ?flight/i);
   }
 
-  await weir.startWorker();
+  expect(await lostSince()).toBeDefined();
+  await startWorkerOnce();
   await expect
     .poll(async () => (await db.pool.query("select from events.event")).rowCount, SLOWLY)
     .toBeGreaterThan(0);
   await resend(/outbox resend shop --since (\S+Z)/.exec(await where(names[0]!))![1]!);
   for (const name of names) await expect.poll(() => where(name), SLOWLY).toMatch(/accepted[^]*stored/);
   expect(await where(names[0]!)).not.toContain("lost");
+  expect(await lostSince()).toBeUndefined();
+});
+
+/** The time from which `weir status` says to resend, if it reports a loss. */
+const lostSince = async () => /outbox resend shop --since (\S+Z)/.exec((await cli("status")).stdout)?.[1];
+const relayed = () => expect.poll(() => idsOf("outbox"), SLOWLY).toEqual([]);
+
+/** Records events, waits until they are in the log, and dates their entries back. */
+async function relay(ago: string, ...ids: string[]): Promise<void> {
+  for (const id of ids) await record(shop.app, { id, subject: "one-key" });
+  await relayed();
+  await shop.owner.query(
+    "update weir.published set published_at = now() - $1::interval where id = any ($2)",
+    [ago, ids],
+  );
+}
+
+const rewindCheck = () =>
+  db.pool.query(
+    "delete from admin.outbox_check; insert into admin.outbox_check values ('shop', now() - interval '1h')",
+  );
+
+test.each([
+  ["are beyond the end of the log", "kafka_offset + 1000"],
+  ["were used again", "kafka_offset + 2"],
+])("lost events whose offsets %s are a problem until they are resent", async (_, offset) => {
+  await startWorkerOnce();
+  await relay("30min", "kept");
+  await relay("20min", "a");
+  await relay("10min", "b");
+  await relay("5min", "newer", "newest");
+  await rewindCheck();
+  expect(await lostSince()).toBeUndefined();
+
+  await shop.owner.query(`update weir.published set kafka_offset = ${offset} where id in ('a', 'b')`);
+  await rewindCheck();
+  const since = await lostSince();
+  expect((await resend(since!, "--dry-run")).stdout).toContain("Would resend 4 entries");
+  const env = { WEIR_DATABASE_URL: weir.databaseUrl, WEIR_OUTBOXES: `shop=${shop.relayUrl}` };
+  expect((await startCommand(["doctor"], { cwd: tmpdir(), env }).ended).stdout).toContain(since);
+  await resend("now-15m");
+  expect(await lostSince()).toBe(since);
+  await resend(since!);
+  await relayed();
+  expect(await lostSince()).toBeUndefined();
+});
+
+test("a duplicate, an entry of another log and a record that retention has deleted are not lost", async () => {
+  await startWorkerOnce();
+  const twice = { id: "twice", time: new Date().toISOString() };
+  await record(shop.app, twice);
+  await record(shop.app, twice);
+  await relay("5min", "elsewhere");
+  await shop.owner.query(
+    "update weir.published set kafka_topic = 'other', kafka_offset = 1000 where id = 'elsewhere'",
+  );
+  await rewindCheck();
+  expect((await cli("status")).stdout).not.toMatch(/has lost|could not be checked/);
+
+  await db.pool.query(
+    "update event_log.partition as p set start_offset = end_offset from event_log.partition_range as r where r.id = p.id",
+  );
+  await rewindCheck();
+  expect((await cli("status")).stdout).not.toMatch(/has lost|could not be checked/);
 });

@@ -3,6 +3,7 @@ import { type EventIdentity } from "#core/event-name.ts";
 import { type RecordedEvent } from "#core/outbox/recorded-event.ts";
 import { ALL_BUCKETS, BUCKETS } from "#core/outbox/tables-sql.ts";
 
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { EVENT_COLUMNS, MAX_READ_BYTES, TIME_TEXT } from "./columns.ts";
 import { type OutboxDatabase } from "./database.ts";
@@ -91,6 +92,30 @@ export function listEntries(
   { after, limit }: { readonly after: bigint | undefined; readonly limit: number },
 ): Promise<OutboxEntry[]> {
   return db.transaction((tx) => queryEntries(db, tx, LIST[state], [after?.toString(), limit]));
+}
+
+const SAMPLE = `
+  with recursive sample (at, number, step) as (
+    select ($1::timestamptz[])[1], null::int8, 0
+    union all
+    select last.published_at, last.seq, step + 1 from sample,
+      lateral (select published_at from weir.published where published_at > at order by published_at limit 1) first,
+      lateral (
+        select published_at, seq from weir.published
+        where published_at >= first.published_at and published_at < first.published_at + interval '1 second'
+        order by published_at desc, seq desc limit 1) last
+    where step < $2
+  )
+  select * from ${select("PUBLISHED", "where seq = any (array(select number from sample))")} entries order by "stateTime"`;
+
+/** Returns the last entry of each second of publishing after a time, oldest first. It skips the others in the index. */
+export function samplePublished(db: OutboxDatabase, after: bigint, limit: number): Promise<OutboxEntry[]> {
+  return db.transaction(async (tx) => {
+    await tx.query({
+      text: "set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off",
+    });
+    return queryEntries(db, tx, SAMPLE, [encodeArray("timestamptz", [after]), limit]);
+  });
 }
 
 /** Returns the entries that hold an event, in any state, oldest first. An event can be recorded more than once. */

@@ -1,5 +1,5 @@
 import { int8, timestampMicros } from "../../db/encoding/columns.ts";
-import { boolean, integer, jsonb, pgSchema, sql } from "../../db/drizzle.ts";
+import { boolean, integer, jsonb, pgSchema, sql, text } from "../../db/drizzle.ts";
 
 /** One row per hold that `weir restore` has placed. At most one is not released. */
 export const restores = pgSchema("admin").table("restore", {
@@ -15,4 +15,12 @@ export const restores = pgSchema("admin").table("restore", {
   resendSince: timestampMicros("resend_since"),
   /** For the id of each outbox, whether those entries have been made pending again. */
   outboxes: jsonb().$type<Readonly<Record<string, boolean>>>().notNull().default({}),
+});
+
+/** How far each outbox has been compared with the event log. */
+export const outboxChecks = pgSchema("admin").table("outbox_check", {
+  outbox: text().primaryKey(),
+  checkedUntil: timestampMicros("checked_until").notNull(),
+  /** When an entry was published whose record the log has lost. */
+  lostAt: timestampMicros("lost_at"),
 });
