@@ -73,7 +73,7 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
         WEIR_OUTBOXES: `shop=${shop.relayUrl}`,
         WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
       };
-      const weir = stack.use(await startWeir({ workers: true, env: settings }));
+      const weir = stack.use(await startWeir({ serve: true, env: settings }));
       const token = await weir.token();
       Object.assign(env, { WEIR_URL: weir.baseUrl, WEIR_TOKEN: token, SHOP_KEY: token });
       await shop.owner.query(`
