@@ -3,7 +3,7 @@ import { parseArgs } from "node:util";
 
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { applyRetention, cancelDeleted, expirePullLeases } from "#postgres/deliveries/cleanup.ts";
-import { sweepQueues } from "#postgres/deliveries/leases.ts";
+import { sweepQueues } from "#postgres/deliveries/push/leases.ts";
 import { readOverview } from "#postgres/deliveries/statistics.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 

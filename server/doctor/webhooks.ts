@@ -2,7 +2,7 @@ import { misconfigurationsOf, MISSING_KEY_REMEDY } from "#core/deliveries/miscon
 import { createKeyring } from "#destinations/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
-import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 import { listSourceKeys } from "#postgres/sources/sources.ts";
 import { listUsedKeys } from "#postgres/subscriptions/missing-keys.ts";
 import { type Config } from "#runtime/config.ts";

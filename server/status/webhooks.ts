@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findUnattended, MAX_UNATTENDED } from "#postgres/deliveries/unattended.ts";
-import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { findUnattended, MAX_UNATTENDED } from "#postgres/deliveries/push/unattended.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 
 import { type Finding } from "./finding.ts";
 import { formatWait, STOPPED_AFTER_MS } from "./problem.ts";

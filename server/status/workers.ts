@@ -2,7 +2,7 @@ import { misconfigurationsOf } from "#core/deliveries/misconfiguration.ts";
 import { listFaults } from "#postgres/consumers/worker-faults.ts";
 import { isMaintainMissing } from "#postgres/db/maintainers.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 
 import { type Finding } from "./finding.ts";
 

@@ -7,7 +7,7 @@ import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { applyRetention } from "#postgres/deliveries/cleanup.ts";
-import { claimQueues, reloadQueues } from "#postgres/deliveries/leases.ts";
+import { claimQueues, reloadQueues } from "#postgres/deliveries/push/leases.ts";
 import { cancelErasure } from "#postgres/erasures/erasures.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";

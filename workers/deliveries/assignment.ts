@@ -1,4 +1,4 @@
-import { type Sweep } from "#postgres/deliveries/leases.ts";
+import { type Sweep } from "#postgres/deliveries/push/leases.ts";
 
 /**
  * Decides which webhooks this worker sends. The live workers divide them by key. The webhook of a worker that lacks its

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { type DueBatch } from "#postgres/deliveries/due.ts";
 import { type DueDelivery } from "#postgres/deliveries/gate.ts";
-import { type DispatchState } from "#postgres/deliveries/leases.ts";
+import { type DispatchState } from "#postgres/deliveries/push/leases.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { endWithoutAttempt } from "#postgres/deliveries/transitions.ts";
 import { silentLogger } from "#runtime/log.ts";

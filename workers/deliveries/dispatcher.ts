@@ -1,9 +1,13 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { SecretKeyError } from "#destinations/keyring.ts";
-import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
+import { type DispatchReport } from "#postgres/deliveries/push/dispatch.ts";
 import { type DueBatch, type DueRequest } from "#postgres/deliveries/due.ts";
 import { type DueDelivery } from "#postgres/deliveries/gate.ts";
-import { type DispatchState, type ConfirmedLease, type QueueLease } from "#postgres/deliveries/leases.ts";
+import {
+  type DispatchState,
+  type ConfirmedLease,
+  type QueueLease,
+} from "#postgres/deliveries/push/leases.ts";
 import { type QueuePosition } from "#postgres/deliveries/position.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/updates.ts";
 import { type Logger } from "#runtime/log.ts";

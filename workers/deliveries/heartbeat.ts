@@ -1,5 +1,5 @@
 import { type Database } from "#postgres/db/pool.ts";
-import { type Announcement, announceWorker, renewQueues } from "#postgres/deliveries/leases.ts";
+import { type Announcement, announceWorker, renewQueues } from "#postgres/deliveries/push/leases.ts";
 import { announceSubscriptionChange } from "#postgres/subscriptions/wakeups.ts";
 import { currentBeat } from "#runtime/heartbeat.ts";
 

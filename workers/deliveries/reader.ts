@@ -1,7 +1,12 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { type DueBatch, type EventSource, readDue } from "#postgres/deliveries/due.ts";
-import { type Claimant, type ClaimedQueue, claimQueues, reloadQueues } from "#postgres/deliveries/leases.ts";
-import { isProbe, readProbe } from "#postgres/deliveries/probe.ts";
+import {
+  type Claimant,
+  type ClaimedQueue,
+  claimQueues,
+  reloadQueues,
+} from "#postgres/deliveries/push/leases.ts";
+import { isProbe, readProbe } from "#postgres/deliveries/push/probe.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type PeriodicTask } from "#runtime/periodic.ts";
 

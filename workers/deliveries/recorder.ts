@@ -1,7 +1,11 @@
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { type DispatchReport, recordDispatches, type RecordOptions } from "#postgres/deliveries/dispatch.ts";
+import {
+  type DispatchReport,
+  recordDispatches,
+  type RecordOptions,
+} from "#postgres/deliveries/push/dispatch.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type PeriodicTask } from "#runtime/periodic.ts";
 

@@ -5,7 +5,7 @@ import { describeClock } from "#core/deliveries/misconfiguration.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { type LocalScheduler, type OnCommit } from "#postgres/deliveries/fan-out.ts";
-import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/leases.ts";
+import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/push/leases.ts";
 import { announceSubscriptionChange, wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { untilNextBeat } from "#runtime/heartbeat.ts";
 import { type Logger } from "#runtime/log.ts";

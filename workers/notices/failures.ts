@@ -1,7 +1,7 @@
 import { REPORT_INTERVAL_MS } from "#core/deliveries/failure-summary.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { type RecordedDispatch } from "#postgres/deliveries/dispatch.ts";
+import { type RecordedDispatch } from "#postgres/deliveries/push/dispatch.ts";
 import { addSubscriptionEvent } from "#postgres/subscriptions/notices.ts";
 import { type LockedQueue, lockQueue, withQueue } from "#postgres/subscriptions/queue.ts";
 import {

@@ -9,7 +9,7 @@ import { type QueueLock, withQueue } from "../subscriptions/queue.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { type EventSource } from "./due.ts";
 import { markUserEvents } from "./failures.ts";
-import { HAS_MAX_AGE, QUEUE_FRONTS } from "./leases.ts";
+import { HAS_MAX_AGE, QUEUE_FRONTS } from "./push/leases.ts";
 import { applyUpdates, endWithoutAttempt, QUEUED_DELIVERY } from "./transitions.ts";
 import { type QueuedDelivery } from "./updates.ts";
 

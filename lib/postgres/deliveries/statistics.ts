@@ -8,7 +8,7 @@ import { BACKLOG_SINCE, selectBacklog } from "../subscriptions/backlog.ts";
 import { RECENT_FAILURES_SINCE } from "../subscriptions/condition.ts";
 import { countLate } from "../subscriptions/lateness.ts";
 import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
-import { WORKERS } from "./workers.ts";
+import { WORKERS } from "./push/workers.ts";
 import { firstDueOf } from "../schema/delivery-lookups.ts";
 
 /** Totals over the operator's own subscriptions in one state. */

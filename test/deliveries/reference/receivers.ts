@@ -6,10 +6,10 @@ import { type Endpoint, type Sent } from "#destinations/driver.ts";
 import { type Destinations } from "#destinations/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
+import { recordDispatches } from "#postgres/deliveries/push/dispatch.ts";
 import { type EventSource, readDue } from "#postgres/deliveries/due.ts";
 import { type LocalReceivers } from "#postgres/deliveries/fan-out.ts";
-import { claimQueues, reloadQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
+import { claimQueues, reloadQueues, sweepQueues } from "#postgres/deliveries/push/leases.ts";
 import {
   extend,
   fail,

@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from "vitest";
 
-import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 import { listSubscriptions } from "#postgres/subscriptions/read.ts";
 
 import { useDatabase } from "../fixture.ts";

@@ -3,11 +3,11 @@ import { ownerOf } from "#core/subscriptions/name.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 
-import { type Tx } from "../db/tx.ts";
-import { spendBudgets } from "../tenants/budget.ts";
-import { mayRepeat } from "./attempt-history.ts";
-import { MAX_TEXT_BYTES } from "./transitions.ts";
-import { type DeliveryUpdate, type QueueUpdates } from "./updates.ts";
+import { type Tx } from "../../db/tx.ts";
+import { spendBudgets } from "../../tenants/budget.ts";
+import { mayRepeat } from "../attempt-history.ts";
+import { MAX_TEXT_BYTES } from "../transitions.ts";
+import { type DeliveryUpdate, type QueueUpdates } from "../updates.ts";
 
 // Charges a tenant's write budget for the attempts that the tenant causes: repeated failures, and recoveries. The operator
 // decides how many events there are, so a delivery's first attempt and its final success are free. A recovery has already

@@ -1,8 +1,8 @@
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 
-import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
-import { MISSING_KEYS } from "../subscriptions/missing-keys.ts";
+import { type Database } from "../../db/pool.ts";
+import { read } from "../../db/read.ts";
+import { MISSING_KEYS } from "../../subscriptions/missing-keys.ts";
 
 /** SQL: the rows of {@link listDeliveryWorkers}. */
 export const WORKERS: string = `

@@ -1,7 +1,7 @@
-import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
+import { type Database } from "../../db/pool.ts";
+import { read } from "../../db/read.ts";
 import { IS_SENDABLE, QUEUE_FRONTS } from "./leases.ts";
-import { IS_BLOCKED } from "./ordering.ts";
+import { IS_BLOCKED } from "../ordering.ts";
 
 /** One of the operator's webhooks that has overdue deliveries, and that no worker holds. */
 export interface UnattendedQueue {

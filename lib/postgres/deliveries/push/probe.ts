@@ -1,9 +1,9 @@
-import { encodeArray } from "../db/encoding/binary-format.ts";
-import { microsSql } from "../db/encoding/columns.ts";
-import { type Tx } from "../db/tx.ts";
-import { type DueBatch, type DueRequest, type EventSource, readDue } from "./due.ts";
-import { IS_BLOCKED } from "./ordering.ts";
-import { FRONT } from "./position.ts";
+import { encodeArray } from "../../db/encoding/binary-format.ts";
+import { microsSql } from "../../db/encoding/columns.ts";
+import { type Tx } from "../../db/tx.ts";
+import { type DueBatch, type DueRequest, type EventSource, readDue } from "../due.ts";
+import { IS_BLOCKED } from "../ordering.ts";
+import { FRONT } from "../position.ts";
 
 /** Asks for the next probe of a circuit that is not closed. */
 export interface ProbeRequest extends DueRequest {

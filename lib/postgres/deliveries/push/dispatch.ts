@@ -4,13 +4,13 @@ import { expireLateRetry } from "#core/deliveries/eligibility.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 
-import { type Tx } from "../db/tx.ts";
+import { type Tx } from "../../db/tx.ts";
 import { IS_LEASED, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
-import { parkBlocked } from "./ordering.ts";
+import { parkBlocked } from "../ordering.ts";
 import { paceRetries } from "./pacing.ts";
-import { type QueuePosition } from "./position.ts";
-import { applyToQueues } from "./transitions.ts";
-import { type DeliveryUpdate } from "./updates.ts";
+import { type QueuePosition } from "../position.ts";
+import { applyToQueues } from "../transitions.ts";
+import { type DeliveryUpdate } from "../updates.ts";
 
 /** What a webhook's responses have shown. */
 export interface HealthReport {

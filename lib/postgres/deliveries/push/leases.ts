@@ -2,19 +2,19 @@ import { type Circuit } from "#core/deliveries/circuit.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 import { type PushDestination, type PushSubscription } from "#core/subscriptions/subscription.ts";
 
-import { microsSql } from "../db/encoding/columns.ts";
-import { eq } from "../db/drizzle.ts";
-import { type Lease } from "../db/lease.ts";
-import { orm } from "../db/orm.ts";
-import { type Database } from "../db/pool.ts";
-import { selectList } from "../db/select-list.ts";
-import { IS_HELD } from "../restores/hold.ts";
-import { deliveryWorkers, subscriptions } from "../schema/tables/deliveries.ts";
-import { IS_PUSH, toDestination } from "../schema/destination.ts";
-import { UNANNOUNCED } from "../subscriptions/failures.ts";
-import { KEY_ID } from "../subscriptions/missing-keys.ts";
+import { microsSql } from "../../db/encoding/columns.ts";
+import { eq } from "../../db/drizzle.ts";
+import { type Lease } from "../../db/lease.ts";
+import { orm } from "../../db/orm.ts";
+import { type Database } from "../../db/pool.ts";
+import { selectList } from "../../db/select-list.ts";
+import { IS_HELD } from "../../restores/hold.ts";
+import { deliveryWorkers, subscriptions } from "../../schema/tables/deliveries.ts";
+import { IS_PUSH, toDestination } from "../../schema/destination.ts";
+import { UNANNOUNCED } from "../../subscriptions/failures.ts";
+import { KEY_ID } from "../../subscriptions/missing-keys.ts";
 import { unattempted } from "./probe.ts";
-import { type QueuePosition } from "./position.ts";
+import { type QueuePosition } from "../position.ts";
 
 // A worker leases a whole push subscription, so its in-flight count, rate and circuit are local to that worker. These
 // are the leases of db/lease.ts, as prepared statements, because a quiet webhook needs one for every delivery.
