@@ -16,7 +16,13 @@ import {
   type TestSubscription,
 } from "../deliveries/fixture.ts";
 import { blocksOf } from "../docs/markdown.ts";
-import { type Application, begin, createApplication, record } from "../outbox/application.ts";
+import {
+  type Application,
+  begin,
+  createApplication,
+  markAsPublished,
+  record,
+} from "../outbox/application.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { type Run, runWithEnv } from "./command.ts";
@@ -269,6 +275,25 @@ test("an effect that may be held up on its way is unknown", async () => {
   await admin.outboxes.discardOutboxEntries({ parent: "outboxes/billing", allPoisoned: true, dryRun: false });
   await cli("dead-letters", "resolve", "--all", "--note", "test", "--yes");
   expect(await verify(orders)).toMatchObject({ code: 1 });
+});
+
+test("while a restore has lost events, no effect counts as missing and no run passes", async () => {
+  const [billed, complete] = [await delivered("a"), await delivered("b")];
+  await complete.publish(effect(complete, "b"));
+  // An entry that counts as published but is not in the log, which is what a restore leaves behind.
+  using tx = await begin(billing.owner);
+  const causedBy = await client.get((await billed.delivery("a")).event);
+  await recordEvent(tx, { type: effectType(billed), source: "/billing", causedBy });
+  await markAsPublished(tx, { topic: fixture.weir.topic, partition: 0, offset: 1_000_000 });
+  await tx.query("commit");
+
+  const warnings = listing(/has lost events.*outbox resend billing/);
+  const result = await verify(billed);
+  expect(result).toMatchObject({ code: 4, listed: listing(/^a unknown: .*lost/), warnings });
+  expect(await verify(complete)).toMatchObject({ code: 4, verified: 1, warnings });
+
+  await cli(.../outbox resend .*/.exec(result.warnings[0])![0].split(" "), "--yes");
+  await expect.poll(() => verify(billed)).toMatchObject({ code: 0, verified: 1 });
 });
 
 test("does not pass if retention has removed a delivery of the period, even that of a much older event", async () => {

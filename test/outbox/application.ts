@@ -5,6 +5,7 @@ import pg from "pg";
 import { expect, inject } from "vitest";
 
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+import { EVENT_COLUMNS } from "#postgres/outbox/columns.ts";
 
 /** An application's database with an outbox. None of its roles is a superuser. */
 export interface Application extends AsyncDisposable {
@@ -147,4 +148,18 @@ export async function untilRetryingLock({ superuser }: Application): Promise<voi
   const pausing =
     "select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'";
   await expect.poll(async () => (await superuser.query(pausing)).rowCount).toBeGreaterThan(0);
+}
+
+/** Marks every pending entry as published at this position, without sending it to the log. */
+export async function markAsPublished(
+  owner: pg.Pool | pg.ClientBase,
+  { topic, partition, offset }: { topic: string; partition: number; offset: number },
+  ago = "0s",
+): Promise<void> {
+  await owner.query(
+    `with moved as (delete from weir.outbox returning *)
+    insert into weir.published (seq, ${EVENT_COLUMNS}, failures, published_at, kafka_topic, kafka_partition, kafka_offset)
+    select seq, ${EVENT_COLUMNS}, 0, now() - $1::interval, $2, $3, $4 from moved`,
+    [ago, topic, partition, offset],
+  );
 }

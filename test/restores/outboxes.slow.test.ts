@@ -7,7 +7,6 @@ import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { ResendOutboxEntriesRequestSchema } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { EVENT_COLUMNS } from "#postgres/outbox/columns.ts";
 import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { reportRelay } from "#postgres/outbox/status.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
@@ -17,7 +16,13 @@ import { toResendToken } from "../../server/outbox/resend-request.ts";
 import { resendEntries } from "../../server/outbox/resend.ts";
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
 import { runInProcess, startCommand } from "../cli/command.ts";
-import { type Application, begin, createApplication, record } from "../outbox/application.ts";
+import {
+  type Application,
+  begin,
+  createApplication,
+  markAsPublished,
+  record,
+} from "../outbox/application.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { silentLogger } from "../support/logger.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
@@ -66,17 +71,8 @@ const rowsOf = async (table: string) =>
   (await shop.owner.query(`select * from weir.${table} order by seq`)).rows;
 const idsOf = async (table: string) => (await rowsOf(table)).map(({ id }) => id);
 
-async function markPublished(
-  ago = "0s",
-  { partition, offset } = { partition: 0, offset: 1_000 },
-): Promise<void> {
-  await shop.owner.query(
-    `with moved as (delete from weir.outbox returning *)
-    insert into weir.published (seq, ${EVENT_COLUMNS}, failures, published_at, kafka_topic, kafka_partition, kafka_offset)
-    select seq, ${EVENT_COLUMNS}, 0, now() - $1::interval, $2, $3, $4 from moved`,
-    [ago, weir.topic, partition, offset],
-  );
-}
+const markPublished = (ago = "0s", position = { partition: 0, offset: 1_000 }) =>
+  markAsPublished(shop.owner, { topic: weir.topic, ...position }, ago);
 
 test("a resend plans first, and then makes the entries pending as they were recorded", async () => {
   await cli("subscriptions", "create", "strict", "--pull", "--ordered", "--max-age", "1h");

@@ -11,6 +11,20 @@ const STORING_BEHIND_MS = 10_000;
 /** How far the clock of the server that received an event may be behind the database's. */
 const CLOCK_SKEW_MS = 60_000;
 
+/** The findings of the status which say that accepted events may be gone. */
+const LOSS_CODES = new Set(["OUTBOX_EVENTS_LOST", "EVENTS_MAY_BE_LOST", "TOPIC_DELETED", "TOPIC_REPLACED"]);
+/** If one of these checks has failed, the status would not show such a finding. */
+const LOSS_CHECKS = new Set(["checks/outboxes", "checks/storing"]);
+
+/** Describes each reason to think that Weir has lost events, with its remedy. Call it before {@link findUnstored}. */
+export async function findLosses(client: WeirClient): Promise<string[]> {
+  const admin = await client.admin();
+  const { findings } = await admin.status.getStatus({});
+  return findings
+    .filter(({ code, resource }) => LOSS_CODES.has(code) || LOSS_CHECKS.has(resource))
+    .map(({ title, detail }) => `${title}. ${detail}`);
+}
+
 /**
  * Says where an event that was produced between two times could be waiting instead of being stored. Call it before searching.
  * It looks in the order in which events travel, so that one that moves on meanwhile is seen in the next place.

@@ -14,7 +14,7 @@ import { openOutput } from "../../output/output.ts";
 import { formatCount, plural, showProgress } from "../../output/progress.ts";
 import { filterOption, type Selection } from "../recover.ts";
 import { addTenantOption, subscriptionName, type TenantOption } from "../subcommand.ts";
-import { type ErasedEffect, findErased, findUnstored } from "./doubts.ts";
+import { type ErasedEffect, findErased, findLosses, findUnstored } from "./doubts.ts";
 import { type Evidence, type Expectation, gatherEvidence, toMicros } from "./evidence.ts";
 import { type Circumstances, judge, type Verdict } from "./judge.ts";
 
@@ -66,7 +66,8 @@ async function verify(options: Options, subscription: string): Promise<number> {
   const parent = subscriptionName(subscription, options);
   await checkRequest(client, options);
   const period = await choosePeriod(client, parent, options);
-  const circumstances = await readCircumstances(client, period, options);
+  const losses = await findLosses(client);
+  const circumstances = await readCircumstances(client, period, options, losses);
   const output = openOutput();
   const counts: Counts = { verified: 0, missing: 0, unknown: 0, undelivered: 0, skipped: 0 };
   using progress = showProgress(process.stderr, () => `${formatCount(counts.verified)} verified`);
@@ -85,7 +86,7 @@ async function verify(options: Options, subscription: string): Promise<number> {
   } while (pageToken !== "");
 
   const total = counts.verified + counts.missing + counts.unknown + counts.undelivered;
-  const warnings = warningsAbout(period, keptSince, total);
+  const warnings = [...warningsAbout(period, keptSince, total), ...losses];
   const [since, until] = [formatTimestamp(period.since), formatTimestamp(period.until)];
   const others = Object.entries(counts).filter(([outcome, count]) => outcome !== "verified" && count > 0);
   const text = toText([
@@ -133,6 +134,7 @@ async function readCircumstances(
   client: WeirClient,
   period: Period,
   { expect, filter = "" }: Expectation,
+  losses: readonly string[],
 ): Promise<Circumstances> {
   const since = formatTimestamp(period.since);
   const settledMs = Math.max(toDate(period.until).getTime(), Date.now() - SETTLE_MS);
@@ -143,6 +145,7 @@ async function readCircumstances(
     filter,
     settledMs,
     async findDoubt({ createTime }) {
+      if (losses.length > 0) return "Weir may have lost its effect.";
       if (unstored !== undefined) return unstored;
       const effect = await (erased ??= findErased(client, since, expect));
       if (effect === undefined || effect.existedMs < timestampMs(createTime!)) return undefined;
