@@ -76,6 +76,7 @@ const markPublished = (ago = "0s", position = { partition: 0, offset: 1_000 }) =
 
 test("a resend plans first, and then makes the entries pending as they were recorded", async () => {
   await cli("subscriptions", "create", "strict", "--pull", "--ordered", "--max-age", "1h");
+  await cli("subscriptions", "create", "alerts", "--pull", "--ordered");
   await record(shop.app, { id: "early" });
   await markPublished("2h");
   await record(shop.app, { id: "lost", subject: "s", extensions: { region: "eu" } });
