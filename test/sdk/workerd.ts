@@ -29,6 +29,8 @@ export async function startWorker(
       ssr: "worker.js",
       rolldownOptions: {
         external: ["cloudflare:workers"],
+        // As in Cloudflare's own plugin for Vite. Otherwise the entry point also exports shared values, which workerd rejects.
+        preserveEntrySignatures: "strict",
         output: { codeSplitting: true, chunkFileNames: "[name]-[hash].js" },
       },
     },
