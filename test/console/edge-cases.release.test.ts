@@ -32,8 +32,8 @@ it("lists events of the years 0001 and 9999, with their histogram", async () => 
   await transaction(db, await createEventStore(db).write([{ events, logSince: "-infinity" }]));
   const page = await suite.open("events?from=all");
   await page.locator(".u-over").waitFor();
-  // The browser is in Berlin.
-  for (const time of ["0001-01-01 00:53:00", "10000-01-01 00:59:59"])
+  // The browser is in Berlin, whose local mean time was 53 minutes and 28 seconds ahead of UTC.
+  for (const time of ["0001-01-01 00:53:28", "10000-01-01 00:59:59"])
     await page.getByText(time).first().waitFor();
   expect(await page.getByRole("alert").count()).toBe(0);
   await screenshot(page, "events-extreme-times");
