@@ -206,6 +206,24 @@ test("one effect does not vouch for two events with the same id", async () => {
   });
 });
 
+test("with --exactly-one, an order that was billed twice does not pass", async () => {
+  const orders = await delivered("once", "twice", "mixed", "unclear", {
+    id: "unclear",
+    source: "/elsewhere",
+  });
+  await orders.publish(
+    ...["once", "twice", "twice", "mixed", "unclear"].map((id) => effect(orders, id)),
+    ...["mixed", "unclear"].map((id) => effect(orders, id, {})),
+  );
+  expect(await verify(orders)).toMatchObject({ code: 0, verified: 4 });
+  expect(await verify(orders, "--exactly-one")).toMatchObject({
+    code: 1,
+    verified: 1,
+    duplicated: 2,
+    listed: listing(/^mixed duplicated/, /^twice duplicated: It led to 2 /, /^unclear unknown/),
+  });
+});
+
 test("failed, cancelled, unfinished and just finished deliveries do not pass", async () => {
   const orders = await fixture.pull();
   await orders.publish("a");

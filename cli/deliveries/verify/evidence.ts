@@ -25,8 +25,8 @@ export interface Evidence {
   isSelected: boolean;
   /** How many stored events have its event's id, and how many of those also have its source. */
   readonly namesakes: { id: number; sourceAndId: number };
-  /** How an expected event names it as its cause, if one does. */
-  namedBy?: keyof Evidence["namesakes"];
+  /** How many expected events name its event as their cause by the id alone, and how many by the source and id. */
+  readonly effects: { id: number; sourceAndId: number };
 }
 
 /** Leaves room for the user's filter within the limits of 64 conditions and 4 KiB, if the ids are UUIDs. */
@@ -40,7 +40,14 @@ export async function gatherEvidence(
 ): Promise<readonly Evidence[]> {
   const all = deliveries.map((delivery): Evidence => {
     const [source = "", id = ""] = delivery.event.slice("events/".length).split(":").map(decodeURIComponent);
-    return { delivery, source, id, isSelected: filter === undefined, namesakes: { id: 0, sourceAndId: 0 } };
+    return {
+      delivery,
+      source,
+      id,
+      isSelected: filter === undefined,
+      namesakes: { id: 0, sourceAndId: 0 },
+      effects: { id: 0, sourceAndId: 0 },
+    };
   });
   const byId = Map.groupBy(all, ({ id }) => id);
 
@@ -68,8 +75,8 @@ export async function gatherEvidence(
     }),
     search("ext.causationid", expect, (evidence, effect) => {
       const source = attribute(effect, "weircausationsource");
-      if (source === evidence.source) evidence.namedBy = "sourceAndId";
-      else if (source === undefined) evidence.namedBy ??= "id";
+      if (source === evidence.source) evidence.effects.sourceAndId++;
+      else if (source === undefined) evidence.effects.id++;
     }),
   ]);
   return all;

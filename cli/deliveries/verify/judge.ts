@@ -8,11 +8,13 @@ import { type Evidence } from "./evidence.ts";
 /** What became of a delivery. Those with a reason are listed. */
 export type Verdict =
   | { readonly outcome: "verified" | "skipped" }
-  | { readonly outcome: "missing" | "unknown" | "undelivered"; readonly reason: string };
+  | { readonly outcome: "missing" | "duplicated" | "unknown" | "undelivered"; readonly reason: string };
 
 /** What applies to all deliveries of a run. */
 export interface Circumstances {
   readonly filter: string;
+  /** Whether a second effect is a mistake. */
+  readonly exactlyOne: boolean;
   /** The effect of a delivery that ended after this time may still be on its way. */
   readonly settledMs: number;
   /** Says why an effect that was not found may exist all the same, if there is such a reason. */
@@ -21,18 +23,22 @@ export interface Circumstances {
 
 /** A delivery is verified only if a stored effect names its event, and can mean no other. */
 export async function judge(
-  { delivery, event, isSelected, namesakes, namedBy }: Evidence,
-  { filter, settledMs, findDoubt }: Circumstances,
+  { delivery, event, isSelected, namesakes, effects }: Evidence,
+  { filter, exactlyOne, settledMs, findDoubt }: Circumstances,
 ): Promise<Verdict> {
   const mayBeSelected = isSelected || event === undefined || mayHaveMatched(event, filter);
   if (!mayBeSelected || delivery.state === DeliveryState.COALESCED) return { outcome: "skipped" };
   if (delivery.state !== DeliveryState.DELIVERED)
     return { outcome: "undelivered", reason: `Its state is ${nameOf(DeliveryState, delivery.state)}.` };
   if (event === undefined) return unknown("Its event has expired.");
-  if (namedBy !== undefined) {
-    if (namesakes[namedBy] === 1) return { outcome: "verified" };
+  const possible = effects.id + effects.sourceAndId;
+  const certain =
+    (namesakes.id === 1 ? effects.id : 0) + (namesakes.sourceAndId === 1 ? effects.sourceAndId : 0);
+  if (exactlyOne && certain > 1)
+    return { outcome: "duplicated", reason: `It led to ${certain} expected events.` };
+  if (certain > 0 && (!exactlyOne || possible === 1)) return { outcome: "verified" };
+  if (possible > 0)
     return unknown("Several events have this id, and the effect does not say which one caused it.");
-  }
   if (event.eraseTime !== undefined)
     return unknown("Its event was erased, perhaps together with its effect.");
   if (timestampMs(delivery.endTime!) > settledMs) return unknown("It was delivered too recently to tell.");

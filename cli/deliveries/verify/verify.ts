@@ -19,6 +19,7 @@ import { type Evidence, type Expectation, gatherEvidence, toMicros } from "./evi
 import { type Circumstances, judge, type Verdict } from "./judge.ts";
 
 interface Options extends ConnectionOptions, TenantOption, Selection, Expectation {
+  readonly exactlyOne?: true;
   readonly json?: true;
 }
 
@@ -39,6 +40,7 @@ export function defineVerify(group: WeirCommand): void {
     .argument("<subscription>", "the subscription's id")
     .addOption(filterOption("the event that each delivery should cause", "--expect").makeOptionMandatory())
     .addOption(filterOption("only events that match this filter should have an effect"))
+    .option("--exactly-one", "also list the events that caused more than one expected event")
     .option(
       "--since <time>",
       "only deliveries created since then, such as now-2d or an RFC 3339 time (default: a day before --until)",
@@ -53,7 +55,7 @@ export function defineVerify(group: WeirCommand): void {
     .connectionOptions("the scopes subscriptions.read, events.read and admin.read")
     .exitCodes({
       0: "every delivery led to an expected event",
-      1: "some delivered events led to none",
+      1: "some delivered events led to none, or with --exactly-one to several",
       2: "invalid arguments or filter",
       3: "a call failed",
       4: "no effect is known to be missing, but not everything could be checked, or there was nothing to check",
@@ -69,7 +71,7 @@ async function verify(options: Options, subscription: string): Promise<number> {
   const losses = await findLosses(client);
   const circumstances = await readCircumstances(client, period, options, losses);
   const output = openOutput();
-  const counts: Counts = { verified: 0, missing: 0, unknown: 0, undelivered: 0, skipped: 0 };
+  const counts: Counts = { verified: 0, missing: 0, duplicated: 0, unknown: 0, undelivered: 0, skipped: 0 };
   using progress = showProgress(process.stderr, () => `${formatCount(counts.verified)} verified`);
   let pageToken = "";
   let keptSince: Timestamp | undefined;
@@ -85,12 +87,12 @@ async function verify(options: Options, subscription: string): Promise<number> {
     [pageToken, keptSince] = [page.nextPageToken, page.keptSince];
   } while (pageToken !== "");
 
-  const total = counts.verified + counts.missing + counts.unknown + counts.undelivered;
+  const total = counts.verified + counts.missing + counts.duplicated + counts.unknown + counts.undelivered;
   const warnings = [...warningsAbout(period, keptSince, total), ...losses];
   const [since, until] = [formatTimestamp(period.since), formatTimestamp(period.until)];
   const others = Object.entries(counts).filter(([outcome, count]) => outcome !== "verified" && count > 0);
   const text = toText([
-    `${formatCount(counts.verified)} of ${plural(total, "delivery", "deliveries")} from ${since} to ${until} led to ${options.expect}.`,
+    `${formatCount(counts.verified)} of ${plural(total, "delivery", "deliveries")} from ${since} to ${until} led to ${options.exactlyOne ? "exactly one " : ""}${options.expect}.`,
     ...others.map(([outcome, count]) => `  ${formatCount(count)} ${outcome}`),
     ...warnings,
   ]);
@@ -98,7 +100,7 @@ async function verify(options: Options, subscription: string): Promise<number> {
   await output.write(options.json ? jsonLine({ summary: { since, until, ...counts, warnings } }) : text);
   if (counts.verified === 0)
     for (const filter of filtersOf(options)) await warnOfUnknownTypes(options, filter);
-  if (counts.missing > 0) return 1;
+  if (counts.missing + counts.duplicated > 0) return 1;
   return counts.verified === total && warnings.length === 0 ? 0 : 4;
 }
 
@@ -133,7 +135,7 @@ async function choosePeriod(client: WeirClient, name: string, options: Options):
 async function readCircumstances(
   client: WeirClient,
   period: Period,
-  { expect, filter = "" }: Expectation,
+  { expect, filter = "", exactlyOne }: Options,
   losses: readonly string[],
 ): Promise<Circumstances> {
   const since = formatTimestamp(period.since);
@@ -143,6 +145,7 @@ async function readCircumstances(
   let erased: Promise<ErasedEffect | undefined> | undefined;
   return {
     filter,
+    exactlyOne: exactlyOne === true,
     settledMs,
     async findDoubt({ createTime }) {
       if (losses.length > 0) return "Weir may have lost its effect.";
