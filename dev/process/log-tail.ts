@@ -3,7 +3,7 @@ import { closeSync, fstatSync, openSync, readFileSync, readSync } from "node:fs"
 const LINES = 8;
 const BYTES = 8192;
 /** Node.js prints so many of these lines after an uncaught error that they would push out its message. */
-const NOISE = /^\s+at .*\b(node:|node_modules\/)|^Node\.js v[\d.]+$|^}?$/;
+const NOISE = /^\s+at .*\b(node:|node_modules\/)|^Node\.js v[\d.]+$|^\s*}?$|: \[Getter\/Setter\]$/;
 
 /** The last lines of a text, without the stack frames of Node.js and libraries, and indented for a terminal. */
 export function tailText(text: string): string {

@@ -67,6 +67,11 @@ test.skipIf(!HAS_CHROMIUM)(
   },
 );
 
+test("a broken edit of the console is reported with its message and place", async () => {
+  const printed = await edit("console/src/main.tsx", "\n", "\nconst = ;\n", "waiting for the next edit");
+  expect(printed).toMatch(/Unexpected token[^]*main\.tsx:2/);
+});
+
 test("it outlasts a crash of the workers, and Ctrl-C during a restart stops everything", async () => {
   process.kill(startedProcesses(data).get("workers")!.pid, "SIGKILL");
   await expect.poll(launcher.printed).toContain("was killed by SIGKILL");
