@@ -67,7 +67,12 @@ const config: ViteUserConfig = defineConfig({
     forceRerunTriggers: [`${import.meta.dirname}/{${folders},serve,test}/**/*.{ts,tsx,mjs}`],
     sequence: { sequencer: UnitTestsLast },
     reporters: ["default", ["./test/support/totals.ts", { noKafka }]],
-    coverage: { provider: "v8", include: [`${folders}/**/*.ts`], exclude: ["sdk/gen/**", "sdk/dist/**"] },
+    coverage: {
+      provider: "v8",
+      reporter: ["html", "text-summary"],
+      include: [`${folders}/**/*.ts`],
+      exclude: ["sdk/gen/**", "sdk/dist/**"],
+    },
     projects: [
       // Each project has processes of its own, so one for the whole tier loads the modules half as often as its two parts.
       { test: { ...shared, name: "quick", include: QUICK } },
