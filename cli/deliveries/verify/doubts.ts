@@ -49,7 +49,8 @@ export async function findUnstored(
   }
   const query = { filter: `time >= "${since}"`, unresolved: true, pageSize: 1 };
   const { deadLetters } = await admin.deadLetters.listDeadLetters(query);
-  return deadLetters.length > 0 ? "Its effect may be an unresolved dead letter." : undefined;
+  if (deadLetters.length === 0) return undefined;
+  return "Its effect may be an unresolved dead letter. Replay or resolve those in `weir dead-letters list`.";
 }
 
 /** An erased event that may have been an expected effect. An erasure removes the link to the cause. */

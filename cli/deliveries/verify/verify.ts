@@ -92,7 +92,7 @@ async function verify(options: Options, subscription: string): Promise<number> {
   const [since, until] = [formatTimestamp(period.since), formatTimestamp(period.until)];
   const others = Object.entries(counts).filter(([outcome, count]) => outcome !== "verified" && count > 0);
   const text = toText([
-    `${formatCount(counts.verified)} of ${plural(total, "delivery", "deliveries")} from ${since} to ${until} led to ${options.exactlyOne ? "exactly one " : ""}${options.expect}.`,
+    `${formatCount(counts.verified)} of ${plural(total, "delivery", "deliveries")} from ${since} to ${until} led to ${options.exactlyOne ? "exactly one event with " : ""}${options.expect}.`,
     ...others.map(([outcome, count]) => `  ${formatCount(count)} ${outcome}`),
     ...warnings,
   ]);
