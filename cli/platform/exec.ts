@@ -17,10 +17,20 @@ export function execScript(
 ): never {
   if (process.platform === "win32" || process.execve === undefined)
     throw new UsageError("This command runs only on Linux and macOS. On Windows, use WSL.");
+  restoreBlockingOutput();
   return process.execve(process.execPath, [process.execPath, ...scriptArguments(name, script), ...args], {
     ...process.env,
     ...settings,
   });
+}
+
+/**
+ * Node.js makes its output pipes non-blocking, and undoes that on exit but not on execve. The later commands of a shell
+ * script share those pipes, and would fail whenever one is full. Node.js has no public API for this.
+ */
+function restoreBlockingOutput(): void {
+  type WithHandle = { readonly _handle?: { setBlocking?(isBlocking: boolean): void } };
+  for (const stream of [process.stdout, process.stderr]) (stream as WithHandle)._handle?.setBlocking?.(true);
 }
 
 /** The arguments with which Node.js runs one of Weir's scripts. `name` selects the flags in lib/runtime/node-flags.json. */
