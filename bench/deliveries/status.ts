@@ -5,11 +5,11 @@ import { parseArgs } from "node:util";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 
 import * as current from "../../server/status/subscriptions.ts";
-import { checkOutReleased } from "../../test/upgrade/released.ts";
+import { checkOutReleased, RELEASES } from "../../test/upgrade/released.ts";
 import { install } from "../support/installation.ts";
 import { positive } from "../support/options.ts";
 import { alternate, printRatio, timed } from "../support/rounds.ts";
-import { currentVersion, VERSION_OPTIONS } from "../support/versions.ts";
+import { currentVersion } from "../support/versions.ts";
 import { openBulkDatabase } from "./platform.ts";
 
 // `npm run bench -- status`: the status checks of this checkout and of a release take turns on one database, which grows from
@@ -32,7 +32,10 @@ where id = 'service-1'`;
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
-    options: { against: VERSION_OPTIONS.against, rounds: { type: "string", default: "15" } },
+    options: {
+      against: { type: "string", default: RELEASES["0.7.1"] },
+      rounds: { type: "string", default: "15" },
+    },
   });
   using checkout = await checkOutReleased(values.against);
   const released = (await import(

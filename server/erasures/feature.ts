@@ -1,7 +1,6 @@
 import { ErasureService } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { createFilterGate } from "../rpc/version-gate.ts";
 import { createErasureService } from "./service.ts";
 
 /** Lets operators erase the content of events. */
@@ -15,7 +14,6 @@ export function erasuresFeature(context: ServerContext): FeatureParts {
     letters: context.deadLettersTopic,
     outboxes: [...context.outboxes.databases.keys()],
     scanMs: context.config.admin.deadLetterScanMs,
-    gateFilter: createFilterGate(context),
     withPermit: context.adminLimiter,
   });
   return { rpcServices: [rpcService(ErasureService, ["event_log", "postgresql", "opensearch"], service)] };

@@ -25,7 +25,6 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
 import { readPageSize } from "../rpc/fields/page-size.ts";
-import { type FilterGate } from "../rpc/version-gate.ts";
 import { failedPrecondition } from "../subscriptions/errors.ts";
 import {
   checkText,
@@ -45,13 +44,12 @@ export interface ErasureServiceOptions extends PlanOptions {
   readonly events: Topic;
   /** The ids of the outboxes. */
   readonly outboxes: readonly string[];
-  readonly gateFilter: FilterGate;
   readonly withPermit: AdminLimiter;
 }
 
 /** Implements weir.admin.v1.ErasureService. Workers do the erasing. */
 export function createErasureService(options: ErasureServiceOptions): ServiceImpl<typeof ErasureService> {
-  const { database, admin, topic, withPermit, gateFilter } = options;
+  const { database, admin, topic, withPermit } = options;
 
   async function plan(
     reason: string,
@@ -85,7 +83,6 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     const containing = valueOf(readContaining(request));
     const { reason, dryRun: isDryRun = true, expectedCount } = request;
     return withPermit(context, async (signal) => {
-      await gateFilter(containing.filter, context);
       const now = Date.now();
       const ranges = await admin.logRanges(topic);
       const counted = isDryRun ? await countUnreachable(ranges, signal) : {};
@@ -120,7 +117,6 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
       if (request.containing !== undefined) return startByText(request, context);
       const filter = readStart(request);
       return withPermit(context, async (signal) => {
-        await gateFilter(request.filter, context);
         const now = Date.now();
         const ranges = await admin.logRanges(topic);
         const query = { filter, now, topic, ends: endsOf(ranges) };

@@ -37,7 +37,6 @@ import { type ServerContext } from "../context.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/fields/page-size.ts";
-import { createFilterGate } from "../rpc/version-gate.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
@@ -66,7 +65,6 @@ export function createRecoveryMethods(
   store: EventStore<Tx>,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   const { queueDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf, persist } = server;
-  const gateFilter = createFilterGate(server);
 
   /** A cancellation is urgent, so without these it goes ahead for what is stored, and says so. */
   async function readLogEnds(): Promise<LogEnds | null> {
@@ -151,7 +149,6 @@ export function createRecoveryMethods(
     const planOrStart = async (of: RecoveryRange) =>
       request.dryRun === false ? { recovery: await start(ref, of, context) } : dryRun(ref, of, context);
     return withPermit(context, async () => {
-      await gateFilter(range.filter, context);
       if (range.mode !== "CANCEL") {
         const warnings = await adviseRetryNow(ref, range);
         const response = await planOrStart(range);

@@ -5,7 +5,6 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { rejectIfHeld } from "../restores/check.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { createSubscriptionGate } from "../rpc/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
@@ -21,7 +20,6 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
   const service = createSubscriptionService({
     database: context.queueDatabase,
     withPermit: adminLimiter,
-    gate: createSubscriptionGate(context),
     outboundFor: destinations.outboundFor,
     tenantLimits,
     webhookDefaults: context.webhookDefaults,

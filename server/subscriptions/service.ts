@@ -38,7 +38,6 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
-import { type SubscriptionGate } from "../rpc/version-gate.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { checkCreation, checkUpdate } from "./conflicts.ts";
@@ -63,7 +62,6 @@ import { fillDefaults } from "./webhook-defaults.ts";
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits" | "webhookDefaults"> {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
-  readonly gate: SubscriptionGate;
   readonly outboundFor: Destinations["outboundFor"];
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
@@ -78,7 +76,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, gate, outboundFor, setup, findSample, tenantLimits } = options;
+  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -123,10 +121,7 @@ export function createSubscriptionService(
       readSubscription(merged, outboundFor(id), violations, { filter, plain: before }),
     );
     const spec = valueOf(violations.result(() => read.spec));
-    return withPermit(context, async () => {
-      await gate(spec, context, current);
-      return { read, before, warnings: await checkUpdate(database, current, spec) };
-    });
+    return { read, before, warnings: await withPermit(context, () => checkUpdate(database, current, spec)) };
   }
 
   async function prepare(
@@ -164,7 +159,6 @@ export function createSubscriptionService(
       valueOf(violations.result(() => spec));
       const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
-        await gate(spec, context);
         return checkCreation(database, spec, since);
       });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);

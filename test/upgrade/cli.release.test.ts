@@ -4,15 +4,12 @@ import { join } from "node:path";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { expect, test } from "vitest";
 
-import { migrate } from "#event-store/setup.ts";
-
 import { createWeirClient } from "../../sdk/index.ts";
 import { runWithEnv, startCommand } from "../cli/command.ts";
 import { runCli } from "../cli/status.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../import/svix-server.ts";
 import { startConsuming } from "../sdk/consuming.ts";
-import { silentLogger } from "../support/logger.ts";
 import { install } from "./installation.ts";
 
 // This CLI and its SDK can be pointed at an installation that has not been upgraded.
@@ -68,28 +65,32 @@ test("on 0.5.0, the status shows the dependencies, and fails because the rest wa
   expect(code).toBe(1);
 }, 150_000);
 
-test("on 0.6.0, a consumer loses no acknowledgement, in binary or JSON", async () => {
-  await using installation = await install("0.6.0");
-  const { databaseUrl, env, released } = installation;
-  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-  await old.weir.startWorker();
-  for (const useBinaryFormat of [true, false]) {
-    const queue = await old.pull({ lease: { seconds: 600n } });
-    const ids = ["a", "b", "c"];
-    await queue.publish(...ids);
-    const transport = createConnectTransport({
-      baseUrl: old.weir.baseUrl,
-      useBinaryFormat,
-      async fetch(url, init) {
-        (init!.headers as Headers).set("authorization", `Bearer ${await old.weir.token()}`);
-        return fetch(url, init);
-      },
-    });
-    const consumer = startConsuming(createWeirClient({ transport }), queue, () => {}, { concurrency: 1 });
-    for (const id of ids) expect((await queue.until(id, "DELIVERED")).attemptCount).toBe(1);
-    await consumer.stop();
-  }
-}, 150_000);
+test.each(["0.6.0", "0.7.1"] as const)(
+  "on %s, a consumer loses no acknowledgement, in binary or JSON",
+  async (version) => {
+    await using installation = await install(version);
+    const { databaseUrl, env, released } = installation;
+    await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+    await old.weir.startWorker();
+    for (const useBinaryFormat of [true, false]) {
+      const queue = await old.pull({ lease: { seconds: 600n } });
+      const ids = ["a", "b", "c"];
+      await queue.publish(...ids);
+      const transport = createConnectTransport({
+        baseUrl: old.weir.baseUrl,
+        useBinaryFormat,
+        async fetch(url, init) {
+          (init!.headers as Headers).set("authorization", `Bearer ${await old.weir.token()}`);
+          return fetch(url, init);
+        },
+      });
+      const consumer = startConsuming(createWeirClient({ transport }), queue, () => {}, { concurrency: 1 });
+      for (const id of ids) expect((await queue.until(id, "DELIVERED")).attemptCount).toBe(1);
+      await consumer.stop();
+    }
+  },
+  150_000,
+);
 
 /** Runs `weir subscriptions` against a server. `apply` writes a file with one pull subscription into `folder`. */
 async function subscriptionCommands({ weir }: DeliveryFixture, folder: string) {
@@ -127,28 +128,23 @@ test("on 0.6.0, a delay or a start time changes nothing, and a file without them
   ]);
 }, 150_000);
 
-test("a server of 0.7.0 cannot set late_after, and its updates keep the stored value", async () => {
+test("on 0.7.0, late_after, a limit or a group changes nothing, and a file without them is applied", async () => {
   await using installation = await install("0.7.0");
   const { databaseUrl, env, released } = installation;
   await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-  await migrate({ url: databaseUrl, logger: silentLogger });
-  await using current = await startDeliveryFixture({ databaseUrl, env, workers: false });
-  await (await subscriptionCommands(current, released.root)).run("create a --pull --late-after 2h");
-
   const { run, apply } = await subscriptionCommands(old, released.root);
-  await old.clients.subscriptions.updateSubscription({
-    subscription: { name: "subscriptions/a", destination: { case: "pull", value: {} } },
-    updateMask: { paths: ["*"] },
-  });
+  await run("create a --pull");
   expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
   for (const refused of [
     await run("create b --pull --late-after 1h"),
     await run("update a --late-after 1h --description Lost"),
     await apply("a", "late_after: 1h"),
     await apply("b", "late_after: 1h"),
+    await run("create b --pull --max-in-flight 1"),
+    await run("update a --fair-by source"),
   ])
-    expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("needs Weir 0.8") as string });
-  expect((await current.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
-    { description: "Kept", lateAfter: { seconds: 7_200n } },
+    expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/needs? Weir 0.8/) as string });
+  expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
+    { description: "Kept" },
   ]);
 }, 150_000);

@@ -32,7 +32,6 @@ const WEBHOOKS_OF_EACH = 8;
 const LARGE_DATA = "compressible ".repeat(500);
 const COMPRESSED = "select from event_log.batch where get_byte(records, 0) = 2";
 const NONE = { repeated: 0, overlaps: [] };
-const NUMERIC_FILTER = "number(data.cents) > 9007199254740992";
 const NO_OLDER = /^No older server or worker is connected\.$/;
 
 /** The releases that may run beside this code, oldest first. */
@@ -192,48 +191,17 @@ function declareTests(version: Release): void {
     },
   );
 
-  test("the release keeps `late_after` when it updates a subscription", async () => {
-    const lateAfter = { seconds: 7_200n };
-    const { name } = await current!.pull({}, { lateAfter });
+  test("beside the release, a subscription can use number() and limits, and the release keeps them", async () => {
+    const [filter, lateAfter] = ["NOT number(data.cents) > 9007199254740992", { seconds: 7_200n }];
+    const { name } = await current!.pull({ maxInFlight: 1 }, { filter, lateAfter });
     await previous!.clients.subscriptions.updateSubscription({ subscription: { name, description: "New" } });
     const { subscription } = await current!.clients.subscriptions.getSubscription({ name });
-    expect(subscription).toMatchObject({ description: "New", lateAfter });
-  });
-
-  test("beside the release, number() can be searched for, but no call stores it", async () => {
-    const { search, subscriptions, deliveries, erasures, deadLetters, tenants } = current!.clients;
-    const filter = `id = a OR NOT ${NUMERIC_FILTER}`;
-    expect((await search.searchEvents({ filter })).events).not.toEqual([]);
-    const { name } = hooks[0]!;
-    const recovery = { subscription: name, filter, since: { seconds: 1n }, dryRun: false };
-    for (const call of [
-      () => current!.pull({}, { filter }),
-      () => subscriptions.updateSubscription({ subscription: { name, filter } }),
-      () => subscriptions.validateSubscriptionUpdate({ subscription: { name, filter } }),
-      () => deliveries.recoverDeliveries({ ...recovery, mode: RecoveryMode.FAILED }),
-      () => deliveries.cancelDeliveries(recovery),
-      () => erasures.startErasure({ filter, reason: "Test", dryRun: false }),
-      () => erasures.startErasure({ containing: { text: "ann@example.com", filter }, reason: "Test" }),
-    ])
-      await expect(call()).rejects.toThrow("Cannot use number() in a stored filter while an older version");
-    // These need no gate as long as their filters cannot read the payload.
-    for (const call of [
-      () => deadLetters.startRedrive({ filter }),
-      () => tenants.createViewerToken({ parent: "tenants/viewed", filter }),
-    ])
-      await expect(call()).rejects.toThrow("The field data is not supported here");
-  });
-
-  test("beside the release, neither version's server accepts limits or groups", async () => {
-    const { name } = await current!.pull();
-    for (const [{ weir }, refusal] of [
-      [current!, "Cannot use limits or groups on a pull subscription while an older version"],
-      [previous!, "need Weir 0.8 or newer"],
-    ] as const) {
-      const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
-      for (const words of ["create limited --pull --max-in-flight 1", `update ${name} --fair-by source`])
-        expect((await runWithEnv(env, ["subscriptions", ...words.split(" ")])).stderr).toContain(refusal);
-    }
+    expect(subscription).toMatchObject({
+      description: "New",
+      lateAfter,
+      destination: { value: { maxInFlight: 1 } },
+    });
+    expect(subscription!.filter).toContain("number(data.cents)");
   });
 
   test.each(["binary", "JSON"])(
@@ -272,56 +240,6 @@ function declareTests(version: Release): void {
       await expect.poll(olderProcesses).toMatch(server);
       await previous!.weir.server.stop();
       await expect.poll(olderProcesses).toMatch(NO_OLDER);
-    },
-  );
-
-  test("once the release has stopped, a subscription can use number()", { timeout: SLOW }, async () => {
-    const { clients } = current!;
-    const queue = await current!.pull({}, { filter: NUMERIC_FILTER });
-    const attributes = { id: "large", source: queue.source, datacontenttype: "application/json" };
-    await clients.ingest.createEvent({
-      event: toMessage(sketch(attributes, '{"cents":"9007199254740993"}')),
-    });
-    expect((await queue.until("large", "PENDING")).attemptCount).toBe(0);
-    // The manual's step before a rollback.
-    await clients.subscriptions.updateSubscription({
-      subscription: { name: queue.name, filter: "data.cents:*" },
-    });
-  });
-
-  test(
-    "a server of the release that starts later neither exceeds nor drops a limit",
-    { timeout: SLOW },
-    async () => {
-      const limited = await current!.pull({ maxInFlight: 1, lease: { seconds: 600n } });
-      const { name } = limited;
-      await limited.publish("a", "b");
-      await limited.until("b", "PENDING");
-      const pull = async ({ clients }: DeliveryFixture, subscription = name) =>
-        (await clients.deliveries.pullDeliveries({ subscription })).deliveries.map(({ ackId }) => ackId);
-      const ackIds = await pull(current!);
-      const { databaseUrl, env, released } = installation;
-      await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-
-      await old.clients.subscriptions.updateSubscription({ subscription: { name, description: "New" } });
-      const { subscription } = await current!.clients.subscriptions.getSubscription({ name });
-      expect(subscription).toMatchObject({ description: "New", destination: { value: { maxInFlight: 1 } } });
-
-      await expect(pull(old)).rejects.toThrow("[internal]");
-      const unlimited = await current!.pull();
-      await unlimited.publish("c");
-      await unlimited.until("c", "PENDING");
-      expect(await pull(old, unlimited.name)).toHaveLength(1);
-      expect(await old.clients.deliveries.ackDeliveries({ subscription: name, ackIds })).toMatchObject({
-        expiredAckIds: [],
-      });
-
-      // The manual's step before a rollback.
-      await current!.clients.subscriptions.updateSubscription({
-        subscription: { name },
-        updateMask: { paths: ["pull.max_in_flight"] },
-      });
-      expect(await pull(old)).toHaveLength(1);
     },
   );
 

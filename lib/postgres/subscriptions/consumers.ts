@@ -9,7 +9,7 @@ import { firstDueOf, leasesOf } from "../schema/delivery-lookups.ts";
 // name has vanished, and is remembered until another takes its place.
 //
 // Each instance of a consumer has its own row, whose `name` is the consumer's name, a tab and the instance's id. The id has no
-// column, because Weir 0.7 needs the primary key as it is. Clients that send no id share the row of their name.
+// column, because Weir 0.8 needs the primary key as it is. Clients that send no id share the row of their name.
 
 /** A consumer that has called Weir within the last minute, and has not stopped. */
 export interface LiveConsumer {
@@ -131,14 +131,10 @@ const HAS_LEFT_WORK = `(${firstDueOf("other.subscription")} < other.first_seen_a
 const WAS_NEXT_RUN = `other.first_seen_at > consumer.last_seen_at
   and case when ${hasStopped("other")} then not ${HAS_LEFT_WORK} else ${isSilent("other")} end`;
 
-/** A server of Weir 0.7 ignores instances. So during an upgrade one consumer can have two rows, and only one gets its stop. */
-const HAS_ITS_STOP = `${HAS_SAME_NAME} and ${hasInstance("other")} <> ${hasInstance("consumer")}
-  and other.stopped_at > consumer.last_seen_at - ${STOP_MARGIN}`;
-
 const IS_REPLACED = `exists (
   select from delivery.consumer as other where other.subscription = consumer.subscription and case
     when ${MAY_BE_MANUAL} then other.substitute_minutes >= ${MINUTES_TO_REPLACE} and other.last_seen_at > consumer.last_seen_at
-    else ${HAS_CARRIED_ON} or ${WAS_NEXT_RUN} or ${HAS_ITS_STOP} end)`;
+    else ${HAS_CARRIED_ON} or ${WAS_NEXT_RUN} end)`;
 
 const IS_DELETED =
   "not exists (select from delivery.subscription where key = consumer.subscription and deleted_at is null)";

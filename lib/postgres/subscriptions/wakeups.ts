@@ -6,7 +6,7 @@ import { type Database } from "../db/pool.ts";
  */
 export const DELIVERIES_CHANNEL = "weir_deliveries";
 
-/** Precedes a key that is known to be a pull subscription's. The payload is still a number, as Weir 0.7 expects. */
+/** Precedes a key that is known to be a pull subscription's. The payload still reads as a number. */
 export const PULL_PREFIX = "+";
 
 /** Tells workers and waiting pulls that these subscriptions may have due deliveries. Call it after the commit. */

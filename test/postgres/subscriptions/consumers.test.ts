@@ -62,8 +62,6 @@ describe("consumers", () => {
     ["it crashed, and restarted under its name", [["a#1", 70], ["a#2", 1]], "HEALTHY", ["a"]],
     ["it crashed, restarted under its name and stopped", [["a#1", 70], ["a#2", 65], ["a#2", 50, "stop"]], "HEALTHY", []],
     ["an instance's wait broke off long after its stop", [["a#1", 90, "stop"], ["a#1", 70]], "HEALTHY", []],
-    ["a server that ignores instances got its stop", [["a", 99], ["a#1", 70], ["a", 65, "stop"]], "HEALTHY", []],
-    ["a server that ignores instances missed its stop", [["a#1", 99], ["a", 70], ["a#1", 65, "stop"]], "HEALTHY", []],
   ])("%s", async (_, calls, condition, names) => {
     const queue = await start();
     await queue.store({ a: 0 });

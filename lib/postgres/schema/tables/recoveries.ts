@@ -38,7 +38,7 @@ export const recoveries = schema.table("recovery", {
   until: timestampMicros(),
   byFailureTime: boolean("by_failure_time").notNull().default(false),
   isCatchUp: boolean("is_catch_up").notNull().default(false),
-  /** Unused, but Weir 0.7 names it in its statements. */
+  /** Unused, but Weir 0.8 names it in its statements. */
   steps: int8().notNull().default(0n),
   cursor: jsonb().$type<readonly string[]>(),
   planned: boolean().notNull().default(false),
