@@ -28,6 +28,7 @@ export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliver
 export type { ConsumeBatchHandler, ConsumeBatchOptions } from "./deliveries/consume-batch.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { type PlainTail } from "./lazy.ts";
+export type { Logger } from "./logger.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";
 export type { EventSchemas } from "./schemas/schema.ts";
 export { formatCloudEvent, type ParsedEvent, parseCloudEvent } from "./cloudevents/json-event.ts";

@@ -1,8 +1,9 @@
 import type { Transport } from "@connectrpc/connect";
+import { checkLogger, type LoggerOptions, warnOnce } from "../logger.ts";
 import { SCHEMA_KEYS } from "../schemas/schema.ts";
 
 /** Options shared by all Weir clients. */
-export interface WeirClientOptions {
+export interface WeirClientOptions extends LoggerOptions {
   /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. */
   readonly baseUrl: string;
   /**
@@ -28,19 +29,25 @@ export type ClientOptions =
   | WeirClientOptions
   | (Partial<WeirClientOptions> & { readonly transport: Transport });
 
-const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport", ...SCHEMA_KEYS];
-const reportedKeys = new Set<string>();
+const KEYS: readonly string[] = [
+  "baseUrl",
+  "token",
+  "timeoutMs",
+  "fetch",
+  "transport",
+  "logger",
+  ...SCHEMA_KEYS,
+];
 
 /**
  * Throws a TypeError for an invalid option. An unknown one gets only a warning, once, because a program may pass a larger
  * configuration object.
  */
 export function checkOptions(options: ClientOptions): void {
+  checkLogger(options);
   for (const key of Object.keys(options)) {
-    if (KEYS.includes(key) || reportedKeys.has(key)) continue;
-    reportedKeys.add(key);
-    // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
-    console.warn(`Weir's client ignores the unknown option "${key}". Its options are: ${KEYS.join(", ")}.`);
+    if (KEYS.includes(key)) continue;
+    warnOnce(options, `the client ignores the unknown option "${key}". Its options are: ${KEYS.join(", ")}.`);
   }
   const { baseUrl, token, fetch, transport } = options;
   if (transport !== undefined) {
