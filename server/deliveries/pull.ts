@@ -12,6 +12,7 @@ import {
 import { truncateText } from "#postgres/db/encoding/text.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import {
+  backOff,
   type DueTime,
   extend,
   fail,
@@ -19,7 +20,7 @@ import {
   type PullLease,
   release,
 } from "#postgres/deliveries/pull/leases.ts";
-import { type LockedPullQueue } from "#postgres/deliveries/pull/queue.ts";
+import { handsOut, type LockedPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
@@ -48,6 +49,7 @@ type Methods =
 const MAX_COUNT = 500;
 const DEFAULT_COUNT = 10;
 const MAX_WAIT_MS = 30_000;
+const MAX_BACKOFF_MS = 300_000;
 /** What a tenant's nack may store as errors, in all. Each of its deliveries gets a copy. */
 const MAX_TENANT_NACK_BYTES = 128 * 1_024;
 /** What a release costs a tenant's write budget: two versions of the delivery's row, one for the lease and one for the release. */
@@ -104,6 +106,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
           attempt: delivery.attemptCount + 1,
           isolated: delivery.isIsolated,
           continuesRun: delivery.continuesRun,
+          group: delivery.group ?? "",
           ...(showsTraces && {
             traceParent: delivery.stored.traceParent ?? "",
             traceState: delivery.stored.traceState ?? "",
@@ -137,9 +140,13 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
 
     async releaseDeliveries(request, context) {
       const dueAt = readDueTime(request, allowedRef(request.subscription, context));
-      return withLeases(request, createViolationCollector(), context, async (locked, leases, store) => {
+      const violations = createViolationCollector();
+      const backoffMs = readBackoff(request, violations);
+      return withLeases(request, violations, context, async (locked, leases, store) => {
         if (dueAt !== undefined) return postpone(locked, store, leases, dueAt);
-        const released = await release(locked, leases);
+        const released = await (backoffMs > 0
+          ? backOff(locked, store, leases, backoffMs)
+          : release(locked, leases));
         // `record` never refuses, unlike `charge`. A refused release would let the leases expire, which costs
         // each delivery an attempt. A tenant that has overspent has its next pull refused instead.
         workOf(context).record({ bytes: released.length * RELEASE_BYTES });
@@ -160,13 +167,15 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
       const violations = createViolationCollector();
       const requestedMs = readDuration(request.lease, "lease", LEASE_RANGE, violations);
       let cancellingAckIds: string[] = [];
+      let paused = false;
       const { expiredAckIds } = await withLeases(request, violations, context, async (locked, leases) => {
         workOf(context).charge({ bytes: leases.length * WRITTEN_BYTES.delivery });
         const extended = await extend(locked, leases, requestedMs ?? locked.subscription.destination.leaseMs);
         cancellingAckIds = extended.filter(({ isCancelling }) => isCancelling).map(formatAckId);
+        paused = !handsOut(locked.subscription);
         return extended;
       });
-      return { expiredAckIds, cancellingAckIds };
+      return { expiredAckIds, cancellingAckIds, paused };
     },
   };
 }
@@ -227,6 +236,15 @@ function readDueTime(
   else if (typeof due === "number" && due > Date.now() + MAX_DELAY_MS + MAX_SKEW_MS)
     violations.add("due_time", "INVALID_REQUEST", "Must be at most 90 days from now.");
   return valueOf(violations.result(() => due));
+}
+
+function readBackoff(
+  { backoff, dueTime, delay }: ReleaseDeliveriesRequest,
+  violations: ViolationCollector,
+): number {
+  if (backoff !== undefined && (dueTime ?? delay) !== undefined)
+    violations.add("backoff", "INVALID_REQUEST", "Cannot be combined with due_time or delay. Set only one.");
+  return readDuration(backoff, "backoff", { min: 0, max: MAX_BACKOFF_MS }, violations) ?? 0;
 }
 
 /** Reads a subscription's name. Throws SCOPE_MISSING, whether or not it exists, if the token is for other ones. */

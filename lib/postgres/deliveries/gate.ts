@@ -24,6 +24,8 @@ declare const admitted: unique symbol;
 export interface DueDelivery extends Omit<QueuedDelivery, keyof Candidate>, Candidate {
   readonly [admitted]: true;
   readonly coalesceKey: string | null;
+  /** In decimal. Null if it was queued without `fair_by`. */
+  readonly groupKey: string | null;
   readonly stored: StoredEvent;
   /** A pull client must get it alone. */
   readonly isIsolated: boolean;
@@ -39,14 +41,15 @@ export function selectRules(key: string): string {
 }
 
 /** SQL: a {@link GateRow}, from the row `delivery` joined to {@link selectRules}. Its names differ from those of an event. */
-export const GATE_COLUMNS: string = `${QUEUED_COLUMNS}, coalesce_key, event_type, ${microsSql("queued_at")} as queued_at,
-  ${microsSql("delivery.stored_at")} as delivery_stored_at, ${microsSql(AGE_START)} as age_from, ${IS_PRIVATE} as is_private,
-  (due_at > clock_timestamp()) is true as is_early,
+export const GATE_COLUMNS: string = `${QUEUED_COLUMNS}, coalesce_key, group_key, event_type,
+  ${microsSql("queued_at")} as queued_at, ${microsSql("delivery.stored_at")} as delivery_stored_at, ${microsSql(AGE_START)} as age_from,
+  ${IS_PRIVATE} as is_private, (due_at > clock_timestamp()) is true as is_early,
   ${IS_ISOLATED} as is_isolated, revision, owner, max_age_ms, recovery, (select ${microsSql("statement_timestamp()")}) as read_at`;
 
 /** What the gate needs to know of a delivery and its subscription. Times are in microseconds since 1970. */
 export interface GateRow extends QueuedRow {
   readonly coalesce_key: string | null;
+  readonly group_key: string | null;
   /** The type for which a tenant's delivery was created. */
   readonly event_type: string | null;
   readonly queued_at: string;
@@ -84,6 +87,7 @@ export function admit(
 ): Admission {
   const delivery = Object.assign(toQueuedDelivery(row), {
     coalesceKey: row.coalesce_key,
+    groupKey: row.group_key,
     queuedAt: BigInt(row.queued_at),
     storedAt: BigInt(row.delivery_stored_at),
     ageFrom: Number(row.age_from) / 1_000,

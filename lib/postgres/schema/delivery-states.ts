@@ -98,6 +98,10 @@ export const CHANGE = {
   /** Ends leases without an attempt. The deliveries wait at their old places. */
   release: (ids: string): string => update(ids, IS.leased, `${RELEASE}, suspicion = ${LEAVE_RUN}`),
 
+  /** Like `release`, but the deliveries are not due before `time`. That is no schedule, so they become late as usual. */
+  backOff: (ids: string, time: string): string =>
+    update(ids, IS.leased, `leased_at = null, due_at = ${notEarly(time)}, suspicion = ${LEAVE_RUN}`),
+
   /** Like `release`, but the deliveries join no other run until they have had an attempt. */
   expireRun: (ids: string): string => update(ids, IS.inRun, `${RELEASE}, suspicion = 'RUN_EXPIRED'`),
 

@@ -92,25 +92,54 @@ export async function postpone(
   leases: readonly PullLease[],
   due: DueTime,
 ): Promise<readonly PullLease[]> {
-  const { key, retry } = locked.subscription;
   const current = await findCurrent(locked, leases);
   if (current.length === 0) return current;
   const { now } = current[0]!;
   const time = typeof due === "number" ? due : now + due.delayMs;
   const dueAt = Math.ceil(Math.max(time, now + MIN_POSTPONEMENT_MS));
-  const { late = [], kept = [] } = Object.groupBy(current, (delivery) =>
-    !delivery.isCancelling && isTooOld(delivery, { maxAgeMs: retry.maxAgeMs, now: dueAt }) ? "late" : "kept",
-  );
-  await expire(locked, store, late);
+  const kept = await expireTooOldAt(locked, store, current, dueAt);
   await giveBack(locked, kept, CHANGE.postpone(IDS, "$2::timestamptz"), new Date(dueAt));
   // A handler that postpones a delivery on which it had failed works again, so the subscription stops counting as
   // failing. Its next success may be days away. Postponing a new delivery says nothing about earlier failures.
   if (kept.some(({ state }) => state === "RETRYING"))
     locked.tx.defer({
       text: "update delivery.queue set failing_since = null where subscription = $1",
-      values: [key],
+      values: [locked.subscription.key],
     });
   return current;
+}
+
+/**
+ * Like {@link release}, but the deliveries are not due for `backoffMs`. Those that would be too old by then expire. Unlike a
+ * postponement, it does not restart the time after which they are late.
+ */
+export async function backOff(
+  locked: QueueLock,
+  store: EventSource,
+  leases: readonly PullLease[],
+  backoffMs: number,
+): Promise<readonly PullLease[]> {
+  const current = await findCurrent(locked, leases);
+  if (current.length === 0) return current;
+  const dueAt = Math.ceil(current[0]!.now + backoffMs);
+  const kept = await expireTooOldAt(locked, store, current, dueAt);
+  await giveBack(locked, kept, CHANGE.backOff(IDS, "$2::timestamptz"), new Date(dueAt));
+  return current;
+}
+
+/** Expires the deliveries that would be past the maximum age at a time, and returns the others. */
+async function expireTooOldAt(
+  locked: QueueLock,
+  store: EventSource,
+  leased: readonly Leased[],
+  time: number,
+): Promise<readonly Leased[]> {
+  const limit = { maxAgeMs: locked.subscription.retry.maxAgeMs, now: time };
+  const { tooOld = [], kept = [] } = Object.groupBy(leased, (delivery) =>
+    !delivery.isCancelling && isTooOld(delivery, limit) ? "tooOld" : "kept",
+  );
+  await expire(locked, store, tooOld);
+  return kept;
 }
 
 /** Ends leases with a statement that has {@link IDS} as its first parameter. Deliveries that are being cancelled are finished instead. */

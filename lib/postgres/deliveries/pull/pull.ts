@@ -1,12 +1,13 @@
 import { encodeArray, encodeTimestamptz } from "../../db/encoding/binary-format.ts";
 import { type Database } from "../../db/pool.ts";
 import { CHANGE } from "../../schema/delivery-states.ts";
+import { NO_GROUP } from "../../schema/keys.ts";
 import { type EventSource } from "../due.ts";
 import { type DueDelivery } from "../gate.ts";
 import { type Acknowledged, acknowledging, recordAcks } from "./acks.ts";
 import { allowsPrefetch, choose, type Choice } from "./choose.ts";
 import { type PullLease } from "./leases.ts";
-import { type LockedPullQueue, type PullQueue, withPullQueue } from "./queue.ts";
+import { handsOut, type LockedPullQueue, type PullQueue, withPullQueue } from "./queue.ts";
 import { type Demand, readingQueue } from "./read-queue.ts";
 
 // The transactions of pull clients. docs/internals/walkthroughs/pull.md follows one pull through them.
@@ -28,6 +29,8 @@ import { type Demand, readingQueue } from "./read-queue.ts";
 export interface LeasedDelivery extends DueDelivery, PullLease {
   /** It belongs to the same run as the delivery before it. */
   readonly continuesRun: boolean;
+  /** Identifies the group in whose turn it comes. Undefined without `fair_by`. */
+  readonly group?: string | undefined;
 }
 
 /** A subscription as a pull found it. Storing hands over its deliveries only while it is unchanged. */
@@ -98,10 +101,9 @@ export function pull(
   return withPullQueue(db, queue, [...ackStatements, ...read.statements], async (locked, results) => {
     const { subscription } = locked;
     const acknowledged = recordAcks(locked, results.slice(0, ackStatements.length));
-    const choice =
-      subscription.state === "ACTIVE" && !subscription.isHeld
-        ? await choose(locked, store, queue, demand, { read, results: results.slice(ackStatements.length) })
-        : undefined;
+    const choice = handsOut(subscription)
+      ? await choose(locked, store, queue, demand, { read, results: results.slice(ackStatements.length) })
+      : undefined;
     const hasFound = choice !== undefined && choice.runs.length > 0;
     return {
       ...acknowledged,
@@ -160,7 +162,12 @@ function lease(
     ? Infinity
     : Math.min(queue.isolatedTurnAt, performance.now() + OTHERS_TURN_MS);
   return runs.flatMap((run) =>
-    run.map((delivery, index) => ({ ...delivery, leasedAt: time, continuesRun: index > 0 })),
+    run.map((delivery, index) => ({
+      ...delivery,
+      leasedAt: time,
+      continuesRun: index > 0,
+      group: fairBy === undefined ? undefined : (delivery.groupKey ?? String(NO_GROUP)),
+    })),
   );
 }
 

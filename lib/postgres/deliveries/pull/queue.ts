@@ -39,6 +39,11 @@ export interface LockedPullQueue {
   };
 }
 
+/** Whether a subscription hands out deliveries at all. */
+export function handsOut({ state, isHeld }: LockedPullQueue["subscription"]): boolean {
+  return state === "ACTIVE" && !isHeld;
+}
+
 /** The subscription of a {@link PullQueue} has been deleted. Another may have its name by now. */
 export class QueueGoneError extends RollbackError {}
 
