@@ -56,6 +56,8 @@ const shared = {
   env: { WEIR_TEST_NODE_FLAGS: [...SHORT_LIVED, "--initial-old-space-size=128"].join(" ") },
 };
 
+const slowCases = { ...shared, tagsFilter: ["slow"] };
+
 // These files replace more of their process's state, and start whole clusters.
 const isolated = { ...common, isolate: true, sequence: { groupOrder: 3 } };
 const alone = { ...isolated, maxWorkers: 1, sequence: { groupOrder: 1 } };
@@ -78,13 +80,7 @@ const config: ViteUserConfig = defineConfig({
       { test: { ...shared, name: "quick", include: QUICK } },
       { test: { ...shared, name: "unit", include: filesOf("unit") } },
       { test: { ...shared, name: "integration", include: filesOf("integration") } },
-      {
-        test: {
-          ...shared,
-          name: "slow-cases",
-          include: QUICK.filter(hasSlowCases),
-        },
-      },
+      { test: { ...slowCases, name: "slow-cases", include: QUICK.filter(hasSlowCases) } },
       { test: { ...isolated, name: "slow", include: filesOf("slow") } },
       { test: { ...isolated, name: "release", include: filesOf("release"), exclude: RUN_ALONE } },
       { test: { ...alone, name: "release-alone", include: RUN_ALONE } },

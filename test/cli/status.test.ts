@@ -48,6 +48,11 @@ describe("with workers that do not deliver", () => {
     const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: role });
     stack.defer(() => worker.stop());
   }
+  let maintainer: Promise<void> | undefined;
+  async function untilMaintained(): Promise<void> {
+    await (maintainer ??= startWorker("maintain"));
+    await expect.poll(parts, soon).toEqual([]);
+  }
   beforeAll(async () => {
     await startWorker("persist");
     await untilConsuming(fixture.weir);
@@ -56,9 +61,8 @@ describe("with workers that do not deliver", () => {
 
   test("it is a problem until one of them has the role maintain", async () => {
     const { problems } = await readStatus(fixture.weir);
-    await startWorker("maintain");
+    await untilMaintained();
     expect(problems["maintain role"]).toMatch(/^No worker has the maintain role\. .*WEIR_WORKER_ROLES/);
-    await expect.poll(parts, soon).toEqual([]);
   });
 
   test("the storage line has the size of the whole database", async () => {
@@ -81,6 +85,7 @@ describe("with workers that do not deliver", () => {
     "a source that only rejects is a note and no failure, and junk to a healthy one is not even that",
     { tags: "slow" },
     async () => {
+      await untilMaintained();
       const { weir } = fixture;
       const { sources } = admin;
       const scheme = { provider: Provider.TOKEN, header: "X-Token" };
@@ -208,6 +213,7 @@ describe("with workers that do not deliver", () => {
     "due webhooks are a problem only if they are the operator's, healthy, and held by no worker",
     { tags: "slow", timeout: 90_000 },
     async () => {
+      await untilMaintained();
       const url = `http://${CLOSED_ADDRESS}/`;
       const hour = Date.now() + 3_600_000;
       const excuses = [

@@ -13,7 +13,7 @@ export function tierOf(file: string): Tier {
   return file.startsWith("test/") && !file.endsWith(".unit.test.ts") ? "integration" : "unit";
 }
 
-/** Whether a file has tests with the tag "slow". `npm test` leaves them out, and the slow tier runs the whole file. */
+/** Whether a file has tests with the tag "slow". `npm test` leaves them out, and the slow tier runs only them. */
 export function hasSlowCases(file: string): boolean {
   return /\btags: [^}]*"slow"/.test(readFileSync(file, "utf8"));
 }
