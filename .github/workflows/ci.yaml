@@ -14,17 +14,33 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 100
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [check, quick, slow --shard=1/4, slow --shard=2/4, slow --shard=3/4, slow --shard=4/4]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         # The upgrade tests and the check for breaking changes need the commit of every release.
         with: { fetch-depth: 0, persist-credentials: false }
+      # Downloads only. Each part has a cache of its own, because each needs other things.
+      - uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
+        with:
+          path: |
+            ~/.npm
+            ~/.cache/pip
+            ~/.cache/weir
+          key: part-${{ strategy.job-index }}-${{ hashFiles('package-lock.json', '.ci/run', 'dev/*/pom.xml', 'sdk/python/requirements-dev.txt') }}
+          restore-keys: part-${{ strategy.job-index }}-
       # .ci/run installs its tools with micromamba, and system packages only as root.
-      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+      - if: matrix.part != 'check'
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with: { init-shell: none }
-      - run: sudo apt-get update -q && sudo apt-get install -yq --no-install-recommends pgbouncer
-      - run: .ci/run
+      - if: matrix.part != 'check'
+        run: sudo apt-get update -q && sudo apt-get install -yq --no-install-recommends pgbouncer
+      - run: .ci/run ${{ matrix.part }}
         env: { WEIR_TEST_INTEROP: required }
 
   containers:

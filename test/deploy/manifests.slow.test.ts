@@ -14,7 +14,7 @@ import { SETTINGS as WORKERS } from "../../workers/context.ts";
 import { DEPLOY, findProgram, run } from "./programs.ts";
 
 // None of these programs contacts a container engine or a cluster.
-const compose = findProgram("version", ["docker", "compose"], ["docker-compose"]);
+const compose = findProgram("version", ["docker-compose"], ["docker", "compose"]);
 const helm = findProgram("version", ["helm"]);
 const promtool = findProgram("--version", ["promtool"]);
 
