@@ -104,7 +104,7 @@ export function recordEventStatement(event: OutboxEvent, options?: SchemaOptions
     extensions,
     data: dataOf(message) ?? null,
   };
-  warnOfDroppedKeys(event);
-  warnIfPoisoned(entry);
+  warnOfDroppedKeys(event, options);
+  warnIfPoisoned(entry, options);
   return statementForOne(entry);
 }

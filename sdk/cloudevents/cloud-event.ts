@@ -6,6 +6,7 @@ import { parseTimestamp, timestampFrom } from "../../lib/core/encoding/timestamp
 import { IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
 import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import type { LoggerOptions } from "../logger.ts";
 import { encodeData } from "../schemas/data.ts";
 import { lossOf, stringifyData, warnOfLosses } from "../schemas/json.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
@@ -99,7 +100,7 @@ export function cloudEvent(init: CloudEventInit, options?: SchemaOptions): Cloud
   // `inits.map(cloudEvent)` passes an index.
   if (typeof options === "object") checkKeys(options, SCHEMA_KEYS);
   checkSchemaOptions(options ?? {});
-  const { data, datacontenttype } = encodePayload(encodeData(init, options));
+  const { data, datacontenttype } = encodePayload(encodeData(init, options), options);
   const attributes: [name: string, value: { attr: Attribute }][] = [
     ["time", { attr: timeAttribute(init.time) }],
   ];
@@ -217,7 +218,10 @@ function extensionAttribute(name: string, value: ExtensionValue): Attribute {
   );
 }
 
-function encodePayload({ type, data, datacontenttype }: CloudEventInit): {
+function encodePayload(
+  { type, data, datacontenttype }: CloudEventInit,
+  options: LoggerOptions | undefined,
+): {
   data: Uint8Array | string | undefined;
   datacontenttype: string | undefined;
 } {
@@ -237,7 +241,7 @@ function encodePayload({ type, data, datacontenttype }: CloudEventInit): {
     );
   const losses: string[] = [];
   const json = stringifyData(data, losses);
-  warnOfLosses(type, losses);
+  warnOfLosses(type, losses, options);
   return { data: json, datacontenttype: datacontenttype ?? "application/json" };
 }
 

@@ -85,6 +85,7 @@ export function fromNewEvent(event: NewEvent, options?: SchemaOptions): CloudEve
   );
   return cloudEvent(
     encodeData({ ...event, id, time, extensions, data: data as CloudEventInit["data"] }, options),
+    { logger: options?.logger },
   );
 }
 

@@ -29,15 +29,7 @@ export type ClientOptions =
   | WeirClientOptions
   | (Partial<WeirClientOptions> & { readonly transport: Transport });
 
-const KEYS: readonly string[] = [
-  "baseUrl",
-  "token",
-  "timeoutMs",
-  "fetch",
-  "transport",
-  "logger",
-  ...SCHEMA_KEYS,
-];
+const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport", ...SCHEMA_KEYS];
 
 /**
  * Throws a TypeError for an invalid option. An unknown one gets only a warning, once, because a program may pass a larger

@@ -37,7 +37,7 @@ export function encodeData<Event extends Content>(event: Event, options: SchemaO
       { cause },
     );
   }
-  warnOfLosses(type, losses);
+  warnOfLosses(type, losses, options);
   return dataJson === undefined ? event : { ...event, data: dataJson, datacontenttype };
 }
 
@@ -87,7 +87,7 @@ function read(schema: EventSchema, content: Content, options: SchemaOptions, typ
   if (dataJson !== undefined) {
     const found: Misreading[] = [];
     const message = readProtoJson(schema, dataJson, found, options.registry);
-    reportMisreadings(content.type, found, options.strict === true);
+    reportMisreadings(content.type, found, options);
     return message;
   }
   if (typeUrl === undefined && !isBinary(content))

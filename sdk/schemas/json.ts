@@ -1,11 +1,10 @@
+import { type LoggerOptions, warnOnce } from "../logger.ts";
 import { integerToJson } from "./integers.ts";
 import { childPath, classOf } from "./path.ts";
 
 const MAX_NAMED = 10;
 /** `JSON.stringify` can write deeper data than a recursive search could visit. */
 const MAX_DEPTH = 100;
-const MAX_WARNINGS = 100;
-const warnedTypes = new Set<string>();
 
 /**
  * Returns `JSON.stringify(data)`, and adds to `losses` a sentence for each value that it misrepresents. If it cannot write
@@ -30,11 +29,10 @@ export function stringifyData(
 }
 
 /** Logs what an event's JSON lacks, once for each type. */
-export function warnOfLosses(type: string, losses: readonly string[]): void {
-  if (losses.length === 0 || warnedTypes.has(type) || warnedTypes.size >= MAX_WARNINGS) return;
-  warnedTypes.add(type);
-  // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
-  console.warn(`Weir: the JSON of an event of type "${type}" misrepresents its data. ${summarize(losses)}`);
+export function warnOfLosses(type: string, losses: readonly string[], options: LoggerOptions = {}): void {
+  if (losses.length === 0) return;
+  const problem = `the JSON of an event of type "${type}" misrepresents its data.`;
+  warnOnce(options, `${problem} ${summarize(losses)}`, problem);
 }
 
 /** Joins the first few problems. */

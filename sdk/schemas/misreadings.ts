@@ -1,12 +1,12 @@
 import type { DescEnum, DescMessage } from "@bufbuild/protobuf";
 import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
+import { warnOnce } from "../logger.ts";
 import { summarize } from "./json.ts";
 import { childPath } from "./path.ts";
+import type { SchemaOptions } from "./schema.ts";
 import { type Container, isExtensionName, pathOf, type Step } from "./walk.ts";
 
-const MAX_WARNINGS = 1000;
 const MAX_NAME_LENGTH = 100;
-const warned = new Set<string>();
 
 /** A part of an event that Protobuf reads without an error, but probably not as its producer meant it. */
 export interface Misreading {
@@ -55,8 +55,8 @@ export function checkUnknownMembers(
 }
 
 /** With `strict`, throws an Error with the paths. Otherwise, and for additions, warns once for each type and path. */
-export function reportMisreadings(type: string, found: readonly Misreading[], strict: boolean): void {
-  const mistakes = strict ? found.filter(({ isAddition }) => !isAddition) : [];
+export function reportMisreadings(type: string, found: readonly Misreading[], options: SchemaOptions): void {
+  const mistakes = options.strict === true ? found.filter(({ isAddition }) => !isAddition) : [];
   if (mistakes.length > 0)
     throw new Error(
       summarize(
@@ -65,20 +65,16 @@ export function reportMisreadings(type: string, found: readonly Misreading[], st
       ),
     );
   for (const { steps, problem, isAddition } of found) {
-    if (warned.size >= MAX_WARNINGS) return;
     // All the items of a list or map share one warning.
     const path = steps.reduce<string>(
       (parent, step) => (typeof step === "string" ? childPath(parent, step) : `${parent}[*]`),
       "data",
     );
-    const key = `${type} ${path}`;
-    if (warned.has(key)) continue;
-    warned.add(key);
+    const place = `an event of type "${type}" may be misread. ${path}`;
     const advice = isAddition
       ? ""
       : " Update the schema, and set strict: true to keep such events from handlers.";
-    // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
-    console.warn(`Weir: an event of type "${type}" may be misread. ${path}: ${problem}.${advice}`);
+    warnOnce(options, `${place}: ${problem}.${advice}`, place);
   }
 }
 

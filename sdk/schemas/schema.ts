@@ -1,4 +1,5 @@
 import type { DescMessage, MessageInitShape, MessageShape, Registry } from "@bufbuild/protobuf";
+import { checkLogger, type LoggerOptions } from "../logger.ts";
 
 /** The part of https://standardschema.dev that the SDK uses. The schemas of zod, Valibot and ArkType have it. */
 export interface StandardSchema<Input = unknown, Output = unknown> {
@@ -24,8 +25,8 @@ export type EventSchema = DescMessage | StandardSchema;
 /** Maps event types to their schemas. Check a map with `satisfies`, because a type annotation would hide its types. */
 export type EventSchemas = Readonly<Record<string, EventSchema>>;
 
-/** How data is written and read. `Events` is inferred from `schemas`, without which the other options have no effect. */
-export interface SchemaOptions<Events = unknown> {
+/** How data is written and read. `Events` is inferred from `schemas`, without which `strict` and `registry` have no effect. */
+export interface SchemaOptions<Events = unknown> extends LoggerOptions {
   /** Validates the data of these event types when it is sent, and parses it when it is read. Other types pass unchanged. */
   readonly schemas?: (Events & EventSchemas) | undefined;
   /**
@@ -38,7 +39,7 @@ export interface SchemaOptions<Events = unknown> {
 }
 
 /** The keys of {@link SchemaOptions}. */
-export const SCHEMA_KEYS = ["schemas", "strict", "registry"] as const;
+export const SCHEMA_KEYS = ["schemas", "strict", "registry", "logger"] as const;
 
 /** The data that is published with a schema. A type that is not a schema stands for itself. */
 export type InputOf<T> = T extends DescMessage
@@ -55,7 +56,9 @@ export type OutputOf<T> = T extends DescMessage
     : T;
 
 /** Throws a TypeError for an invalid option. */
-export function checkSchemaOptions({ schemas, strict, registry }: SchemaOptions): void {
+export function checkSchemaOptions(options: SchemaOptions): void {
+  checkLogger(options);
+  const { schemas, strict, registry } = options;
   if (schemas === undefined) return;
   checkSchemas(schemas);
   if (strict !== undefined && typeof strict !== "boolean")

@@ -81,7 +81,7 @@ test("an unknown option gets one warning, without its value", async () => {
   await createWeirClient(configuration).admin();
   expect(warn.mock.calls).toEqual([
     [
-      `Weir: the client ignores the unknown option "apiKey". Its options are: baseUrl, token, timeoutMs, fetch, transport, logger, schemas, strict, registry.`,
+      `Weir: the client ignores the unknown option "apiKey". Its options are: baseUrl, token, timeoutMs, fetch, transport, schemas, strict, registry, logger.`,
     ],
   ]);
 });
