@@ -255,6 +255,8 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Protoco
     connectionOf: ({ socket }) => socket,
   });
   onRequest<http.IncomingMessage, http.ServerResponse>(server, watch, (request, response) => {
+    // A connection that lingers after its last response is still read, but nothing can be answered on it.
+    if (!request.socket.writable) return void request.socket.destroy();
     if (draining) response.shouldKeepAlive = false;
     const remove = open.add(response);
     response.once("close", () => {

@@ -127,7 +127,7 @@ function codingOf(coding: string | undefined): Coding | undefined {
 
 const MAX_DISCARDED_BYTES = 256 * 1024;
 const DISCARD_MS = 250;
-const LINGER_MS = 500;
+const LINGER_MS = 30_000;
 
 /**
  * Deals with the unread body of an HTTP/1.1 request before an early response is written. Many clients read the response
@@ -145,16 +145,25 @@ export async function discardBody(request: ServerRequest, response: ServerRespon
     if (request.complete) return;
   }
   response.shouldKeepAlive = false;
-  lingerAtEnd(request.socket);
+  lingerAtEnd(request.socket, request);
 }
 
 /**
- * Gives the client time to read the last response: closing a socket with unread data would make TCP drop it. Node.js
- * calls `destroySoon` once that response is written.
+ * Closes the connection in stages after its last response (RFC 9112 section 9.6), because a reset could make the client
+ * lose that response. The server ends its side, and discards the rest of `request` until the client closes, for at most
+ * 30 seconds.
  */
-export function lingerAtEnd(socket: Socket): void {
+export function lingerAtEnd(socket: Socket, request?: http.IncomingMessage): void {
+  // Node.js calls this once the last response is written.
   socket.destroySoon = () => {
-    socket.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref());
+    if (socket.destroyed) return;
+    const timer = setTimeout(() => socket.destroy(), LINGER_MS).unref();
+    socket.once("close", () => clearTimeout(timer)).end();
+    // An iterator that was left unfinished would keep the stream paused.
+    request
+      ?.removeAllListeners("readable")
+      .on("data", () => undefined)
+      .resume();
   };
 }
 
