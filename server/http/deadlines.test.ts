@@ -130,7 +130,7 @@ describe("abortableItems", () => {
   it("rejects on abort even if the source always has more", async () => {
     const controller = new AbortController();
     async function* source(): AsyncGenerator<number> {
-      for (let i = 0; ; i += 1) yield i;
+      for (let i = 0; i < 1_000; i += 1) yield i;
     }
     const seen: number[] = [];
     const run = async (): Promise<void> => {

@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";
 import { once } from "node:events";
 import { type AddressInfo } from "node:net";
+import { setImmediate as immediate } from "node:timers/promises";
 
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -198,7 +199,8 @@ describe("streamEvents", () => {
     const closed = Promise.withResolvers<string>();
     async function* endless(): Requests {
       try {
-        yield* requests(Infinity);
+        // The pause lets timers run, even if the reader never waits.
+        for await (const request of requests(Infinity)) yield await immediate(request);
       } finally {
         closed.resolve("closed");
       }

@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders } from "node:http";
 import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
@@ -54,7 +55,7 @@ export async function startOtlpSink(): Promise<OtlpSink> {
   let arrived = Promise.withResolvers<void>();
   let isSilent = false;
   const server = createServer((request, response) => {
-    if (isSilent) return arrived.resolve();
+    if (isSilent) return;
     void buffer(request).then((body) => {
       const { url: path, headers } = request;
       requests.push({ path, headers, body });
@@ -72,8 +73,7 @@ export async function startOtlpSink(): Promise<OtlpSink> {
     requests,
     async stopResponding() {
       isSilent = true;
-      arrived = Promise.withResolvers();
-      await arrived.promise;
+      await once(server, "request");
     },
     async until(find) {
       for (;;) {

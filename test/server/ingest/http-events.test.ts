@@ -331,10 +331,11 @@ describe("an oversized body is rejected with 413 before it is decoded", () => {
   });
 
   test("by the bytes received, if it declares no length", async () => {
-    const endless = new ReadableStream({
-      pull: (controller) => controller.enqueue(new Uint8Array(65_536)),
+    // The body never ends, but it stops growing: after a failed write, fetch reads all that it can without a pause.
+    const unfinished = new ReadableStream({
+      start: (controller) => controller.enqueue(new Uint8Array(limit + 1)),
     });
-    const rejection = await httpRejectionOf(await post({ headers, body: endless }));
+    const rejection = await httpRejectionOf(await post({ headers, body: unfinished }));
     expect(rejection).toMatchObject({
       status: 413,
       code: Code.ResourceExhausted,
