@@ -74,8 +74,12 @@ describe("PostgreSQL's location", () => {
     expectUsable(location);
   });
 
-  it("never runs PostgreSQL as root", async () => {
-    expect((await choose()).user?.uid).not.toBe(0);
+  it.runIf(isRoot)("never runs PostgreSQL as root", async () => {
+    const { binaries, user } = await choose();
+    // PostgreSQL refuses root before it looks for its data.
+    const options = { ...user, cwd: "/", encoding: "utf8" } as const;
+    const { stderr } = spawnSync(join(binaries, "bin", "postgres"), ["--single", "-D", "/missing"], options);
+    expect(stderr).toContain('"/missing"');
   });
 
   it("is the same the next time, with the same password", async () => {

@@ -7,20 +7,24 @@ import {
   countAttempts,
   readAttemptCounts,
 } from "#postgres/subscriptions/attempt-counts.ts";
+import { deleteSubscription } from "#postgres/subscriptions/store.ts";
 
+import { createQueue } from "../deliveries/queue.ts";
 import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
 test("the sums have every batch's attempts, of all subscriptions, even deleted ones", async () => {
+  const [kept, deleted] = [await createQueue(suite.db), await createQueue(suite.db)];
   const time = Date.now();
   const body = [
-    { subscription: "a", attempt: { time, durationMs: 10, outcome: "SUCCEEDED" } },
-    { subscription: "b", attempt: { time, durationMs: 10, outcome: "SUCCEEDED" } },
-    { subscription: "b", attempt: { time, durationMs: 900, outcome: "RETRYABLE" } },
+    { subscription: kept.topic, attempt: { time, durationMs: 10, outcome: "SUCCEEDED" } },
+    { subscription: deleted.topic, attempt: { time, durationMs: 10, outcome: "SUCCEEDED" } },
+    { subscription: deleted.topic, attempt: { time, durationMs: 900, outcome: "RETRYABLE" } },
   ];
   const count = () => transaction(suite.db, (tx) => countAttempts(tx, [{ timeMs: time, body }]));
   await count();
+  await deleted.locked(deleteSubscription);
   await count();
   const range = alignRange(time, time + 1);
   const counts = await readAttemptCounts(suite.db, ALL_SUBSCRIPTIONS, range, new AbortController().signal);

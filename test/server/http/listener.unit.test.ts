@@ -65,10 +65,11 @@ describe("one port", () => {
   });
 
   it("listens only on the configured address", async () => {
+    // It asks the system what is bound, because not every machine has a second address to try.
+    using listen = vi.spyOn(net.Server.prototype, "listen");
     const { port } = await serve();
-    const other = net.connect({ host: "127.0.0.2", port });
-    const [error] = (await once(other, "error")) as [NodeJS.ErrnoException];
-    expect(error.code).toBe("ECONNREFUSED");
+    const bound = listen.mock.contexts.map((server) => (server as net.Server).address());
+    expect(bound).toEqual([{ address: "127.0.0.1", family: "IPv4", port }]);
   });
 
   it("names the port if it is in use", async () => {

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
+import { TailService } from "#gen/weir/v1/tail_pb.ts";
 
 import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-server.ts";
 
@@ -33,6 +34,12 @@ function routes(router: ConnectRouter): void {
       yield {};
     },
   });
+  router.service(TailService, {
+    async *tailEvents({ filter }) {
+      seen.push(filter);
+      yield {};
+    },
+  });
   router.service(SearchService, {
     getEvent({ name }) {
       seen.push(name);
@@ -43,6 +50,7 @@ function routes(router: ConnectRouter): void {
 
 const CREATE = "/weir.v1.IngestService/CreateEvent";
 const STREAM = "/weir.v1.IngestService/StreamEvents";
+const TAIL = "/weir.v1.TailService/TailEvents";
 const GET = "/weir.v1.SearchService/GetEvent";
 
 /** The headers, body and trailers of the response, over HTTP/2. */
@@ -110,10 +118,10 @@ const TRANSPORTS: Transports = {
 };
 
 describe.each(Object.entries(TRANSPORTS))("by %s", (_, { type, path = CREATE, more, wrap }) => {
-  const call = async (text: string): Promise<string> => {
+  const call = async (text: string, to = path): Promise<string> => {
     const body = wrap(Buffer.from(text, "latin1"));
     const length = { "content-length": String(body.byteLength) };
-    return await send({ ":method": "POST", ":path": path, "content-type": type, ...length, ...more }, body);
+    return await send({ ":method": "POST", ":path": to, "content-type": type, ...length, ...more }, body);
   };
   const rejected = /invalid_argument|grpc-status: ?3/;
 
@@ -149,9 +157,11 @@ describe.each(Object.entries(TRANSPORTS))("by %s", (_, { type, path = CREATE, mo
   });
 
   it("an unknown enum name is rejected", async () => {
-    const field =
-      path === STREAM ? '"event":{"attributes":{"a":{"ceBool":true}}}' : '"waitFor":"STAGE_STOERD"';
-    expect(await call(`{${field}}`)).toMatch(rejected);
+    // The requests of StreamEvents have no enum, so another stream takes its place.
+    const [to, field] = path === STREAM ? [TAIL, "onLag"] : [path, "waitFor"];
+    const received = await call(`{"${field}":"MISSPELT"}`, to);
+    expect(received).toMatch(rejected);
+    expect(received).toMatch(/enum.*MISSPELT/);
     expect(seen).toEqual([]);
   });
 });
