@@ -6,7 +6,7 @@ import { gzipSync } from "node:zlib";
 
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { type CallOptions, Code, ConnectError, createClient } from "@connectrpc/connect";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { ErrorInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
@@ -242,9 +242,14 @@ test("a stream ends at its deadline, even if the user's fetch drops the signal",
     token: "token",
     fetch: (url, init) => fetch(url, { ...init, signal: null }),
   });
-  await expect(Array.fromAsync(weir.search.exportEvents({}, { timeoutMs: 50 }))).rejects.toMatchObject({
-    code: Code.DeadlineExceeded,
-  });
+  using timers = vi.spyOn(globalThis, "setTimeout");
+  const pages = weir.search.exportEvents({}, { timeoutMs: 654_321 })[Symbol.asyncIterator]();
+  await pages.next();
+  const next = pages.next();
+  // A short deadline could pass before the stream has begun.
+  const [reachDeadline] = timers.mock.calls.find(([, ms]) => ms === 654_321)!;
+  reachDeadline();
+  await expect(next).rejects.toMatchObject({ code: Code.DeadlineExceeded });
   await closed;
 });
 

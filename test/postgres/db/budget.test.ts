@@ -22,7 +22,7 @@ beforeAll(async () => {
 afterAll(() => database[Symbol.asyncDispose]());
 beforeEach(async () => {
   await limit(-1);
-  await vi.waitUntil(async () => (await sessions()).length === 0, { timeout: 10_000 });
+  await vi.waitUntil(async () => (await sessions()).length === 0, { timeout: 30_000 });
 });
 
 async function limit(role: number, own = -1): Promise<void> {

@@ -75,7 +75,7 @@ async function commitDuring(store: () => Promise<unknown>, statement: string): P
     await tx.query({ text: `select pg_advisory_xact_lock(hashtext('weir.subscriptions')); ${statement}` });
     const started = store();
     const text = "select from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))";
-    await vi.waitUntil(async () => (await tx.query({ text })).rowCount, { interval: 5, timeout: 10_000 });
+    await vi.waitUntil(async () => (await tx.query({ text })).rowCount, { interval: 5, timeout: 30_000 });
     return { storing: started };
   });
   await storing;

@@ -72,7 +72,7 @@ test("a sequence that another session takes further meanwhile is not moved back"
     advancing = advanceSequences(client);
     const waiting =
       "select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
-    await expect.poll(() => values(waiting), { timeout: 8_000 }).toEqual([1]);
+    await expect.poll(() => values(waiting)).toEqual([1]);
     await tx.query({ text: "select setval('delivery.position', 900000)" });
   });
   await advancing;

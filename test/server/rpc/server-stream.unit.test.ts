@@ -1,9 +1,10 @@
 import { once } from "node:events";
 import * as http from "node:http";
 import * as http2 from "node:http2";
+import { setImmediate as immediate } from "node:timers/promises";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { Code, type ConnectRouter } from "@connectrpc/connect";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { TailEventsRequestSchema, TailService } from "#gen/weir/v1/tail_pb.ts";
 
@@ -37,7 +38,8 @@ function routes(router: ConnectRouter, onFinished?: () => void): void {
         if (filter === "large") yield { message: { case: "opened", value: { cursor: "x".repeat(100_000) } } };
         if (filter === "silent") await new Promise((resolve) => signal.addEventListener("abort", resolve));
         if (filter === "stuck") await new Promise(() => {});
-        while (filter === "endless")
+        // The pause lets timers run, even if the reader never waits.
+        for (; filter === "endless"; await immediate())
           yield { message: { case: "opened", value: { cursor: "x".repeat(60_000) } } };
       } finally {
         onFinished?.();
@@ -208,7 +210,8 @@ describe("a server stream", () => {
       routes: (router) =>
         router.rpc(TailService.method.tailEvents, async function* () {
           call.socket!.resetAndDestroy();
-          for (;;) yield { message: { case: "opened", value: { cursor: "x".repeat(100_000) } } };
+          for (let sent = 0; sent < 1_000; sent += 1)
+            yield { message: { case: "opened", value: { cursor: "x".repeat(100_000) } } };
         }),
     });
     const call = http.request(`${own.url}/weir.v1.TailService/TailEvents`, {
@@ -223,56 +226,75 @@ describe("a server stream", () => {
     expect((await own.telemetry.page()).body).toContain('code="canceled"');
   });
 
-  /** With the leeway of 30 s, this token is valid for another second or two. */
-  const expiringToken = (): Promise<string> =>
-    createToken("events.read", { exp: Math.floor(Date.now() / 1_000) - 28 });
+  const STREAM_TYPES = ["application/connect+proto", "application/grpc+proto"];
 
-  test.concurrent("ends when its token expires", async ({ expect }) => {
-    const headers = { authorization: `Bearer ${await expiringToken()}` };
-    const stream = await open({ body: request("stuck"), headers, signal: AbortSignal.timeout(10_000) });
-    expect(await stream.text()).toContain('"code":"deadline_exceeded"');
-  });
+  function openUnread(
+    session: http2.ClientHttp2Session,
+    type: string,
+    bearer: string,
+  ): http2.ClientHttp2Stream {
+    const stream = session.request({
+      ":method": "POST",
+      ":path": "/weir.v1.TailService/TailEvents",
+      "content-type": type,
+      authorization: `Bearer ${bearer}`,
+    });
+    return stream.end(request("endless"));
+  }
 
-  describe.concurrent.each(["application/connect+proto", "application/grpc+proto"])(
-    "whose %s client reads nothing",
-    (type) => {
-      function openUnread(session: http2.ClientHttp2Session, bearer: string): http2.ClientHttp2Stream {
-        const stream = session.request({
-          ":method": "POST",
-          ":path": "/weir.v1.TailService/TailEvents",
-          "content-type": type,
-          authorization: `Bearer ${bearer}`,
-        });
-        return stream.end(request("endless"));
-      }
+  describe("whose token expires", () => {
+    let expiring: string;
+    // The date stands still but timers run, so the token has a second left whenever a new server checks it.
+    beforeAll(async () => {
+      const seconds = Math.floor(Date.now() / 1_000);
+      const leeway = 30;
+      expiring = await createToken("events.read", { exp: seconds + 1 - leeway });
+      const now = vi.spyOn(Date, "now").mockReturnValue(seconds * 1_000);
+      return () => now.mockRestore();
+    });
 
-      test("releases its slot and closes its handler when its token expires", async ({ expect }) => {
+    test.concurrent("ends", async ({ expect }) => {
+      await using own = await startRpcServer({ routes });
+      const stream = await fetch(`${own.url}/weir.v1.TailService/TailEvents`, {
+        method: "POST",
+        headers: { "content-type": "application/connect+proto", authorization: `Bearer ${expiring}` },
+        body: request("stuck"),
+      });
+      expect(await stream.text()).toContain('"code":"deadline_exceeded"');
+    });
+
+    test.concurrent.for(STREAM_TYPES)(
+      "releases its slot and closes its handler, if its %s client reads nothing",
+      async (type, { expect }) => {
         let closed = 0;
         await using own = await startRpcServer({ routes: (router) => routes(router, () => (closed += 1)) });
         const session = http2.connect(own.url);
         try {
-          await once(openUnread(session, await expiringToken()), "response");
-          await expect.poll(() => closed, { timeout: 10_000 }).toBe(1);
+          await once(openUnread(session, type, expiring), "response");
+          await expect.poll(() => closed).toBe(1);
           expect(own.rpc.streams).toBe(0);
         } finally {
           session.destroy();
         }
-      });
+      },
+    );
+  });
 
-      test("is reset, but only after its deadline", async ({ expect }) => {
-        // A finished response is reset after 4 × 100 ms without progress, long before this deadline.
-        const listener = { headerTimeoutMs: 500, idleTimeoutMs: 100 };
-        await using own = await startRpcServer({ routes, listener, deadlines: { maxStreamMs: 1_500 } });
-        const session = http2.connect(own.url);
-        try {
-          const stream = openUnread(session, token);
-          await once(stream, "close");
-          expect(stream.rstCode).toBe(http2.constants.NGHTTP2_CANCEL);
-          expect((await own.telemetry.page()).body).toContain('code="deadline_exceeded"');
-        } finally {
-          session.destroy();
-        }
-      });
+  test.concurrent.for(STREAM_TYPES)(
+    "whose %s client reads nothing is reset, but only after its deadline",
+    async (type, { expect }) => {
+      // A finished response is reset after 4 × 100 ms without progress, long before this deadline.
+      const listener = { headerTimeoutMs: 500, idleTimeoutMs: 100 };
+      await using own = await startRpcServer({ routes, listener, deadlines: { maxStreamMs: 1_500 } });
+      const session = http2.connect(own.url);
+      try {
+        const stream = openUnread(session, type, token);
+        await once(stream, "close");
+        expect(stream.rstCode).toBe(http2.constants.NGHTTP2_CANCEL);
+        expect((await own.telemetry.page()).body).toContain('code="deadline_exceeded"');
+      } finally {
+        session.destroy();
+      }
     },
   );
 
