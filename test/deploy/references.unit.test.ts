@@ -1,4 +1,3 @@
-import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
 
@@ -6,6 +5,7 @@ import { REASONS } from "#core/reason.ts";
 import { unknownVariables } from "#runtime/config.ts";
 import { COUNTERS, GAUGES, HISTOGRAMS } from "#runtime/telemetry/instruments.ts";
 import { KAFKA_IMAGE } from "../../dev/broker/properties.ts";
+import { listFiles } from "../support/repository.ts";
 import { QUERIES, read, RULES } from "./files.ts";
 import { DEPLOY } from "./programs.ts";
 
@@ -15,12 +15,7 @@ const RUNBOOK = read("../docs/operating/runbook.md");
 const ANCHORS = Array.from(RUNBOOK.matchAll(/^#+ (.+)$/gm), ([, title]) =>
   title!.toLowerCase().replaceAll(" ", "-"),
 );
-const TEXT = execFileSync("git", ["ls-files", "--cached", "--others", "--exclude-standard"], { cwd: DEPLOY })
-  .toString()
-  .trim()
-  .split("\n")
-  .map(read)
-  .join("\n");
+const TEXT = listFiles(DEPLOY).map(read).join("\n");
 
 /** The labels of every metric, by its name in Prometheus. */
 const METRICS = new Map([

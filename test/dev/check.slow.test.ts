@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { hasHistory } from "../support/repository.ts";
 import { LATEST_RELEASE, VERSIONS } from "../upgrade/released.ts";
 import { copyRepository, ROOT, shell } from "./package.ts";
 
@@ -31,7 +32,7 @@ describe("the check for breaking changes", () => {
     });
   });
 
-  it("finds a renumbered field that is committed to main", async () => {
+  it.runIf(hasHistory())("finds a renumbered field that is committed to main", async () => {
     const file = join(folder, "proto/weir/v1/event.proto");
     writeFileSync(file, readFileSync(file, "utf8").replace("string name = 1", "string name = 999"));
     const author = "-c user.name=Test -c user.email=test@example.com -c commit.gpgsign=false";

@@ -1,7 +1,9 @@
 import { execFile } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
+
+import { listFiles } from "../support/repository.ts";
 
 export const ROOT: string = join(import.meta.dirname, "../..");
 
@@ -24,12 +26,7 @@ export async function shell(cwd: string, line: string, env: NodeJS.ProcessEnv = 
 
 /** Commits a copy of the working tree to a new repository, so that uncommitted changes are tested too. */
 export async function copyRepository(folder: string): Promise<void> {
-  const listing = await shell(
-    ROOT,
-    "git -c safe.directory='*' ls-files --cached --others --exclude-standard",
-  );
-  for (const file of listing.split("\n").filter((each) => existsSync(join(ROOT, each))))
-    cpSync(join(ROOT, file), join(folder, file));
+  for (const file of listFiles()) cpSync(join(ROOT, file), join(folder, file));
   const author = "-c user.name=Test -c user.email=test@example.com -c commit.gpgsign=false";
   await shell(folder, `git init -q && git add . && git ${author} commit -qm copy`);
 }

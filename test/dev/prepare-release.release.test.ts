@@ -1,4 +1,4 @@
-import { execFile, execFileSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -7,16 +7,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
 
+import { listFiles } from "../support/repository.ts";
+
 const ROOT = join(import.meta.dirname, "../..");
 const manifest = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 const PINS: Record<string, string> = manifest.optionalDependencies;
 const NEXT = "99.1.2";
 
 /** Every file that has the current version, wherever the script expects it or not. */
-const FILES = execFileSync("git", ["-c", "safe.directory=*", "grep", "-lF", manifest.version], { cwd: ROOT })
-  .toString()
-  .trim()
-  .split("\n");
+const FILES = listFiles().filter((file) => readFileSync(join(ROOT, file)).includes(manifest.version));
 
 let clone: string;
 /** The releases that the registry has besides the pinned ones, or undefined while it fails. */

@@ -1,18 +1,13 @@
-import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
+
+import { listFiles } from "../support/repository.ts";
 
 /** The root of the repository. */
 export const ROOT: string = join(import.meta.dirname, "../..");
 
 /** Every file that git does not ignore, by its path from the root. */
-export const FILES: readonly string[] = execFileSync(
-  "git",
-  ["ls-files", "-z", "--cached", "--others", "--exclude-standard"],
-  { cwd: ROOT, encoding: "utf8" },
-)
-  .split("\0")
-  .filter((file) => file !== "" && existsSync(join(ROOT, file)));
+export const FILES: readonly string[] = listFiles();
 
 /** Every Markdown file. */
 export const PAGES: readonly string[] = FILES.filter((file) => file.endsWith(".md"));

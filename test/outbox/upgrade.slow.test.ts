@@ -8,6 +8,7 @@ import { loadConfig } from "#runtime/config.ts";
 
 import { runInProcess } from "../cli/command.ts";
 import { type Broker, openBroker } from "../kafka/broker.ts";
+import { hasHistory } from "../support/repository.ts";
 import { checkOutReleased, RELEASES, libraryFile } from "../upgrade/released.ts";
 import {
   type Application,
@@ -35,66 +36,72 @@ const installReleased = (): Promise<Application> => createApplication(inject("da
 const diagnose = async ({ relayUrl }: Application) =>
   (await diagnoseOutboxes(loadConfig(["outbox"], { WEIR_OUTBOXES: `shop=${relayUrl}` })))[0];
 
-it("upgrades with pending entries while writers and both versions' relays run, and loses or reorders nothing", async () => {
-  await using shop = await installReleased();
-  const topic = await broker.topic(PARTITIONS);
-  await shop.owner.query(`create table counters (id int primary key, n int default 0);
+it.runIf(hasHistory())(
+  "upgrades with pending entries while writers and both versions' relays run, and loses or reorders nothing",
+  async () => {
+    await using shop = await installReleased();
+    const topic = await broker.topic(PARTITIONS);
+    await shop.owner.query(`create table counters (id int primary key, n int default 0);
     create table days (id int primary key, n int default 0) partition by list (id); create table rest partition of days default;
     select weir.watch_table('counters', '/counters', 'c'), weir.watch_table('days', '/days', 'd');
     insert into counters values (1), (2); insert into days values (1), (2)`);
-  await shop.superuser.query("create publication everything for all tables");
-  using open = await begin(shop.owner);
-  await open.query("insert into days values (3)");
-  const upgrading = runInProcess(["outbox", "install", shop.ownerUrl]);
-  await untilRetryingLock(shop);
+    await shop.superuser.query("create publication everything for all tables");
+    using open = await begin(shop.owner);
+    await open.query("insert into days values (3)");
+    const upgrading = runInProcess(["outbox", "install", shop.ownerUrl]);
+    await untilRetryingLock(shop);
 
-  await using _new = startRelay({ broker, topic, url: shop.relayUrl });
-  await using _old = startRelay({ broker, topic, url: shop.relayUrl, create: releasedRelay });
-  const counts = [0, 0];
-  const write = async (id: number): Promise<void> => {
-    await shop.owner.query(
-      `update counters set n = n + 1 where id = ${id}; update days set n = n + 1 where id = ${id}`,
-    );
-    counts[id - 1]! += 1;
-  };
-  let stopAt = 5_000;
-  const writers = [1, 2].map(async (id) => {
-    while (counts[id - 1]! < stopAt) await write(id);
-  });
-  await expect.poll(() => shop.count("published")).toBeGreaterThan(10);
-  await open.query("commit");
-  expect(await upgrading).toMatchObject({ code: 0, stderr: "" });
-  stopAt = Math.max(...counts) + 20;
-  await Promise.all(writers);
+    await using _new = startRelay({ broker, topic, url: shop.relayUrl });
+    await using _old = startRelay({ broker, topic, url: shop.relayUrl, create: releasedRelay });
+    const counts = [0, 0];
+    const write = async (id: number): Promise<void> => {
+      await shop.owner.query(
+        `update counters set n = n + 1 where id = ${id}; update days set n = n + 1 where id = ${id}`,
+      );
+      counts[id - 1]! += 1;
+    };
+    let stopAt = 5_000;
+    const writers = [1, 2].map(async (id) => {
+      while (counts[id - 1]! < stopAt) await write(id);
+    });
+    await expect.poll(() => shop.count("published")).toBeGreaterThan(10);
+    await open.query("commit");
+    expect(await upgrading).toMatchObject({ code: 0, stderr: "" });
+    stopAt = Math.max(...counts) + 20;
+    await Promise.all(writers);
 
-  await expect.poll(() => shop.count("published")).toBe(5 + 4 * stopAt);
-  const events = (await readEvents(broker, topic)).map(({ event }) => event);
-  for (const key of ["/counters 1", "/counters 2", "/days 1", "/days 2"]) {
-    const own = events.filter(({ source, subject }) => `${source} ${subject}` === key);
-    const values = own.map(({ data }) => JSON.parse(Buffer.from(data!.bytes).toString()).new.n);
-    expect(values).toEqual(Array.from({ length: stopAt + 1 }, (_, n) => n));
-    expect([own[0]!.extensions.has("txid"), own.at(-1)!.extensions.has("txid")]).toEqual([false, true]);
-  }
-});
+    await expect.poll(() => shop.count("published")).toBe(5 + 4 * stopAt);
+    const events = (await readEvents(broker, topic)).map(({ event }) => event);
+    for (const key of ["/counters 1", "/counters 2", "/days 1", "/days 2"]) {
+      const own = events.filter(({ source, subject }) => `${source} ${subject}` === key);
+      const values = own.map(({ data }) => JSON.parse(Buffer.from(data!.bytes).toString()).new.n);
+      expect(values).toEqual(Array.from({ length: stopAt + 1 }, (_, n) => n));
+      expect([own[0]!.extensions.has("txid"), own.at(-1)!.extensions.has("txid")]).toEqual([false, true]);
+    }
+  },
+);
 
-it("relays the old schema, also with a sequence that is behind, and doctor asks for the upgrade", async () => {
-  await using shop = await installReleased();
-  const topic = await broker.topic(PARTITIONS);
-  await using _ = startRelay({ broker, topic, url: shop.relayUrl });
-  for (const count of [1, 2, 3]) {
-    await shop.owner.query("alter sequence weir.outbox_seq restart");
-    await record(shop.app, { id: String(count) });
-    await expect.poll(() => shop.count("published")).toBe(count);
-  }
-  expect(await diagnose(shop)).toMatchObject({
-    status: "note",
-    remedy: expect.stringContaining("weir -- outbox install"),
-  });
-  await shop.owner.query(outboxUninstallSql());
-  expect((await shop.owner.query("select from pg_namespace where nspname = 'weir'")).rowCount).toBe(0);
-});
+it.runIf(hasHistory())(
+  "relays the old schema, also with a sequence that is behind, and doctor asks for the upgrade",
+  async () => {
+    await using shop = await installReleased();
+    const topic = await broker.topic(PARTITIONS);
+    await using _ = startRelay({ broker, topic, url: shop.relayUrl });
+    for (const count of [1, 2, 3]) {
+      await shop.owner.query("alter sequence weir.outbox_seq restart");
+      await record(shop.app, { id: String(count) });
+      await expect.poll(() => shop.count("published")).toBe(count);
+    }
+    expect(await diagnose(shop)).toMatchObject({
+      status: "note",
+      remedy: expect.stringContaining("weir -- outbox install"),
+    });
+    await shop.owner.query(outboxUninstallSql());
+    expect((await shop.owner.query("select from pg_namespace where nspname = 'weir'")).rowCount).toBe(0);
+  },
+);
 
-describe("after an upgrade", () => {
+describe.runIf(hasHistory())("after an upgrade", () => {
   let shop: Application;
   let warnings: string[];
   let recorders: unknown[];
@@ -174,37 +181,50 @@ describe("after an upgrade", () => {
   });
 });
 
-it("gives the new functions and tables to the outbox's owner when a superuser upgrades", async () => {
-  await using shop = await installReleased();
-  await shop.superuser.query(OUTBOX_INSTALL_SQL);
-  const { rows } = await shop.owner.query(
-    `select proowner::regrole::text as owner from pg_proc where pronamespace = 'weir'::regnamespace
+it.runIf(hasHistory())(
+  "gives the new functions and tables to the outbox's owner when a superuser upgrades",
+  async () => {
+    await using shop = await installReleased();
+    await shop.superuser.query(OUTBOX_INSTALL_SQL);
+    const { rows } = await shop.owner.query(
+      `select proowner::regrole::text as owner from pg_proc where pronamespace = 'weir'::regnamespace
     union select relowner::regrole::text from pg_class where relnamespace = 'weir'::regnamespace`,
-  );
-  expect(rows).toEqual([{ owner: shop.ownerRole }]);
-});
-
-it("adds the inbox beside the relay of 0.6.0, whose installer and uninstaller leave it alone", async () => {
-  using released = await checkOutReleased(RELEASES["0.6.0"]);
-  const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
-  const { createRelay: create } = await import(join(released.root, "workers/outbox/relay.ts"));
-  await using shop = await createApplication(inject("databaseUrl"), old.OUTBOX_INSTALL_SQL);
-  const mark = async (pool = shop.app): Promise<unknown> =>
-    (await pool.query("select weir.mark_handled('billing', '/shop', '1', null) as first")).rows[0].first;
-  {
-    await using _ = startRelay({ broker, topic: await broker.topic(PARTITIONS), url: shop.relayUrl, create });
-    await shop.owner.query(
-      `${OUTBOX_INSTALL_SQL} grant execute on function weir.mark_handled to ${shop.appRole}`,
     );
-    expect(await mark()).toBe(true);
-    await record(shop.app, { id: "1" });
-    await expect.poll(() => shop.count("published")).toBe(1);
-  }
-  await shop.owner.query(`${old.OUTBOX_INSTALL_SQL} grant usage on schema weir to ${shop.otherRole}`);
-  expect(await mark()).toBe(false);
-  await expect(mark(shop.other)).rejects.toThrow("permission denied for function");
+    expect(rows).toEqual([{ owner: shop.ownerRole }]);
+  },
+);
 
-  await shop.owner.query(old.outboxUninstallSql() + OUTBOX_INSTALL_SQL);
-  expect(await mark()).toBe(false);
-  expect((await shop.owner.query("select from pg_trigger where tgname = 'notify_relays'")).rowCount).toBe(1);
-});
+it.runIf(hasHistory())(
+  "adds the inbox beside the relay of 0.6.0, whose installer and uninstaller leave it alone",
+  async () => {
+    using released = await checkOutReleased(RELEASES["0.6.0"]);
+    const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
+    const { createRelay: create } = await import(join(released.root, "workers/outbox/relay.ts"));
+    await using shop = await createApplication(inject("databaseUrl"), old.OUTBOX_INSTALL_SQL);
+    const mark = async (pool = shop.app): Promise<unknown> =>
+      (await pool.query("select weir.mark_handled('billing', '/shop', '1', null) as first")).rows[0].first;
+    {
+      await using _ = startRelay({
+        broker,
+        topic: await broker.topic(PARTITIONS),
+        url: shop.relayUrl,
+        create,
+      });
+      await shop.owner.query(
+        `${OUTBOX_INSTALL_SQL} grant execute on function weir.mark_handled to ${shop.appRole}`,
+      );
+      expect(await mark()).toBe(true);
+      await record(shop.app, { id: "1" });
+      await expect.poll(() => shop.count("published")).toBe(1);
+    }
+    await shop.owner.query(`${old.OUTBOX_INSTALL_SQL} grant usage on schema weir to ${shop.otherRole}`);
+    expect(await mark()).toBe(false);
+    await expect(mark(shop.other)).rejects.toThrow("permission denied for function");
+
+    await shop.owner.query(old.outboxUninstallSql() + OUTBOX_INSTALL_SQL);
+    expect(await mark()).toBe(false);
+    expect((await shop.owner.query("select from pg_trigger where tgname = 'notify_relays'")).rowCount).toBe(
+      1,
+    );
+  },
+);

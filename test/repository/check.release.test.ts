@@ -16,6 +16,8 @@ import { fileURLToPath } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
+import { hasHistory } from "../support/repository.ts";
+
 // Runs `npm run check` on deliberately broken copies of the repository. It must fail and name the problem.
 
 // Some checks compile or analyse the whole copy.
@@ -85,7 +87,7 @@ const edit = (path: string, change: (text: string) => string): void => {
 };
 
 describe("npm run check", () => {
-  it("passes on an unchanged copy", () => {
+  it.runIf(hasHistory())("passes on an unchanged copy", () => {
     borrowHistory();
     const { status, failed, output } = check(PARTS);
     expect(failed).toEqual([]);
@@ -93,7 +95,7 @@ describe("npm run check", () => {
     expect(status).toBe(0);
   });
 
-  it("rejects a breaking proto change and stale generated code", () => {
+  it.runIf(hasHistory())("rejects a breaking proto change and stale generated code", () => {
     borrowHistory();
     edit(CONTRACT, (text) => text.replace("string reason = 3;", "string cause = 3;"));
     const { status, failed, output } = check(PARTS);
@@ -103,7 +105,7 @@ describe("npm run check", () => {
     expect(status).toBe(1);
   });
 
-  it("accepts an additive proto change", () => {
+  it.runIf(hasHistory())("accepts an additive proto change", () => {
     borrowHistory();
     edit(CONTRACT, (text) =>
       text.replace("string reason = 3;", "string reason = 3;\n  // More.\n  string more = 4;"),
@@ -116,25 +118,28 @@ describe("npm run check", () => {
     expect(check(["contract", "contract-format"]).failed.toSorted()).toEqual(["contract", "contract-format"]);
   });
 
-  it("rejects generated code that is edited, missing or left over, and does not modify it", () => {
-    const generated = join(copy, "sdk/gen/weir/v1");
-    appendFileSync(join(generated, "event_pb.ts"), "// By hand.\n");
-    rmSync(join(generated, "search_pb.ts"));
-    writeFileSync(join(generated, "old_pb.ts"), "export {};\n");
-    // A separate TMPDIR shows that the check cleans up.
-    const temporary = join(copy, "temporary");
-    mkdirSync(temporary);
-    borrowHistory();
-    const { failed, output } = check(["contract-breaking", "generated"], { TMPDIR: temporary });
-    expect(failed).toEqual(["generated"]);
-    expect(output.match(/ {2}sdk\/gen\/.*/g)).toEqual([
-      "  sdk/gen/weir/v1/event_pb.ts",
-      "  sdk/gen/weir/v1/old_pb.ts",
-      "  sdk/gen/weir/v1/search_pb.ts",
-    ]);
-    expect(readFileSync(join(generated, "event_pb.ts"), "utf8")).toMatch(/By hand/);
-    expect(readdirSync(temporary)).toEqual([]);
-  });
+  it.runIf(hasHistory())(
+    "rejects generated code that is edited, missing or left over, and does not modify it",
+    () => {
+      const generated = join(copy, "sdk/gen/weir/v1");
+      appendFileSync(join(generated, "event_pb.ts"), "// By hand.\n");
+      rmSync(join(generated, "search_pb.ts"));
+      writeFileSync(join(generated, "old_pb.ts"), "export {};\n");
+      // A separate TMPDIR shows that the check cleans up.
+      const temporary = join(copy, "temporary");
+      mkdirSync(temporary);
+      borrowHistory();
+      const { failed, output } = check(["contract-breaking", "generated"], { TMPDIR: temporary });
+      expect(failed).toEqual(["generated"]);
+      expect(output.match(/ {2}sdk\/gen\/.*/g)).toEqual([
+        "  sdk/gen/weir/v1/event_pb.ts",
+        "  sdk/gen/weir/v1/old_pb.ts",
+        "  sdk/gen/weir/v1/search_pb.ts",
+      ]);
+      expect(readFileSync(join(generated, "event_pb.ts"), "utf8")).toMatch(/By hand/);
+      expect(readdirSync(temporary)).toEqual([]);
+    },
+  );
 
   it("rejects outdated settings and telemetry pages", () => {
     edit("docs/reference/settings.md", (text) => text.replace("`8080`", "`8081`"));

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { runInProcess } from "../cli/command.ts";
 import { blocksOf } from "../docs/markdown.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
+import { hasHistory } from "../support/repository.ts";
 import { startWeir } from "../support/weir.ts";
 import { checkOutReleased, RELEASES } from "../upgrade/released.ts";
 import { createProject, nodePackage, packSdk, type ScratchProject } from "./installed.ts";
@@ -83,11 +84,14 @@ console.log(weir.published.flatMap(({ data }) => data.to).join());`,
     expect(stdout.match(/to: string\[\]/g)).toHaveLength(2);
   });
 
-  test.each(["@connectrpc/connect@2.3.0", "@connectrpc/connect"])("over 0.6.0 with %s", async (connect) => {
-    using project = createProject();
-    using released = await checkOutReleased(RELEASES["0.6.0"]);
-    await project.install([(await packSdk(project, released.root)).tarball, "@bufbuild/protobuf", connect]);
-    await project.install([tarball, ...README_PEERS]);
-    await expectToWork(project);
-  });
+  test.runIf(hasHistory()).each(["@connectrpc/connect@2.3.0", "@connectrpc/connect"])(
+    "over 0.6.0 with %s",
+    async (connect) => {
+      using project = createProject();
+      using released = await checkOutReleased(RELEASES["0.6.0"]);
+      await project.install([(await packSdk(project, released.root)).tarball, "@bufbuild/protobuf", connect]);
+      await project.install([tarball, ...README_PEERS]);
+      await expectToWork(project);
+    },
+  );
 });

@@ -3,6 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import { track } from "#core/alerts/tracking.ts";
 import { MINIMUM } from "#postgres/db/version-gate.ts";
 
+import { hasHistory } from "../support/repository.ts";
 import { checkOutReleased, RELEASES, libraryFile } from "./released.ts";
 
 const trackers: Record<string, typeof track> = { new: track };
@@ -40,7 +41,7 @@ function shareState() {
   };
 }
 
-test("the oldest supported release and this one continue each other's alerts", () => {
+test.runIf(hasHistory())("the oldest supported release and this one continue each other's alerts", () => {
   const watch = shareState();
   expect(watch(["old"], ["FAILING a"], 1)).toEqual(["opened FAILING a"]);
   expect(watch(["old", "new"], ["FAILING a"], 1)).toEqual([]);
@@ -50,7 +51,7 @@ test("the oldest supported release and this one continue each other's alerts", (
   expect(watch(["old"], [])).toEqual(["resolved DISABLED a", "resolved FAILING a"]);
 });
 
-test.each([
+test.runIf(hasHistory()).each([
   ["old", "new"],
   ["new", "old"],
 ])("a summary that the %s release opened is resolved by the %s one", (first, second) => {

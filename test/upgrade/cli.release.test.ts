@@ -10,11 +10,12 @@ import { runCli } from "../cli/status.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../import/svix-server.ts";
 import { startConsuming } from "../sdk/consuming.ts";
+import { hasHistory } from "../support/repository.ts";
 import { install } from "./installation.ts";
 
 // This CLI and its SDK can be pointed at an installation that has not been upgraded.
 
-test(
+test.runIf(hasHistory())(
   "an import into 0.3.0, which would send without Svix's signature, changes nothing",
   { timeout: 150_000 },
   async () => {
@@ -43,29 +44,39 @@ test(
   },
 );
 
-test("on 0.4.0, it plans a recovery, and says that filters and cancellations need an upgrade", async () => {
-  await using installation = await install("0.4.0");
-  const { databaseUrl, env, released } = installation;
-  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-  const { name } = await old.pull();
-  const cliEnv = { WEIR_URL: old.weir.baseUrl, WEIR_TOKEN: await old.weir.token() };
-  const run = (words: string) => runWithEnv(cliEnv, ["deliveries", ...words.split(" "), name]);
-  expect((await run("recover --since now-1h")).stdout).toMatch(/^To retry +0$/m);
-  const refusal = { code: 3, stderr: expect.stringContaining("Upgrade the server.") as string };
-  for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
-    expect(await run(`${words} --yes`)).toMatchObject(refusal);
-}, 150_000);
+test.runIf(hasHistory())(
+  "on 0.4.0, it plans a recovery, and says that filters and cancellations need an upgrade",
+  async () => {
+    await using installation = await install("0.4.0");
+    const { databaseUrl, env, released } = installation;
+    await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+    const { name } = await old.pull();
+    const cliEnv = { WEIR_URL: old.weir.baseUrl, WEIR_TOKEN: await old.weir.token() };
+    const run = (words: string) => runWithEnv(cliEnv, ["deliveries", ...words.split(" "), name]);
+    expect((await run("recover --since now-1h")).stdout).toMatch(/^To retry +0$/m);
+    const refusal = { code: 3, stderr: expect.stringContaining("Upgrade the server.") as string };
+    for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
+      expect(await run(`${words} --yes`)).toMatchObject(refusal);
+  },
+  150_000,
+);
 
-test("on 0.5.0, the status shows the dependencies, and fails because the rest was not checked", async () => {
-  await using installation = await install("0.5.0");
-  const { databaseUrl, env, released } = installation;
-  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-  const { code, stdout } = await runCli(old.weir, "status");
-  expect(stdout).toMatch(/^postgresql +ok .*^storage +ok .*^dead letters +problem +not checked.* is older/ms);
-  expect(code).toBe(1);
-}, 150_000);
+test.runIf(hasHistory())(
+  "on 0.5.0, the status shows the dependencies, and fails because the rest was not checked",
+  async () => {
+    await using installation = await install("0.5.0");
+    const { databaseUrl, env, released } = installation;
+    await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+    const { code, stdout } = await runCli(old.weir, "status");
+    expect(stdout).toMatch(
+      /^postgresql +ok .*^storage +ok .*^dead letters +problem +not checked.* is older/ms,
+    );
+    expect(code).toBe(1);
+  },
+  150_000,
+);
 
-test.each(["0.6.0", "0.7.1"] as const)(
+test.runIf(hasHistory()).each(["0.6.0", "0.7.1"] as const)(
   "on %s, a consumer loses no acknowledgement, in binary or JSON",
   async (version) => {
     await using installation = await install(version);
@@ -104,47 +115,55 @@ async function subscriptionCommands({ weir }: DeliveryFixture, folder: string) {
   return { run, apply };
 }
 
-test("on 0.6.0, a delay or a start time changes nothing, and a file without them is applied", async () => {
-  await using installation = await install("0.6.0");
-  const { databaseUrl, env, released } = installation;
-  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-  const { run, apply } = await subscriptionCommands(old, released.root);
-  await run("create a --pull");
-  expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
-  for (const refused of [
-    await run("create b --pull --delay 1h"),
-    await run("create b --pull --since now-1h"),
-    await run("update a --delay 1h --description Lost"),
-    await apply("a", "delay: 1h"),
-    await apply("b", "delay: 1h"),
-    await apply("b", "start_time: now-1h"),
-  ])
-    expect(refused).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining("Upgrade the server.") as string,
-    });
-  expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
-    { description: "Kept" },
-  ]);
-}, 150_000);
+test.runIf(hasHistory())(
+  "on 0.6.0, a delay or a start time changes nothing, and a file without them is applied",
+  async () => {
+    await using installation = await install("0.6.0");
+    const { databaseUrl, env, released } = installation;
+    await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+    const { run, apply } = await subscriptionCommands(old, released.root);
+    await run("create a --pull");
+    expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
+    for (const refused of [
+      await run("create b --pull --delay 1h"),
+      await run("create b --pull --since now-1h"),
+      await run("update a --delay 1h --description Lost"),
+      await apply("a", "delay: 1h"),
+      await apply("b", "delay: 1h"),
+      await apply("b", "start_time: now-1h"),
+    ])
+      expect(refused).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining("Upgrade the server.") as string,
+      });
+    expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
+      { description: "Kept" },
+    ]);
+  },
+  150_000,
+);
 
-test("on 0.7.0, late_after, a limit or a group changes nothing, and a file without them is applied", async () => {
-  await using installation = await install("0.7.0");
-  const { databaseUrl, env, released } = installation;
-  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
-  const { run, apply } = await subscriptionCommands(old, released.root);
-  await run("create a --pull");
-  expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
-  for (const refused of [
-    await run("create b --pull --late-after 1h"),
-    await run("update a --late-after 1h --description Lost"),
-    await apply("a", "late_after: 1h"),
-    await apply("b", "late_after: 1h"),
-    await run("create b --pull --max-in-flight 1"),
-    await run("update a --fair-by source"),
-  ])
-    expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/needs? Weir 0.8/) as string });
-  expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
-    { description: "Kept" },
-  ]);
-}, 150_000);
+test.runIf(hasHistory())(
+  "on 0.7.0, late_after, a limit or a group changes nothing, and a file without them is applied",
+  async () => {
+    await using installation = await install("0.7.0");
+    const { databaseUrl, env, released } = installation;
+    await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+    const { run, apply } = await subscriptionCommands(old, released.root);
+    await run("create a --pull");
+    expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
+    for (const refused of [
+      await run("create b --pull --late-after 1h"),
+      await run("update a --late-after 1h --description Lost"),
+      await apply("a", "late_after: 1h"),
+      await apply("b", "late_after: 1h"),
+      await run("create b --pull --max-in-flight 1"),
+      await run("update a --fair-by source"),
+    ])
+      expect(refused).toMatchObject({ code: 2, stderr: expect.stringMatching(/needs? Weir 0.8/) as string });
+    expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
+      { description: "Kept" },
+    ]);
+  },
+  150_000,
+);

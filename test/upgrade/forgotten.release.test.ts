@@ -16,6 +16,7 @@ import { queryOnce } from "../faults/query.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { silentLogger } from "../support/logger.ts";
+import { hasHistory } from "../support/repository.ts";
 import { install } from "./installation.ts";
 import { CURRENT, isAtLeast, VERSIONS } from "./released.ts";
 
@@ -34,7 +35,7 @@ function untilRejected(worker: Child, task: string): Promise<void> {
   return expect.poll(rejections, SLOW).toContainEqual(expect.stringContaining(task));
 }
 
-it.each(UNSUPPORTED.slice(UNAWARE.length))(
+it.runIf(hasHistory()).each(UNSUPPORTED.slice(UNAWARE.length))(
   "%s prevents the migration, and exits if it starts afterwards",
   async (version) => {
     await using installation = await install(version);
@@ -55,7 +56,7 @@ it.each(UNSUPPORTED.slice(UNAWARE.length))(
   180_000,
 );
 
-it.each(UNAWARE)(
+it.runIf(hasHistory()).each(UNAWARE)(
   "%s prevents the migration, and its worker stores nothing if it starts afterwards",
   async (version) => {
     await using installation = await install(version);
@@ -92,7 +93,7 @@ it.each(UNAWARE)(
 );
 
 // 0.1.0 has no subscriptions.
-it.each(UNAWARE.slice(1))(
+it.runIf(hasHistory()).each(UNAWARE.slice(1))(
   "a worker of %s sends, recovers and erases nothing, and a current one then sends its webhook",
   async (version) => {
     await using installation = await install(version);

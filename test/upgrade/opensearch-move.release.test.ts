@@ -14,6 +14,7 @@ import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createTestCluster, type TestCluster } from "../support/opensearch.ts";
+import { hasHistory } from "../support/repository.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { install, type Installation } from "./installation.ts";
 
@@ -98,14 +99,14 @@ beforeAll(async () => {
 }, SLOW);
 afterAll(() => stack.disposeAsync(), SLOW);
 
-test("it asks for the migrations, and then only plans", async () => {
+test.runIf(hasHistory())("it asks for the migrations, and then only plans", async () => {
   await expect(store("move --yes")).rejects.toThrow("migrate");
   await migrate({ url: databaseUrl, logger: silentLogger });
   expect(await store("move")).toMatch(/Copy about 3,60\d events[^]*Nothing was changed/);
   expect(await readMove(db.pool)).toBeUndefined();
 });
 
-test(
+test.runIf(hasHistory())(
   "it admits no second move, and is killed with documents that it has not recorded",
   async () => {
     const blocker = await db.pool.connect();
@@ -132,7 +133,7 @@ test(
   SLOW,
 );
 
-test(
+test.runIf(hasHistory())(
   "an erasure waits for the move, which switches while a server ingests",
   async () => {
     upgraded = stack.use(await startWeir({ databaseUrl, env }));
@@ -167,7 +168,7 @@ test(
   SLOW,
 );
 
-test("every event is there, and a tail continues from its cursor", async () => {
+test.runIf(hasHistory())("every event is there, and a tail continues from its cursor", async () => {
   expect(await exported(moved!, `source = "${webhook!.source}"`)).toEqual(before);
   expect(await exported(moved!, `source = "${bulk!.source}"`)).toHaveLength(BULK);
   const request = { filter: 'source = "/live"', start: { case: "cursor", value: cursor } } as const;
@@ -180,7 +181,7 @@ test("every event is there, and a tail continues from its cursor", async () => {
   expect(tailed.toSorted()).toEqual(live.toSorted());
 });
 
-test(
+test.runIf(hasHistory())(
   "duplicates and a rewind create no delivery, and a pending one is sent",
   async () => {
     // Without its deliveries, only the store can tell that an event is not new.
@@ -208,7 +209,7 @@ test(
   SLOW,
 );
 
-test(
+test.runIf(hasHistory())(
   "an erasure after the switch completes only when PostgreSQL's copy is deleted",
   async () => {
     const erasure = await eraseUntil(moved!, "id = timed", "store clean");

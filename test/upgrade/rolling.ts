@@ -20,6 +20,7 @@ import { createClients } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { defaultEventLog } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
+import { hasHistory } from "../support/repository.ts";
 import { createCaller } from "../telemetry/caller.ts";
 import { install, type Installation } from "./installation.ts";
 import { isAtLeast, type Release, VERSIONS, libraryFile } from "./released.ts";
@@ -41,7 +42,7 @@ export const SUPPORTED: readonly Release[] = VERSIONS.filter((version) =>
 
 /** Declares the tests of a rolling upgrade from each version, on the calling file's event log. */
 export function describeRollingUpgrades(versions: readonly Release[]): void {
-  describe.each(versions)("a rolling upgrade from %s", (version) => {
+  describe.runIf(hasHistory()).each(versions)("a rolling upgrade from %s", (version) => {
     declareTests(version);
   });
 }

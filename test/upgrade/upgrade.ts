@@ -11,6 +11,7 @@ import { startCommand } from "../cli/command.ts";
 import { createClients } from "../server/clients.ts";
 import { POISON, publish } from "../server/dead-letters/poison.ts";
 import { silentLogger } from "../support/logger.ts";
+import { hasHistory } from "../support/repository.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { install } from "./installation.ts";
 import { isAtLeast, type Release, type Released } from "./released.ts";
@@ -143,7 +144,7 @@ async function writeAndUpgrade(version: Release, stack: AsyncDisposableStack): P
 
 /** Declares the tests of an upgrade from each version, on the calling file's event log. */
 export function describeUpgrades(versions: readonly Release[]): void {
-  describe.each(versions)("after an upgrade from %s", (version) => {
+  describe.runIf(hasHistory()).each(versions)("after an upgrade from %s", (version) => {
     declareTests(version);
   });
 }

@@ -10,6 +10,7 @@ import { readStatus } from "../../cli/status.ts";
 import { erase, rewind, textOf } from "../../erasures/fixture.ts";
 import { rejectionOf } from "../../server/clients.ts";
 import { silentLogger } from "../../support/logger.ts";
+import { hasHistory } from "../../support/repository.ts";
 import { checkOutReleased, RELEASES } from "../../upgrade/released.ts";
 import { useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
@@ -70,27 +71,31 @@ test("retention deletes an expired index, and a delivery that waits still gets i
   expect(await audit()).toMatchObject({ unaccounted: 0, contradicted: 0 });
 });
 
-test("a worker with another store exits, and one of Weir 0.2 neither stores nor fails a delivery", async () => {
-  const { receiver, fixture, worker, count, send, requestsFor } = product;
-  const webhook = await fixture.webhook({ url: receiver.url });
-  await fixture.clients.subscriptions.pauseSubscription({ name: webhook.name });
-  await webhook.publish("queued");
-  await worker.stop();
-  await fixture.clients.subscriptions.resumeSubscription({ name: webhook.name });
-  await send(webhook, "unstored");
+test.runIf(hasHistory())(
+  "a worker with another store exits, and one of Weir 0.2 neither stores nor fails a delivery",
+  async () => {
+    const { receiver, fixture, worker, count, send, requestsFor } = product;
+    const webhook = await fixture.webhook({ url: receiver.url });
+    await fixture.clients.subscriptions.pauseSubscription({ name: webhook.name });
+    await webhook.publish("queued");
+    await worker.stop();
+    await fixture.clients.subscriptions.resumeSubscription({ name: webhook.name });
+    await send(webhook, "unstored");
 
-  const mistaken = await fixture.weir.startWorker({ WEIR_OPENSEARCH_URL: "" });
-  expect(await mistaken.exited).toMatchObject({ code: 1 });
-  expect(logOf(mistaken)).toContain("keeps its events in OpenSearch. Set WEIR_OPENSEARCH_URL.");
+    const mistaken = await fixture.weir.startWorker({ WEIR_OPENSEARCH_URL: "" });
+    expect(await mistaken.exited).toMatchObject({ code: 1 });
+    expect(logOf(mistaken)).toContain("keeps its events in OpenSearch. Set WEIR_OPENSEARCH_URL.");
 
-  using released = await checkOutReleased(RELEASES["0.2.0"]);
-  const old = await fixture.weir.startWorker({}, released.root);
-  await expect.poll(() => logOf(old)).toMatch(/keeps its events in OpenSearch.*cannot be consumed/);
-  await expect.poll(() => logOf(old)).toMatch(/deliver.*keeps its events in OpenSearch/);
-  await old.stop();
-  expect(await count("events.event")).toBe(0);
-  expect((await webhook.delivery("queued")).state).toBe(DeliveryState.PENDING);
+    using released = await checkOutReleased(RELEASES["0.2.0"]);
+    const old = await fixture.weir.startWorker({}, released.root);
+    await expect.poll(() => logOf(old)).toMatch(/keeps its events in OpenSearch.*cannot be consumed/);
+    await expect.poll(() => logOf(old)).toMatch(/deliver.*keeps its events in OpenSearch/);
+    await old.stop();
+    expect(await count("events.event")).toBe(0);
+    expect((await webhook.delivery("queued")).state).toBe(DeliveryState.PENDING);
 
-  await fixture.weir.startWorker();
-  await expect.poll(() => [...requestsFor("queued"), ...requestsFor("unstored")]).toHaveLength(2);
-}, 120_000);
+    await fixture.weir.startWorker();
+    await expect.poll(() => [...requestsFor("queued"), ...requestsFor("unstored")]).toHaveLength(2);
+  },
+  120_000,
+);
