@@ -1,0 +1,30 @@
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, it } from "vitest";
+
+const root = join(import.meta.dirname, "..");
+const read = (file: string): unknown => JSON.parse(readFileSync(join(root, file), "utf8"));
+const manifest = read("package.json") as { scripts: Record<string, string>; allowScripts: object };
+
+it.each(["start", "test"])("on Windows, npm %s prints one line that names WSL", (name) => {
+  const asWindows = "Object.defineProperty(process,'platform',{value:'win32'})";
+  // As in cmd, `exec` is no command. The shell could not continue from a real one.
+  const script = manifest.scripts[name]!.replace("exec ", "no-such-command ");
+  const { status, stdout, stderr } = spawnSync("/bin/sh", ["-c", script], {
+    cwd: root,
+    env: { PATH: dirname(process.execPath), NODE_OPTIONS: `--import=data:text/javascript,${asWindows}` },
+    encoding: "utf8",
+  });
+  expect(stdout + stderr).toMatch(/^.*\bWSL\b.*\n$/);
+  expect(status).toBe(1);
+});
+
+it("allows or denies the install script of every package, whatever its platform", () => {
+  const { packages } = read("package-lock.json") as { packages: Record<string, { hasInstallScript?: true }> };
+  const names = Object.entries(packages)
+    .filter(([path, { hasInstallScript }]) => path !== "" && hasInstallScript)
+    .map(([path]) => path.split("node_modules/").at(-1)!);
+  // Only macOS installs fsevents, and the lock file does not record its script.
+  expect(new Set(Object.keys(manifest.allowScripts))).toEqual(new Set([...names, "fsevents"]));
+});
