@@ -19,6 +19,7 @@ import { type NamedPort, requireFree } from "./launcher/check-ports.ts";
 import { choosePorts, startDemo, startPlatform } from "./launcher/platform.ts";
 import { findOpenSearchJava } from "./search/runtime.ts";
 import { freePort } from "./process/ports.ts";
+import { limitWait } from "./process/wait-limit.ts";
 import { createProgress } from "./launcher/progress.ts";
 import { onShutdownRequest } from "./launcher/signals.ts";
 import { createSupervisor, Stopped } from "./launcher/supervisor.ts";
@@ -59,7 +60,9 @@ async function launch(): Promise<void> {
   const port = http.port === 0 ? await freePort() : http.port;
   const host = urlHost(listen.host);
   const url = `${http.tls === undefined ? "http" : "https"}://${host}:${port}`;
-  const lock = await takeLock(join(dataFolder, "lock"), url);
+  const lock = await progress.waitFor("the earlier start to stop", () =>
+    takeLock(join(dataFolder, "lock"), url),
+  );
   const journalFile = join(dataFolder, "run.json");
   const envFile = join(dataFolder, "env");
   try {
@@ -112,7 +115,10 @@ async function launch(): Promise<void> {
       writeEnvFile(envFile, { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl }, overridden);
       const startAnyDemo = async (): Promise<void> => {
         if (isDemo)
-          await startDemo({ dataFolder, journal, supervisor }, { ...env, WEIR_URL: url, WEIR_TOKEN: token });
+          await startDemo(
+            { dataFolder, journal, supervisor, progress },
+            { ...env, WEIR_URL: url, WEIR_TOKEN: token },
+          );
       };
       await startAnyDemo();
       const facts: PanelFacts = {
@@ -182,11 +188,11 @@ function report(error: unknown): void {
 
 /** Acquires the lock, and waits for it if its owner is shutting down. */
 async function takeLock(file: string, url: string): Promise<Lock> {
-  const deadline = Date.now() + OTHER_STOPPING_MS;
+  const overdue = limitWait({ timeoutMs: OTHER_STOPPING_MS });
   for (;;) {
     const lock = acquireLock(file, url);
     if ("release" in lock) return lock;
-    if (!lock.stopping || Date.now() > deadline)
+    if (!lock.stopping || overdue(lock.pid) !== undefined)
       throw new Error(`Weir is already running from this folder, at ${lock.url} (process ${lock.pid}).`);
     await sleep(100);
     supervisor.signal.throwIfAborted();

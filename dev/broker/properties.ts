@@ -34,6 +34,8 @@ export function brokerProperties(layout: BrokerLayout): Record<string, string> {
     "share.coordinator.state.topic.min.isr": "1",
     "group.initial.rebalance.delay.ms": "0",
     "auto.create.topics.enable": "false",
+    // By default the broker gives up after a minute, even if it is only short of CPU. Whoever starts it limits the wait.
+    "initial.broker.registration.timeout.ms": "3600000",
     // After a kill, the next start waits for the previous session to expire.
     "broker.session.timeout.ms": "3000",
     "broker.heartbeat.interval.ms": "500",

@@ -83,8 +83,10 @@ export async function startPostgres(options: PostgresOptions): Promise<Child> {
       journal: options.journal,
     });
     try {
-      const timeoutMs = Math.max(0, deadline - Date.now());
-      return await untilReady(child, () => isReady(dataDir, child.pid), { timeoutMs, signal });
+      return await untilReady(child, () => isReady(dataDir, child.pid), {
+        timeoutMs: READY_TIMEOUT_MS,
+        signal,
+      });
     } catch (error) {
       const output = tailOf(logFile, child.logStart);
       // After a kill, the old backends hold the shared memory until they notice, and the old process id exists until it

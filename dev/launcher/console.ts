@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { runTool, type ToolOptions } from "../process/tool.ts";
+import { limitWait } from "../process/wait-limit.ts";
 import { root } from "./data-folder.ts";
 import { acquireLock } from "./lock.ts";
 import { modifiedTimes } from "./sources.ts";
@@ -30,7 +31,7 @@ interface BuildOptions extends Pick<ToolOptions, "journal" | "signal"> {
 export async function buildConsole({ reloads = false, ...options }: BuildOptions = {}): Promise<void> {
   const cache = join(root, "node_modules/.cache");
   mkdirSync(cache, { recursive: true });
-  const deadline = Date.now() + LOCK_WAIT_MS;
+  const overdue = limitWait({ timeoutMs: LOCK_WAIT_MS });
   const mode = `--mode=${reloads ? "watch" : "production"}`;
   while (reloads || isStale()) {
     const lock = acquireLock(join(cache, "console-build.lock"), "");
@@ -47,7 +48,7 @@ export async function buildConsole({ reloads = false, ...options }: BuildOptions
         lock.release();
       }
     }
-    if (Date.now() > deadline)
+    if (overdue(lock.pid) !== undefined)
       throw new Error(`Process ${lock.pid} is still building the console. Try again later.`);
     await sleep(200, undefined, options.signal && { signal: options.signal });
   }

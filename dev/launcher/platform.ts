@@ -1,7 +1,7 @@
 import { dirname, join } from "node:path";
 
 import { IS_CLONE } from "#runtime/installation.ts";
-import { describeExit, startChild, untilReady, type Child } from "../process/child.ts";
+import { describeExit, startChild, untilExited, untilReady, type Child } from "../process/child.ts";
 import { buildConsole } from "./console.ts";
 import { root, workingFolder } from "./data-folder.ts";
 import { keepLog, type LocalLog } from "./event-log.ts";
@@ -23,9 +23,12 @@ import { type Progress } from "./progress.ts";
 import { type ExternalService, untilReached } from "./external-service.ts";
 import { type Supervisor } from "./supervisor.ts";
 import { hasLine } from "../process/log-tail.ts";
+import { limitWait } from "../process/wait-limit.ts";
 import { workersStatus } from "./workers-status.ts";
 
 const READY_TIMEOUT_MS = 60_000;
+/** A set-up command is idle while the database works for it, and has shorter limits of its own on a service that is down. */
+const SET_UP_TIMEOUT_MS = 3_600_000;
 
 /** How long to wait for the roles once the workers respond. A slower role should not hold up everything else. */
 const ROLES_TIMEOUT_MS = 20_000;
@@ -118,6 +121,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       progress.step(
         () => startPostgres({ ...postgres, settings: LAUNCHER_SETTINGS, signal }),
         () => `PostgreSQL 18 at 127.0.0.1:${ports.postgres}`,
+        "PostgreSQL",
       ),
     );
   }
@@ -128,6 +132,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       progress.step(
         () => startBroker(options, runtime, signal),
         () => `Kafka 4.4 at 127.0.0.1:${ports.kafka}`,
+        "Kafka",
       ),
     );
   }
@@ -139,6 +144,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       progress.step(
         () => startNode(options, java, nodeParent, signal),
         () => `OpenSearch 3.6 at 127.0.0.1:${ports.openSearch}`,
+        "OpenSearch",
       ),
     );
   }
@@ -153,12 +159,14 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
           reloads: options.reloadsConsole,
         }),
       () => "console ready",
+      "the console's build",
     );
 
   if (eventLog.kind === "kafka" && eventLog.isMovedFirst)
     await progress.step(
       () => moveLog(options, env),
       () => "event log moved to Kafka",
+      "the move of the event log",
     );
   if (options.movesEvents)
     await progress.step(
@@ -169,6 +177,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
           await setUp(options, ["workers/move.ts", command, "--yes"], env);
       },
       () => "events moved to OpenSearch",
+      "the move of the events",
     );
   await progress.step(
     async () => {
@@ -177,6 +186,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       if (!env["WEIR_OUTBOXES"]) env["WEIR_OUTBOXES"] = await installOutbox(options, env);
     },
     () => "database migrated, topics ready",
+    "the migrations and topics",
   );
   if (options.env["WEIR_OUTBOXES"]) progress.say("WEIR_OUTBOXES is set, so it replaces the local outbox");
   const start = (): Promise<readonly string[]> => startServerAndWorkers(options, env);
@@ -189,35 +199,40 @@ async function startServerAndWorkers(
 ): Promise<readonly string[]> {
   const { supervisor, progress, url } = options;
   let problems: readonly string[] = [];
-  let servingSince: number | undefined;
+  let areRolesOverdue: ReturnType<typeof limitWait> | undefined;
   await supervisor.start(
     (signal) =>
       progress.step(
         () => startProcess(options, "server", env, () => isServing(`${url}/readyz`), signal),
         () => `server ready at ${url}`,
+        "the server",
       ),
     (signal) =>
       progress.step(
         () => startProcess(options, "workers", env, haveRolesStarted, signal),
         () => (problems.length === 0 ? "workers ready" : "workers started with problems: see below"),
+        "the workers",
       ),
   );
   return problems;
 
-  async function haveRolesStarted(): Promise<boolean> {
+  async function haveRolesStarted({ pid }: Child): Promise<boolean> {
     const status = await workersStatus(options.workersUrl);
     if (status === undefined) return false;
-    servingSince ??= performance.now();
+    areRolesOverdue ??= limitWait({ timeoutMs: ROLES_TIMEOUT_MS });
     ({ problems } = status);
-    return status.hasStarted || performance.now() - servingSince > ROLES_TIMEOUT_MS;
+    return status.hasStarted || areRolesOverdue(pid) !== undefined;
   }
 }
 
-/** Starts generated traffic and the example in examples/demo. `env` must have WEIR_URL and WEIR_TOKEN. */
+/** Starts generated traffic and the example in examples/demo. `env` must have WEIR_URL and WEIR_TOKEN. Weir outlives both. */
 export async function startDemo(
-  options: Pick<PlatformOptions, "dataFolder" | "journal" | "supervisor">,
+  options: Pick<PlatformOptions, "dataFolder" | "journal" | "supervisor" | "progress">,
   env: NodeJS.ProcessEnv,
 ): Promise<void> {
+  options.supervisor.tolerate(["demo", "demo-traffic"], ({ message }) =>
+    options.progress.say(`Weir keeps running, but a part of the demo has stopped: ${message}`),
+  );
   await options.supervisor.start(
     () => spawnEntry(options, "demo", ["examples/demo/main.ts"], env),
     () => spawnEntry(options, "demo-traffic", ["cli/weir.mjs", "generate", "--rate", "20"], env),
@@ -279,12 +294,7 @@ async function installOutbox(options: PlatformOptions, env: NodeJS.ProcessEnv): 
 async function setUp(options: PlatformOptions, entry: Entry, env: NodeJS.ProcessEnv): Promise<void> {
   const { signal } = options.supervisor;
   const child = await spawnEntry(options, "setup", entry, env);
-  const stop = (): void => void child.stop();
-  signal.addEventListener("abort", stop);
-  const exit = await child.exited;
-  signal.removeEventListener("abort", stop);
-  signal.throwIfAborted();
-  if (exit.code === 0) return;
+  if ((await untilExited(child, { timeoutMs: SET_UP_TIMEOUT_MS, signal })).code === 0) return;
   const hints = options.external.map(
     ({ name, setting }) => `\n  ${name} is an external service, set by ${setting}.`,
   );
@@ -295,13 +305,13 @@ async function startProcess(
   options: PlatformOptions,
   name: "server" | "workers",
   env: NodeJS.ProcessEnv,
-  isUp: () => Promise<boolean>,
+  isUp: (child: Child) => Promise<boolean>,
   signal: AbortSignal,
 ): Promise<Child> {
   const child = await spawnEntry(options, name, [`${name}/main.ts`], env);
   // Another process may have taken the port since it was checked, and be the one that responds.
   const hasStarted = (): boolean => !options.logsInfo || hasLine(child.logFile, child.logStart, STARTED);
-  const isReady = async (): Promise<boolean> => (await isUp()) && hasStarted();
+  const isReady = async (): Promise<boolean> => (await isUp(child)) && hasStarted();
   return untilReady(child, isReady, { timeoutMs: READY_TIMEOUT_MS, signal });
 }
 

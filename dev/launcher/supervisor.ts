@@ -43,6 +43,7 @@ export function createSupervisor(progress: Progress): Supervisor {
         await progress.step(
           () => child.stop(),
           () => `${child.name} stopped${child.stopRemark === undefined ? "" : ` (${child.stopRemark})`}`,
+          `${child.name} to stop`,
         );
     }
   };

@@ -9,6 +9,7 @@ import { IS_CLONE } from "#runtime/installation.ts";
 import { type Journal } from "./journal.ts";
 import { trackChild } from "./reaper.ts";
 import { tailOf } from "./log-tail.ts";
+import { limitWait, type WaitLimits } from "./wait-limit.ts";
 
 const MAX_LOG_BYTES = 20_000_000;
 const POLL_MS = 50;
@@ -120,28 +121,51 @@ export async function startChild(options: ChildOptions): Promise<Child> {
   };
 }
 
+type WaitOptions = WaitLimits & { readonly signal?: AbortSignal | undefined };
+
 /**
  * Resolves with the child once `isReady` returns true. Stops the child and rejects if it exits first, `signal` is
- * aborted or `timeoutMs` passes. Except after an abort, the error includes the end of the child's log.
+ * aborted or a limit is reached. Except after an abort, the error includes the end of the child's log.
  */
 export async function untilReady(
   child: Child,
   isReady: () => Promise<boolean> | boolean,
-  options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+  options: WaitOptions,
 ): Promise<Child> {
-  const deadline = Date.now() + options.timeoutMs;
+  await until(child, "was not ready", options, async () => {
+    const isChildReady = await isReady();
+    options.signal?.throwIfAborted();
+    // If the child has exited, another process may have responded.
+    if (child.exit() !== undefined) throw new Error(describeExit(child));
+    return isChildReady;
+  });
+  return child;
+}
+
+/** Resolves when the child has exited. Stops it and rejects if `signal` is aborted or a limit is reached. */
+export async function untilExited(child: Child, options: WaitOptions): Promise<Exit> {
+  await until(child, "had not finished", options, () => {
+    options.signal?.throwIfAborted();
+    return child.exit() !== undefined;
+  });
+  return child.exited;
+}
+
+async function until(
+  child: Child,
+  failure: string,
+  limits: WaitLimits,
+  isDone: () => Promise<boolean> | boolean,
+): Promise<void> {
+  const overdue = limitWait(limits);
+  let late: string | undefined;
   try {
-    for (;;) {
-      const isChildReady = await isReady();
-      options.signal?.throwIfAborted();
-      // If the child has exited, another process may have responded.
-      if (child.exit() !== undefined) throw new Error(describeExit(child));
-      if (isChildReady) return child;
-      if (Date.now() > deadline)
-        throw new Error(
-          `${child.name} was not ready after ${options.timeoutMs / 1000} s.\n${tailOf(child.logFile, child.logStart)}`,
-        );
+    while (!(await isDone())) {
+      if (late !== undefined)
+        throw new Error(`${child.name} ${failure} ${late}.\n${tailOf(child.logFile, child.logStart)}`);
       await Promise.race([child.exited, sleep(POLL_MS)]);
+      // Right after a probe, the child could be busy only because it was asked.
+      late = overdue(child.pid);
     }
   } catch (error) {
     await child.stop();

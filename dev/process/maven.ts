@@ -67,6 +67,8 @@ export async function fetchWithMaven(
     await runTool("mvn", ["-q", "-B", "-f", download.pom, ...download.goal(partial)], {
       failure: `Maven could not fetch ${download.title}`,
       env: { ...process.env, ...UTF8_NAMES },
+      // Waiting for a slow network looks idle.
+      timeoutMs: ABANDONED_MS,
       journal: options.journal,
       signal: options.signal,
     });

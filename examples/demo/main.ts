@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { type AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { causeDeadLetters } from "./dead-letters.ts";
 import { EVENT_TYPES } from "./event-types.ts";
@@ -32,12 +33,17 @@ const receiver = createServer((request, response) => {
 await once(receiver.listen(0, "127.0.0.1"), "listening");
 const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`;
 
-async function call(method: string, request: object): Promise<Response> {
-  return fetch(`${baseUrl}/weir.v1.${method}`, {
+/** A busy Weir answers with 503, so that is retried for a while. */
+async function call(method: string, request: object, retries = 30): Promise<Response> {
+  const response = await fetch(`${baseUrl}/weir.v1.${method}`, {
     method: "POST",
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
     body: JSON.stringify(request),
   });
+  if (response.status !== 503 || retries === 0) return response;
+  await response.body?.cancel();
+  await sleep(1_000);
+  return call(method, request, retries - 1);
 }
 
 /** The receiver's port changes with every start, so a subscription from an earlier start is updated. */

@@ -63,6 +63,8 @@ export async function killAll(launcher: Launcher, dataFolder: string): Promise<v
 /** A running launcher. */
 export interface LocalWeir {
   readonly output: string;
+  /** Its output so far, including what came after the start. */
+  readonly printed: () => string;
   /** Runs a `weir` command against it, and returns both outputs. */
   readonly weir: (...words: readonly string[]) => Promise<string>;
   /** Returns the exit code. */
@@ -85,5 +87,5 @@ export async function startLocalWeir(
     const { stdout, stderr } = await startCommand(words, { cwd: dirname(data), env }).ended;
     return stdout + stderr;
   };
-  return { output, weir, stop };
+  return { output, printed: launcher.printed, weir, stop };
 }

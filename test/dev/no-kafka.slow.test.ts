@@ -19,11 +19,16 @@ function withoutJavaOrDocker(): string {
 }
 
 test(
-  "without Java or Docker, it starts on PostgreSQL, and the demo and the shop work",
+  "without Java or Docker, it starts on PostgreSQL, the demo and the shop work, and Weir outlives the demo",
   { timeout: START_MS },
   async () => {
     const data = join(folder, "demo");
-    const { output, weir, stop } = await startLocalWeir(data, { PATH: withoutJavaOrDocker() }, "--demo");
+    const {
+      output,
+      printed: launcherOutput,
+      weir,
+      stop,
+    } = await startLocalWeir(data, { PATH: withoutJavaOrDocker() }, "--demo");
     expect(
       output
         .split("\n")
@@ -56,6 +61,12 @@ test(
     await expect
       .poll(() => weir("where", "/demo/orders", "order-demo-2"))
       .toContain("Stopped at com.acme.invoice.created, to demo-mail: failed, SMTP 550");
+
+    for (const name of ["demo", "demo-traffic"]) {
+      process.kill(startedProcesses(data).get(name)!.pid, "SIGKILL");
+      await expect.poll(launcherOutput).toContain(`a part of the demo has stopped: ${name} (process `);
+    }
+    expect(await weir("sources")).toContain("demo-payments");
     expect(await stop()).toBe(0);
   },
 );

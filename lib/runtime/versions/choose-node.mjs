@@ -6,7 +6,8 @@ import { compareVersions, OLDEST_SAFE, requiredUpgrade } from "./safe.mjs";
 
 /** The oldest Node.js that runs Weir at all. */
 const OLDEST_USABLE = "24.2.0";
-const VERSION_TIMEOUT_MS = 10_000;
+/** Generous, because a Node.js that is slow to answer on a busy machine would be taken for one that cannot run. */
+const VERSION_TIMEOUT_MS = 60_000;
 
 /**
  * Chooses between the user's own Node.js and the bundled one. The user's is taken if it is safe, so that they can take a patch
