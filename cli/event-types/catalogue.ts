@@ -11,7 +11,7 @@ import { type DefinitionFile, readAndReport, writeDefinitions } from "./folder.t
 import { createAssessor, explainFailure, type TypesClient } from "./impact.ts";
 import { isModule } from "./module.ts";
 import { describeDetails } from "./report.ts";
-import { checkEvents } from "./stored-events.ts";
+import { checkEvents, whenNotBusy } from "./stored-events.ts";
 import { warnOfNonSchemas } from "./validate.ts";
 
 /** What a subcommand of `weir types` runs with. */
@@ -79,7 +79,10 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     const eventType = { ...definition, name: formatEventTypeName(type), etag: current.get(type)?.etag ?? "" };
     const request = { eventType, updateMask: { paths: ["*"] }, validateOnly };
     return (
-      await inFile(isModule(path) ? `${type} in ${path}` : path, client.eventTypes.updateEventType(request))
+      await inFile(
+        isModule(path) ? `${type} in ${path}` : path,
+        whenNotBusy(() => client.eventTypes.updateEventType(request)),
+      )
     ).eventType!;
   };
   const planned: EventType[] = [];

@@ -27,6 +27,7 @@ import { breaking, check, type CheckOptions } from "./check.ts";
 import { type Definition, formatDefinition } from "./definition.ts";
 import { readAndReport } from "./folder.ts";
 import { requireUsableSchemas, warnOfNonSchemas } from "./validate.ts";
+import { whenNotBusy } from "./stored-events.ts";
 
 interface DocumentOptions extends ConnectionOptions {
   readonly from?: string;
@@ -142,7 +143,7 @@ function labelsOf(type: EventType): string {
 async function infer({ client, print }: Context, type: string): Promise<void> {
   const name = formatEventTypeName(type);
   const { eventType } = await client.eventTypes.getEventType({ name });
-  const response = await client.eventTypes.inferSchema({ name });
+  const response = await whenNotBusy(() => client.eventTypes.inferSchema({ name }));
   await print([response], escapeControls(formatDefinition({ ...eventType!, schema: response.schema })));
   process.stderr.write(`Inferred from ${plural(response.sampled, "event")}. Nothing was saved.\n`);
 }

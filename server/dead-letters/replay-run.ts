@@ -185,7 +185,7 @@ async function publish(
   try {
     replayed = await asReplayed(read.value, letter, (events) => findKeyOwners(tx, options.store, events));
   } catch (error) {
-    const failure = toReadError(error, undefined, "Retry later.");
+    const failure = toReadError(error, undefined, "");
     if (failure === undefined) throw error;
     const why = `Nothing was published, because its idempotency key could not be looked up: ${failure.rawMessage}`;
     return { message: { outcome: ReplayOutcome.NOT_REACHED, why }, stop: "DATABASE_UNAVAILABLE" };

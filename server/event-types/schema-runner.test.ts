@@ -1,10 +1,14 @@
-import { expect, test } from "vitest";
+import { Worker } from "node:worker_threads";
+import { Code, ConnectError } from "@connectrpc/connect";
+import { expect, onTestFinished, test, vi } from "vitest";
 
+import { RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
+import { reasonOf } from "../rpc/errors.ts";
 import { createSchemaRunner } from "./schema-runner.ts";
 
 const { signal } = new AbortController();
-// The deadline is beyond the test's, so that only the limit under test can end a job.
-const LIMITS = { concurrency: 1, queue: 1, waitMs: 600_000, deadlineMs: 600_000, heapMb: 48 };
+// The time limits are beyond the test's, so that only the limit under test can end a job.
+const LIMITS = { concurrency: 1, queue: 1, waitMs: 600_000, cpuMs: 600_000, deadlineMs: 600_000, heapMb: 48 };
 const VALID = { ok: true, value: [[]] };
 
 test("a schema that needs too much memory is stopped, and the next one runs", { tags: "slow" }, async () => {
@@ -24,8 +28,33 @@ test("rejects a job when the queue is full, and finishes the others", async () =
   expect(await accepted).toEqual([VALID, VALID]);
 });
 
-test("a pattern that backtracks without end is stopped at the deadline", { tags: "slow" }, async () => {
-  await using runner = createSchemaRunner({ ...LIMITS, deadlineMs: 1_000 });
-  const schema = JSON.stringify({ pattern: "^(?=a)(a+)+$" });
-  await expect(runner.check(schema, [`"${"a".repeat(100)}!"`], signal)).rejects.toThrow("1 seconds");
+function describeError(cause: unknown) {
+  const error = ConnectError.from(cause);
+  const isRetried = error.findDetails(RetryInfoSchema).length > 0;
+  return { code: error.code, reason: reasonOf(error), message: error.message, isRetried };
+}
+
+const ENDLESS = [JSON.stringify({ pattern: "^(?=a)(a+)+$" }), [`"${"a".repeat(100)}!"`], signal] as const;
+
+test(
+  "a pattern that backtracks without end is stopped once it has used its CPU time",
+  { tags: "slow" },
+  async () => {
+    await using runner = createSchemaRunner({ ...LIMITS, cpuMs: 200 });
+    expect(await runner.check(...ENDLESS).catch(describeError)).toMatchObject({
+      reason: "SCHEMA_TOO_COMPLEX",
+      message: expect.stringContaining("0.2 seconds of CPU time") as string,
+    });
+  },
+);
+
+test("a check that gets no CPU time is not too complex, and can be retried", { tags: "slow" }, async () => {
+  const starved = vi.spyOn(Worker.prototype, "cpuUsage").mockResolvedValue({ user: 0, system: 0 });
+  onTestFinished(() => starved.mockRestore());
+  await using runner = createSchemaRunner({ ...LIMITS, cpuMs: 1, deadlineMs: 500 });
+  expect(await runner.check(...ENDLESS).catch(describeError)).toMatchObject({
+    code: Code.Unavailable,
+    reason: "SCHEMA_CAPACITY",
+    isRetried: true,
+  });
 });

@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { type CloudEvent } from "#core/event.ts";
@@ -15,11 +16,22 @@ export const MAX_SCHEMA_BYTES: number = 512 * 1024;
 
 /** The number of threads and their queue, and the time and memory that a job may take. */
 export interface SchemaLimits extends SemaphoreOptions {
+  /** A job that needs more CPU time is too complex. */
+  readonly cpuMs: number;
+  /** A job that has neither finished nor used its CPU time by then was starved, and can be retried. */
   readonly deadlineMs: number;
   readonly heapMb: number;
 }
 
-const LIMITS: SchemaLimits = { concurrency: 2, queue: 100, waitMs: 5_000, deadlineMs: 3_000, heapMb: 256 };
+const LIMITS: SchemaLimits = {
+  concurrency: 2,
+  queue: 100,
+  waitMs: 5_000,
+  cpuMs: 3_000,
+  deadlineMs: 20_000,
+  heapMb: 256,
+};
+const CPU_POLL_MS = 100;
 
 /**
  * Runs schemas, which are untrusted, in worker threads. The threads start when they are first needed. The methods throw
@@ -58,16 +70,24 @@ export function createSchemaRunner(limits: SchemaLimits = LIMITS): SchemaRunner 
     if (permit === undefined) throw schemaCapacityReached();
     const thread = idle.pop() ?? (await startThread(limits));
     const deadline = AbortSignal.timeout(limits.deadlineMs);
+    const ended = new AbortController();
     try {
       thread.postMessage([name, args]);
-      const [result] = await once(thread, "message", { signal: deadline });
+      const [result] = await Promise.race([
+        once(thread, "message", { signal: deadline }),
+        limitCpu(thread, limits, ended.signal),
+      ]);
       idle.push(thread);
       return result as ReturnType<Jobs[Name]>;
     } catch (error) {
+      const { name: kind, code, cause } = error as NodeJS.ErrnoException;
       await thread.terminate();
-      const { name: kind, code } = error as NodeJS.ErrnoException;
-      const isExhausted = deadline.aborted || kind === "RangeError" || code === "ERR_WORKER_OUT_OF_MEMORY";
-      throw isExhausted ? tooComplex(limits) : error;
+      if (kind === "RangeError" || code === "ERR_WORKER_OUT_OF_MEMORY") throw tooComplex(limits);
+      throw deadline.aborted && cause === deadline.reason
+        ? schemaCapacityReached("The server is too busy to check the schema in time.")
+        : error;
+    } finally {
+      ended.abort();
     }
   }
 
@@ -95,13 +115,29 @@ async function startThread({ heapMb }: SchemaLimits): Promise<Worker> {
   return thread;
 }
 
+/** Rejects once the thread has used a job's CPU time. Counting starts at the first poll, so a quick job costs nothing. */
+async function limitCpu(thread: Worker, limits: SchemaLimits, signal: AbortSignal): Promise<never> {
+  let startMs: number | undefined;
+  for (;;) {
+    await sleep(CPU_POLL_MS, undefined, { signal });
+    // Node.js before 24.6 measures only the whole process.
+    const source: Worker | NodeJS.Process = "cpuUsage" in Worker.prototype ? thread : process;
+    // A thread that is out of memory stops answering before it reports that.
+    const usage = await Promise.resolve(source.cpuUsage()).catch(() => undefined);
+    if (usage === undefined) continue;
+    const usedMs = (usage.user + usage.system) / 1_000;
+    startMs ??= usedMs;
+    if (usedMs - startMs > limits.cpuMs) throw tooComplex(limits);
+  }
+}
+
 /** The error for a call that finds too many others running schemas or reading events for one. */
-export function schemaCapacityReached(): ConnectError {
-  const message = "Too many schema checks are running. Retry later.";
+export function schemaCapacityReached(cause = "Too many schema checks are running."): ConnectError {
+  const message = `${cause} Retry later.`;
   return toConnectError({ code: Code.Unavailable, reason: "SCHEMA_CAPACITY", message, retryAfterMs: 1_000 });
 }
 
-function tooComplex({ deadlineMs, heapMb }: SchemaLimits): ConnectError {
-  const message = `The schema needs more than ${deadlineMs / 1_000} seconds or ${heapMb} MB for one payload, or the payload is nested too deeply. Simplify the schema.`;
+function tooComplex({ cpuMs, heapMb }: SchemaLimits): ConnectError {
+  const message = `The schema needs more than ${cpuMs / 1_000} seconds of CPU time or ${heapMb} MB for one payload, or the payload is nested too deeply. Simplify the schema.`;
   return toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_TOO_COMPLEX", message });
 }

@@ -10,7 +10,7 @@ export type Payload = string | undefined;
 /** The jobs, by name. */
 export type Jobs = typeof JOBS;
 
-/** A job returns what it has after this long, so that the deadline applies to one payload and other callers get a turn. */
+/** A job returns what it has after this long, so that the time limits apply to one payload and other callers get a turn. */
 const TURN_MS = 100;
 /** The total length of the schemas that are kept compiled. */
 const MAX_CACHED_LENGTH = 2_000_000;

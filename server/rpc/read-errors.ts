@@ -10,12 +10,12 @@ const RETRY_AFTER_MS = 1_000;
  * The client error for a failed database read. Returns undefined if the failure is a bug.
  *
  * @param source the database that was read. While it has pending migrations, a missing table is not a bug.
- * @param advice a sentence on what to do after a timeout.
+ * @param advice a sentence on how to ask for less after a timeout, or empty if the caller cannot.
  */
 export function toReadError(
   error: unknown,
   source?: ReadSource,
-  advice = "Request a smaller page, or retry.",
+  advice = "Request a smaller page.",
 ): ConnectError | undefined {
   if (error instanceof ConnectError) return error;
   if (error instanceof StoreTimeoutError) {
@@ -23,7 +23,10 @@ export function toReadError(
       {
         code: Code.DeadlineExceeded,
         reason: "QUERY_TIMEOUT",
-        message: `${error.message} ${advice}`,
+        // A slow query cannot be told from a busy database. There is no RetryInfo, because repeating the first adds to the load.
+        message: [error.message, advice, "If the database is only busy, retry later."]
+          .filter(Boolean)
+          .join(" "),
       },
       error,
     );

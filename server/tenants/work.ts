@@ -41,16 +41,18 @@ export function workOf({ values }: Pick<HandlerContext, "values">): WorkMeter {
 
 /** An ordinary call takes about this long, and has paid for it. */
 const PAID_MS = 1;
-/** A computation that seems to take longer was interrupted, which is not the tenant's doing. */
+/** A computation that seems to take longer includes a garbage collection, which is not the tenant's doing. */
 const MAX_COMPUTING_MS = 100;
 
-/** Runs a computation whose cost depends on the request, and counts the time that it takes, even if it throws. */
+/** Runs a computation whose cost depends on the request, and counts its CPU time, even if it throws. */
 export function metered<T>(context: Pick<HandlerContext, "values">, compute: () => T): T {
-  const startedAt = performance.now();
+  const [startedAt, before] = [performance.now(), process.threadCpuUsage()];
   try {
     return compute();
   } finally {
-    const ms = Math.min(performance.now() - startedAt, MAX_COMPUTING_MS) - PAID_MS;
+    const { user, system } = process.threadCpuUsage(before);
+    // CPU time can advance in ticks of several milliseconds, so for a short computation the clock is more exact.
+    const ms = Math.min((user + system) / 1_000, performance.now() - startedAt, MAX_COMPUTING_MS) - PAID_MS;
     if (ms > 0) workOf(context).record({ ms });
   }
 }

@@ -1,12 +1,10 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
 import {
   type DeleteSubscriptionResponse,
   type UpdateSubscriptionResponse,
 } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
-import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
+import { withRetries } from "../../command/retry.ts";
 import { type Timestamp } from "../../command/time.ts";
 import { ENDPOINT_CALL, parentOf } from "../../deliveries/subcommand.ts";
 import { listSubscriptions } from "../list.ts";
@@ -15,8 +13,6 @@ import { isTemporary } from "../temporary.ts";
 import { maskFor } from "./fields.ts";
 
 // The calls of `export`, `apply` and `weir import`. Each waits at a tenant's rate limit, which a file of twenty subscriptions can reach.
-
-const MAX_WAIT_MS = 60_000;
 
 /** A subscription after a creation or update, and the server's warnings about that. */
 export interface Outcome {
@@ -96,16 +92,6 @@ function toOutcome({
   return { after: subscription!, warnings };
 }
 
-async function withinLimit<T>(call: () => Promise<T>): Promise<T> {
-  const deadline = performance.now() + MAX_WAIT_MS;
-  for (;;) {
-    try {
-      return await call();
-    } catch (cause) {
-      const error = weirErrorOf(cause);
-      const waitMs = (hasCode(error, Code.ResourceExhausted) && error!.retryAfterMs) || Infinity;
-      if (performance.now() + waitMs > deadline) throw cause;
-      await sleep(waitMs);
-    }
-  }
+function withinLimit<T>(call: () => Promise<T>): Promise<T> {
+  return withRetries((error) => hasCode(error, Code.ResourceExhausted), call);
 }

@@ -257,6 +257,7 @@ describe("SearchEvents", () => {
     const rejection = await rejectionOf(searching.search.searchEvents({ filter: "id = x" }));
     expect(rejection).toMatchObject({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT" });
     expect(rejection.message).toContain("add a time range, such as time >= now-1d.");
+    expect(rejection.message).toContain("If the database is only busy, retry later.");
   });
 
   test("fails if the page fails, and cancels the summaries", async () => {

@@ -492,9 +492,9 @@ export const InvalidEventSchema: GenMessage<InvalidEvent> = /*@__PURE__*/
  * For a tenant token, the catalogue has only the public types.
  *
  * Errors of every method: INVALID_ARGUMENT with a violation for each bad field; UNAVAILABLE (DATABASE_UNAVAILABLE) with
- * RetryInfo. Methods that run a schema: UNAVAILABLE (SCHEMA_CAPACITY) with RetryInfo if too many are running;
- * FAILED_PRECONDITION (SCHEMA_TOO_COMPLEX) if it needs more than 3 seconds or 256 MB for one payload. Every write is
- * recorded in the audit log.
+ * RetryInfo. Methods that run a schema: UNAVAILABLE (SCHEMA_CAPACITY) with RetryInfo if too many are running, or the
+ * server is too busy; FAILED_PRECONDITION (SCHEMA_TOO_COMPLEX) if it needs more than 3 seconds of CPU time or 256 MB for
+ * one payload. Every write is recorded in the audit log.
  *
  * @generated from service weir.v1.EventTypeService
  */
