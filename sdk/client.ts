@@ -220,8 +220,9 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
     tenants: lazyService(
       loadOnce(async () => (await import("./tenants.ts")).createWeirTenantClient(options).tenants),
     ),
-    consume: async (...args) => await (await delivery()).consume(...args),
-    consumeBatch: async (...args) => await (await delivery()).consumeBatch(...args),
+    consume: async (...args: unknown[]) => await (await delivery()).consume(...(args as [never, never])),
+    consumeBatch: async (...args: unknown[]) =>
+      await (await delivery()).consumeBatch(...(args as [never, never])),
   };
 }
 

@@ -1,11 +1,21 @@
 import { type Client, createClient } from "@connectrpc/connect";
-import { consume, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
+import { consume } from "./deliveries/consume.ts";
 import {
-  consumeBatch,
-  type ConsumeBatchHandler,
   type ConsumeBatchOptions,
-} from "./deliveries/consume-batch.ts";
-import { withSchemas } from "./deliveries/handler.ts";
+  type ConsumeOptions,
+  readBatchOptions,
+  readConsumeOptions,
+  type WithInbox,
+} from "./deliveries/consume-options.ts";
+import {
+  type ConsumeBatchHandler,
+  type ConsumeHandler,
+  type ConsumeHandlers,
+  type InboxBatchHandler,
+  type InboxDelivery,
+  toBatchHandler,
+  toSingleHandler,
+} from "./deliveries/handler.ts";
 import { withoutTracing } from "./deliveries/tracing.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
@@ -13,8 +23,16 @@ import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 
 export { DeliveryService, SubscriptionService };
-export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
-export type { ConsumeBatchHandler, ConsumeBatchOptions } from "./deliveries/consume-batch.ts";
+export type { ConsumeBatchOptions, ConsumeOptions } from "./deliveries/consume-options.ts";
+export type {
+  BatchDelivery,
+  ConsumeBatchHandler,
+  ConsumedDelivery,
+  ConsumeHandler,
+  ConsumeHandlers,
+  InboxBatchHandler,
+  InboxDelivery,
+} from "./deliveries/handler.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { toApiJson } from "./deliveries/json.ts";
 export { encodeWebhook, type WebhookRequest } from "./deliveries/webhook-request.ts";
@@ -46,6 +64,26 @@ export interface WeirDeliveryClient<Events = unknown> {
   /** Inspects and repairs deliveries: listDeliveries, explainDelivery, recoverDeliveries, cancelDeliveries and others. */
   readonly deliveries: Client<typeof DeliveryService>;
   /**
+   * Like `consume` without an inbox, but each event is handled once, in a transaction that the SDK begins and commits.
+   *
+   * @example
+   * ```ts
+   * await weir.consume("invoicing", {
+   *   "com.acme.order.placed": async ({ data }, { tx, record }) => {
+   *     await tx.query("insert into invoices (order_id) values ($1)", [data.order]);
+   *     await record({ source: "/billing", type: "com.acme.invoice.created", data: { order: data.order } });
+   *   },
+   * }, { inbox: createInbox(pool, { name: "billing" }) });
+   * ```
+   */
+  consume<Data = unknown, Tx = unknown>(
+    name: string,
+    handler:
+      | ConsumeHandler<Data, Events, InboxDelivery<Tx, Events>>
+      | ConsumeHandlers<Data, Events, InboxDelivery<Tx, Events>>,
+    options: ConsumeOptions & WithInbox<Tx>,
+  ): Promise<void>;
+  /**
    * Calls the handler for each delivery of a pull subscription, at least once, until the signal aborts. A delivery is
    * acknowledged when the handler returns, and retried on the subscription's schedule if it throws. Its lease is
    * extended while the handler runs. Outages are retried with backoff, without a time limit.
@@ -54,6 +92,7 @@ export interface WeirDeliveryClient<Events = unknown> {
    * for the running handlers and rejects with the ConnectError.
    *
    * @param name a subscription's name, or just the id of one of the token's own.
+   * @param handler a function, or an object with one for each event type.
    * @example
    * ```ts
    * await weir.consume<Order>("invoices", (event) => sendInvoice(event.data), { concurrency: 20, prefetch: true, signal });
@@ -61,13 +100,19 @@ export interface WeirDeliveryClient<Events = unknown> {
    */
   consume<Data = unknown>(
     name: string,
-    handler: ConsumeHandler<Data, Events>,
+    handler: ConsumeHandler<Data, Events> | ConsumeHandlers<Data, Events>,
     options?: ConsumeOptions,
+  ): Promise<void>;
+  /** Like `consumeBatch` without an inbox, but the handler gets only new events, in a transaction that the SDK begins and commits. */
+  consumeBatch<Data = unknown, Tx = unknown>(
+    name: string,
+    handler: InboxBatchHandler<Tx, Data, Events>,
+    options: ConsumeBatchOptions & WithInbox<Tx>,
   ): Promise<void>;
   /**
    * Like `consume`, but the handler gets up to `maxSize` events, after waiting at most `maxWaitMs` for more. Returning
-   * acknowledges them all. If it throws, it is called again with smaller batches, and only an event that fails alone uses
-   * an attempt. The events of an ordered key are in order, within a batch and across batches.
+   * acknowledges them all, except those whose delivery's `fail` it has called. If it throws, it is called again with smaller
+   * batches, and only an event that fails alone uses an attempt. The events of an ordered key are in order, within a batch and across batches.
    *
    * @example
    * ```ts
@@ -95,13 +140,12 @@ export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions)
   checkSchemaOptions(options);
   const transport = createTransport(options);
   const untraced = createClient(DeliveryService, withoutTracing(transport));
-  const hasFreshTokens = typeof options.token === "function";
   return {
     subscriptions: createClient(SubscriptionService, transport),
     deliveries: createClient(DeliveryService, transport),
-    consume: (name, handler, consumeOptions) =>
-      consume(untraced, name, withSchemas(handler, options), consumeOptions, hasFreshTokens),
-    consumeBatch: (name, handler, batchOptions) =>
-      consumeBatch(untraced, name, handler, batchOptions, options, hasFreshTokens),
+    consume: async (name: string, handler: unknown, given?: ConsumeOptions) =>
+      await consume(untraced, options, name, toSingleHandler(handler), readConsumeOptions(given)),
+    consumeBatch: async (name: string, handler: unknown, given?: ConsumeBatchOptions) =>
+      await consume(untraced, options, name, toBatchHandler(handler), readBatchOptions(given)),
   };
 }

@@ -24,8 +24,16 @@ export {
 } from "./cloudevents/plain-event.ts";
 export type { ReceivedEvent } from "./cloudevents/received-event.ts";
 export type { TypedEvent } from "./cloudevents/typed-event.ts";
-export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
-export type { ConsumeBatchHandler, ConsumeBatchOptions } from "./deliveries/consume-batch.ts";
+export type { ConsumeBatchOptions, ConsumeOptions } from "./deliveries/consume-options.ts";
+export type {
+  BatchDelivery,
+  ConsumeBatchHandler,
+  ConsumedDelivery,
+  ConsumeHandler,
+  ConsumeHandlers,
+  InboxBatchHandler,
+  InboxDelivery,
+} from "./deliveries/handler.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { type PlainTail } from "./lazy.ts";
 export type { Logger } from "./logger.ts";

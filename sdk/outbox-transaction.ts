@@ -66,6 +66,7 @@ interface TypeOrmObject {
 /** The functions that take a transaction, and what replaces each with an unknown library. */
 const ALTERNATIVES = {
   "The outbox": "run recordEventStatement(event)",
+  "The inbox": "call weir.mark_handled in SQL",
   recordEvent: "run recordEventStatement(event)",
   markHandled: "call weir.mark_handled in SQL",
   markAllHandled: "call weir.mark_handled in SQL",

@@ -9,7 +9,9 @@ import { warnIfPoisoned, warnOfDroppedKeys } from "./outbox/warnings.ts";
 import type { SchemaOptions } from "./schemas/schema.ts";
 
 export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../lib/core/outbox/install-sql.ts";
-export { markAllHandled, markHandled } from "./inbox.ts";
+export { createInbox, type InboxOptions } from "./inbox/create-inbox.ts";
+export { type Inbox, InboxError } from "./inbox/inbox.ts";
+export { markAllHandled, markHandled } from "./inbox/mark-handled.ts";
 export type { DrizzleTransaction, PgTransaction, Statement, Transaction } from "./outbox-transaction.ts";
 export type { OutboxOptions } from "./outbox/checker.ts";
 export { createOutbox, type Outbox } from "./outbox/create-outbox.ts";

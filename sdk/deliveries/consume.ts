@@ -1,130 +1,53 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
-import { CONSUMER_TEXT_RULE, isConsumerText } from "../../lib/core/subscriptions/consumer.ts";
-import { checkKeys } from "../check-keys.ts";
 import { type DeliveryService, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
-import { type WeirError, weirErrorOf } from "../rpc/error.ts";
+import { weirErrorOf } from "../rpc/error.ts";
 import { isRetryable } from "../rpc/retry.ts";
+import { type WeirClientOptions } from "../rpc/transport.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
 import { createTimers } from "../timers.ts";
-import { type Batcher } from "./batcher.ts";
+import { callHandler } from "./call.ts";
+import { type Settings } from "./consume-options.ts";
 import { watchEventLoop } from "./event-loop.ts";
-import { bindHandler, type ConsumedDelivery, type ConsumeHandler } from "./handler.ts";
-import { type CallTimes, createLeaseKeeper } from "./leases.ts";
-import { createLossLog } from "./lost-leases.ts";
+import { type Handler } from "./handler.ts";
+import { type CallTimes, createLeaseKeeper } from "./leases/leases.ts";
 import { createPresence } from "./presence.ts";
 import { createPullLoop } from "./pull-loop.ts";
-import { createScheduler, type Task } from "./scheduler.ts";
+import { createReporter } from "./reporter.ts";
+import { createScheduler } from "./scheduler.ts";
+import { createTasks } from "./task.ts";
 
-// The consumer. It pulls deliveries, runs a handler for each, and tells Weir the results.
-// docs/internals/walkthroughs/consume.md follows one from its start to its stop. This file connects three parts:
+// The consumer. It pulls deliveries, calls a handler with them, and tells Weir the results. `consume` and `consumeBatch` are the
+// same consumer: a single event is a batch of one. docs/internals/walkthroughs/consume.md follows one from its start to its stop.
+// This file connects three parts:
 //
 // - The pull loop fetches deliveries, and waits when none is due (pull-loop.ts). It leaves out the request fields that
 //   an older server lacks (server-support.ts).
-// - The scheduler decides when a handler begins, and how many deliveries to fetch (scheduler.ts). handler.ts calls the
-//   application's code.
+// - The scheduler decides when a handler begins, and how many deliveries to fetch (scheduler.ts). call.ts calls the
+//   application's code, and reporter.ts tells the application of errors.
 // - The lease keeper extends each lease until its delivery has a result, and then sends that (leases.ts).
 //   Acknowledgements and releases go in batches (result-queue.ts).
 //
-// A "task" in this folder is a pulled delivery with its lease and its handler's call. A "run" is a series of deliveries
+// A "task" in this folder is a pulled delivery with its lease and its state (task.ts). A "run" is a series of deliveries
 // with one order key that were pulled together, and must be handled in order.
 //
-// presence.ts tells Weir that the consumer is alive, or that it stops. `consumeBatch` is the same consumer with a
-// batcher, which gives several tasks to one call of the handler (consume-batch.ts, batcher.ts).
-
-export type { ConsumedDelivery, ConsumeHandler };
-
-/** Options of `consume`. */
-export interface ConsumeOptions {
-  /** What Weir lists this consumer as. Consumers with the same name are listed once. Default: the host and process id. */
-  readonly name?: string | undefined;
-  /**
-   * How many handlers run at once. Default 10. Setting it turns prefetching off: the consumer then has at most this many
-   * unacknowledged deliveries, so each handler waits for Weir between two events. Add `prefetch: true` to keep quick ones busy.
-   */
-  readonly concurrency?: number | undefined;
-  /**
-   * Fetches ahead at any `concurrency`, which makes quick handlers several times faster. It is on by default unless
-   * `concurrency` is set, and does nothing if the subscription has a maximum age, a limit or coalescing. The consumer holds what its handlers
-   * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second.
-   *
-   * If you set it to true, consecutive events of an ordered key also come together, and run one after another. A crash can
-   * then repeat several of them, so a handler can see 1, 2, 3, 1, 2, 3, each as attempt 1.
-   */
-  readonly prefetch?: boolean | undefined;
-  /** Aborting it stops pulling. `consume` resolves once the running handlers have finished and Weir has their results. */
-  readonly signal?: AbortSignal | undefined;
-  /** How long stopping may take, in milliseconds. Handlers that are still running are then abandoned. Default: no limit. */
-  readonly stopTimeoutMs?: number | undefined;
-  /**
-   * How long a handler may run, in milliseconds. Default one hour. It is then abandoned: its signal aborts, its lease is left
-   * to expire, and it no longer counts towards `concurrency` or delays stopping.
-   */
-  readonly maxLeaseMs?: number | undefined;
-  /** Called with whatever a handler throws, when one is abandoned, and when a lease is lost. Default: write to `console.error`. */
-  readonly onError?: ((error: unknown, delivery: ConsumedDelivery) => unknown) | undefined;
-  /** Called when the first pull succeeds, and again after each outage. */
-  readonly onOpen?: (() => void) | undefined;
-  /** Called for each failed pull that will be retried. Default: write to `console.error`, at most once a minute. */
-  readonly onLost?: ((error: WeirError) => void) | undefined;
-}
-
-/** The keys of {@link ConsumeOptions}. */
-export const CONSUME_KEYS: readonly string[] = [
-  "name",
-  "concurrency",
-  "prefetch",
-  "maxLeaseMs",
-  "signal",
-  "stopTimeoutMs",
-  "onError",
-  "onOpen",
-  "onLost",
-];
+// presence.ts tells Weir that the consumer is alive, or that it stops.
 
 /** How long stopping waits for a pull. Cancelling it could leave deliveries leased to nobody. */
 const LAST_PULL_MS = 5_000;
-const OUTAGE_LOG_MS = 60_000;
 /** Reasons that carry no RetryInfo but are not caused by the request. */
 const TRANSIENT_REASONS: readonly unknown[] = ["INTERNAL", "CANCELLED"];
 
-/** Implements `consume`. `hasFreshTokens` means that each call gets a new token, so an expired one is worth a retry. */
-export async function consume<Data>(
+/** Implements `consume` and `consumeBatch`. */
+export async function consume(
   service: Client<typeof DeliveryService>,
+  client: Partial<WeirClientOptions> & SchemaOptions,
   name: string,
-  handler: ConsumeHandler<Data>,
-  options: ConsumeOptions = {},
-  hasFreshTokens = false,
-  batcher?: Batcher,
+  handler: Handler,
+  settings: Settings,
 ): Promise<void> {
-  checkKeys(options, CONSUME_KEYS);
-  const {
-    name: consumerName,
-    concurrency,
-    prefetch,
-    maxLeaseMs = 3_600_000,
-    signal,
-    stopTimeoutMs = Infinity,
-    onError,
-    onOpen,
-    onLost = createOutageLog(name),
-  } = options;
+  const { signal, stopTimeoutMs, inbox, maxLeaseMs } = settings;
   if (typeof name !== "string") throw new TypeError("name must be the id or name of a subscription");
-  if (consumerName !== undefined && !(typeof consumerName === "string" && isConsumerText(consumerName)))
-    throw new TypeError(`The option name must be a string of ${CONSUMER_TEXT_RULE}`);
-  if (typeof handler !== "function") throw new TypeError("handler must be a function");
-  if (onError !== undefined && typeof onError !== "function")
-    throw new TypeError("onError must be a function");
-  if (concurrency !== undefined && (!Number.isInteger(concurrency) || concurrency < 1))
-    throw new RangeError(
-      `concurrency must be an integer of at least 1, not ${typeof concurrency === "number" ? concurrency : JSON.stringify(concurrency)}`,
-    );
-  if (prefetch !== undefined && typeof prefetch !== "boolean")
-    throw new TypeError(
-      "prefetch must be true or false. The consumer chooses the number of deliveries itself.",
-    );
-  if (!(maxLeaseMs >= 1)) throw new RangeError(`maxLeaseMs must be at least 1, not ${maxLeaseMs}`);
-  if (typeof stopTimeoutMs !== "number" || !(stopTimeoutMs >= 0))
-    throw new RangeError(`stopTimeoutMs must be a number of at least 0, not ${stopTimeoutMs}`);
   if (signal?.aborted === true) return;
 
   const subscription = name.includes("/") ? name : `subscriptions/${name}`;
@@ -132,8 +55,7 @@ export async function consume<Data>(
   const givingUp = new AbortController();
   const timers = createTimers();
   const permanentErrors: unknown[] = [];
-  const prepareCall = bindHandler(handler, onError);
-  const logLoss = createLossLog();
+  const reporter = createReporter(name, client, settings.onError);
   const eventLoop = watchEventLoop();
   const { blockedMs } = eventLoop;
   const shared = { service, subscription, onFailure, blockedMs, stopping: stopping.signal };
@@ -141,17 +63,19 @@ export async function consume<Data>(
   const isAwaited = (): boolean => scheduler.awaitsResults();
   const leases = createLeaseKeeper({ ...shared, expectsPull, isAwaited });
   const scheduler = createScheduler({
-    concurrency,
-    prefetch,
-    maxLeaseMs,
+    ...settings,
     blockedMs,
-    onChange,
-    batcher,
     recheck: leases.recheck,
+    fail: leases.fail,
+    backOff: leases.backOff,
+    call: (tasks) =>
+      reporter.observe(tasks, () => callHandler(tasks, { handler, inbox, maxLeaseMs, client })),
+    onBlocked: reporter.blocked,
+    onChange,
   });
   let wake = (): void => {};
   const nextChange = (): Promise<void> => new Promise((resolve) => (wake = resolve));
-  const presence = createPresence(shared, consumerName);
+  const presence = createPresence(shared, settings.name);
   const loop = createPullLoop({
     ...shared,
     presence,
@@ -159,9 +83,9 @@ export async function consume<Data>(
     scheduler,
     nextChange,
     givingUp: givingUp.signal,
-    onDeliveries,
-    onOpen,
-    onLost,
+    onResponse,
+    onOpen: settings.onOpen,
+    onLost: settings.onLost ?? reporter.failedPull,
   });
   let isOverdue = false;
   let isReportingStop = false;
@@ -186,13 +110,15 @@ export async function consume<Data>(
 
   async function reportStop(): Promise<void> {
     isReportingStop = true;
-    await presence.reportStop(loop.abandonedWaitId());
+    await presence.reportStop(loop.abandonedWaitId(), givingUp.signal);
     isReportingStop = false;
     wake();
   }
 
   function onFailure(error: unknown): number | undefined {
     const decoded = weirErrorOf(error);
+    // If each call gets a new token, an expired one is worth a retry.
+    const hasFreshTokens = typeof client.token === "function";
     if (decoded && (isRetryable(decoded, hasFreshTokens) || TRANSIENT_REASONS.includes(decoded.reason)))
       return decoded.retryAfterMs ?? 0;
     permanentErrors.push(error);
@@ -200,34 +126,22 @@ export async function consume<Data>(
     return undefined;
   }
 
-  function onDeliveries(
-    { deliveries, lease, mayPrefetch, acceptsAcks, mayDelayAcks }: PullDeliveriesResponse,
-    times: CallTimes,
-  ): void {
-    const receivedAt = performance.now();
+  function onResponse(response: PullDeliveriesResponse, times: CallTimes): void {
+    const { deliveries, lease, acceptsAcks, mayDelayAcks, moreDue, rateLimited } = response;
+    // Weir 0.6 sets none of these three fields.
+    const isMoreDue = acceptsAcks ? moreDue || rateLimited : deliveries.length > 0;
+    if (deliveries.length === 0) return scheduler.add([], isMoreDue);
     const kept = leases.keep({
       ackIds: deliveries.map(({ ackId }) => ackId),
       leaseMs: durationMs(lease!),
       pull: times,
       mayPostpone: acceptsAcks,
       mayDelayAcks,
-      onLoss(index, message) {
-        const task = tasks[index]!;
-        if (onError === undefined) logLoss(task.name, message);
-        else task.call.report(new Error(message));
-      },
-      onRefusal: (index, error) => tasks[index]!.call.report(error),
+      onLoss: (index, message) => reporter.lostLease(tasks[index]!, message),
+      onRefusal: (index, error) => reporter.error(tasks[index]!, error),
     });
-    const tasks: readonly Task[] = deliveries.map((pulled, index) => ({
-      name: pulled.name,
-      isIsolated: pulled.isolated,
-      continuesRun: pulled.continuesRun,
-      mayRelease: mayPrefetch,
-      receivedAt,
-      lease: kept[index]!,
-      call: prepareCall(pulled, kept[index]!.signal),
-    }));
-    scheduler.add(tasks);
+    const tasks = createTasks(response, kept, client);
+    scheduler.add(tasks, isMoreDue);
   }
 
   signal?.addEventListener("abort", stop);
@@ -247,15 +161,4 @@ export async function consume<Data>(
     );
   }
   if (permanentErrors.length > 0) throw permanentErrors[0];
-}
-
-/** Without it, a consumer with a wrong URL would look like one with nothing to do. */
-function createOutageLog(name: string): (error: WeirError) => void {
-  let loggedAt = -Infinity;
-  return ({ message }) => {
-    if (performance.now() - loggedAt < OUTAGE_LOG_MS) return;
-    loggedAt = performance.now();
-    // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
-    console.error("Weir: cannot pull from %s, and will keep trying: %s", name, message);
-  };
 }

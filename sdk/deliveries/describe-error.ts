@@ -35,6 +35,21 @@ export function describeError(thrown: unknown): string {
     .toWellFormed();
 }
 
+/** Like {@link describeError}, with the stack. It leaves out the error's other properties, which can hold credentials. */
+export function describeErrorForLog(thrown: unknown): string {
+  try {
+    const frames = String((thrown as Error).stack).match(/\n\s+at .*/g) ?? [];
+    return describeError(thrown) + frames.join("");
+  } catch {
+    return describeError(thrown);
+  }
+}
+
+/** Whether an error or one of its causes has this SQLSTATE. Each database library keeps it in another place. */
+export function hasSqlState(error: unknown, code: string): boolean {
+  return new RegExp(`\\b${code}\\b`).test(describeError(error));
+}
+
 function truncate(text: string, maxBytes: number): string {
   return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(maxBytes)).read);
 }

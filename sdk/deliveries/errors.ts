@@ -51,12 +51,15 @@ export class PostponeDelivery extends Error {
   readonly until: Date;
   /** The delay, if one was given. Weir measures it with its own clock, so `until` is then only an estimate. */
   readonly delayMs: number | undefined;
+  /** Whether it applies to every event of a batch, as after a rate limit's 429. The batch is then not split. */
+  readonly wholeBatch: boolean;
 
-  /** Throws a TypeError unless it gets exactly one of the two options, and a RangeError beyond 90 days. */
+  /** Throws a TypeError unless it gets exactly one of `until` and `delayMs`, and a RangeError beyond 90 days. */
   constructor(
-    options:
+    options: (
       | { readonly until: Date; readonly delayMs?: undefined }
-      | { readonly delayMs: number; readonly until?: undefined },
+      | { readonly delayMs: number; readonly until?: undefined }
+    ) & { readonly wholeBatch?: boolean | undefined },
   ) {
     super("The handler postponed the delivery.");
     const { until, delayMs } = { ...options } as { until?: Partial<Date>; delayMs?: unknown };
@@ -70,7 +73,10 @@ export class PostponeDelivery extends Error {
       throw new TypeError(
         "PostponeDelivery takes either { until } with a valid Date, or { delayMs } with a number.",
       );
-    checkKeys(options, ["until", "delayMs"]);
+    checkKeys(options, ["until", "delayMs", "wholeBatch"]);
+    const { wholeBatch = false } = options;
+    if (typeof wholeBatch !== "boolean") throw new TypeError("wholeBatch must be true or false");
+    this.wholeBatch = wholeBatch;
     if (time > Date.now() + MAX_POSTPONEMENT_MS)
       throw new RangeError("A delivery can be postponed by at most 90 days.");
     this.until = new Date(Math.max(time, 0));
@@ -83,6 +89,26 @@ export function isDeliveryOutcome(value: unknown): value is Error {
   return (
     value instanceof PostponeDelivery || value instanceof RetryDelivery || value instanceof RejectDelivery
   );
+}
+
+/** Whether a handler's result postpones every event of its call. */
+export function isWholeBatchPostponement(value: unknown): value is PostponeDelivery {
+  return value instanceof PostponeDelivery && value.wholeBatch;
+}
+
+/** Rejects events that are marked as handled although their handler has failed, because a retry would skip their work. */
+export class MarkedWithoutWork extends RejectDelivery {
+  static {
+    brand(this, "MarkedWithoutWork");
+  }
+
+  constructor(mistake: string, options?: ErrorOptions) {
+    super(
+      `The event is marked as handled, but its work may not be done: ${mistake} ` +
+        "If the work is missing, delete the event's row from weir.handled, and then retry the delivery.",
+      options,
+    );
+  }
 }
 
 /** Gives a delivery back without using an attempt. It is not public, because a handler that always threw it would loop. */

@@ -1,13 +1,6 @@
-import { context } from "@opentelemetry/api";
-import { type PlainEvent, toPlainEvent, typeUrlOf } from "../cloudevents/plain-event.ts";
+import type { NewEvent, PlainEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
-import { type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
-import { type Event } from "../gen/weir/v1/event_pb.ts";
-import { parseData, requireFit } from "../schemas/data.ts";
-import type { SchemaOptions } from "../schemas/schema.ts";
-import { isDeliveryOutcome } from "./errors.ts";
-import { trackHandler } from "./running-handlers.ts";
-import { type AttemptTrace, traceAttempt } from "./tracing.ts";
+import type { Event } from "../gen/weir/v1/event_pb.ts";
 
 /** The delivery that a handler is working on. */
 export interface ConsumedDelivery {
@@ -17,97 +10,131 @@ export interface ConsumedDelivery {
   readonly attempt: number;
   /** The event as a message. `dataOf(message.cloudEvent)` returns the exact payload bytes. */
   readonly message: Event;
-  /** Aborted when the lease ends, and at `maxLeaseMs` or `stopTimeoutMs`. Another consumer may then receive the event. */
+  /**
+   * Aborted when the lease ends, and at `maxLeaseMs` or `stopTimeoutMs`. Another consumer may then receive the event.
+   * If the handler has read this signal and it has aborted, returning acknowledges nothing, since the handler may have stopped early.
+   */
   readonly signal: AbortSignal;
 }
+
+/** A delivery in a batch. */
+export interface BatchDelivery extends ConsumedDelivery {
+  /**
+   * Fails this event alone, as throwing the error would in `consume`, and the batch is not split. Later events of its ordered key
+   * are not acknowledged, and come again after it. Call it before the handler returns.
+   */
+  readonly fail: (error: unknown) => void;
+}
+
+/** What the option `inbox` adds to each delivery. */
+export interface Recorder<Events = unknown> {
+  /**
+   * Records an event in the handler's transaction, and returns its name. Weir publishes it if and only if that commits. `causedBy`
+   * defaults to this delivery's event. If it rejects, as for data that does not fit the client's schemas, the call fails.
+   */
+  readonly record: (event: TypedEvent<Events, NewEvent>) => Promise<string>;
+}
+
+/** What the option `inbox` adds to each call. */
+export interface InTransaction<Tx> {
+  /** The transaction in which the events are marked as handled. The SDK commits it. It throws once the call has ended. */
+  readonly tx: Tx;
+}
+
+/** The delivery that a handler of `consume` gets with the option `inbox`. */
+export interface InboxDelivery<Tx, Events = unknown>
+  extends ConsumedDelivery, Recorder<Events>, InTransaction<Tx> {}
 
 /**
  * Processes one event. Returning acknowledges it. Throwing records a failed attempt, which Weir retries on the subscription's
  * schedule, unless the error is a `RejectDelivery`, a `RetryDelivery` or a `PostponeDelivery`.
- * Returning one of those three is the same as throwing it.
+ *
+ * Returning an `Error` is the same as throwing it. If the handler returns an array, the SDK waits for its promises. A rejection,
+ * an `Error` or a rejected result of `Promise.allSettled` in it counts as thrown, and so does `batchItemFailures` with entries.
  */
-export type ConsumeHandler<Data = unknown, Events = unknown> = (
+export type ConsumeHandler<Data = unknown, Events = unknown, Delivery = ConsumedDelivery> = (
   event: TypedEvent<Events, PlainEvent<Data>>,
-  delivery: ConsumedDelivery,
+  delivery: Delivery,
 ) => unknown;
 
-/** Gives a handler parsed data. An event that does not fit its schema fails the attempt, without reaching the handler. */
-export function withSchemas<Data>(
-  handler: ConsumeHandler<Data>,
-  options: SchemaOptions,
-): ConsumeHandler<Data> {
-  // Wrapping anything but a function would hide it from the checks of `consume`.
-  if (options.schemas === undefined || typeof handler !== "function") return handler;
-  return (event, delivery) => {
-    const parsed = requireFit(parseData(event, options, typeUrlOf(delivery.message.cloudEvent!)));
-    return trackHandler([parsed], () => handler(parsed, delivery));
-  };
-}
-
-/** The application's code for one delivery or a batch, bound to its trace context. */
-export interface HandlerCall {
-  /** Runs the handler in the attempt's span. */
-  run(): Promise<unknown>;
-  /** Ends the attempt's span with an error and reports it, for a handler that is abandoned or cannot begin. */
-  giveUp(error: Error): void;
-  /** Passes a delivery's error to `onError`, or logs a batch's. It never throws. */
-  report(error: unknown): void;
-}
-
-/** The call for one delivery. */
-export interface DeliveryCall extends HandlerCall {
-  readonly pulled: PulledDelivery;
-  readonly delivery: ConsumedDelivery;
-}
-
-/** Returns a function that prepares a handler's call. An event without a trace gets the context that is active now. */
-export function bindHandler<Data>(
-  handler: ConsumeHandler<Data>,
-  onError: (error: unknown, delivery: ConsumedDelivery) => unknown = logError,
-): (pulled: PulledDelivery, signal: AbortSignal) => DeliveryCall {
-  const outer = context.active();
-  return (pulled, signal) => {
-    const delivery = { name: pulled.name, attempt: pulled.attempt, message: pulled.event!, signal };
-    const attempt = traceAttempt(outer, pulled);
-    function report(error: unknown): void {
-      attempt
-        .within(async () => await onError(error, delivery))
-        .catch((thrown: unknown) =>
-          logError(new AggregateError([error, thrown], "The handler failed, and so did onError."), delivery),
-        );
-    }
-    return {
-      pulled,
-      delivery,
-      run: () =>
-        runAttempt(attempt, () => {
-          const event = toPlainEvent<Data>(delivery.message);
-          return trackHandler([event], () => handler(event, delivery));
-        }),
-      giveUp(error) {
-        attempt.start();
-        attempt.end({ error });
-        report(error);
-      },
-      report,
+/** A handler for each event type, and under "*" one for the other types. An event without a handler fails its attempt. */
+export type ConsumeHandlers<
+  Data = unknown,
+  Events = unknown,
+  Delivery = ConsumedDelivery,
+> = unknown extends Events
+  ? Readonly<Record<string, ConsumeHandler<Data, unknown, Delivery>>>
+  : { readonly [Type in keyof Events]?: ConsumeHandler<Data, Pick<Events, Type>, Delivery> } & {
+      readonly "*"?: ConsumeHandler<Data, unknown, Delivery>;
     };
+
+/**
+ * Processes one or more events. `deliveries[i]` belongs to `events[i]`. Returning acknowledges all but those whose `fail` it has
+ * called. If it throws, or returns what counts as thrown for a {@link ConsumeHandler}, it is called again with each half, so it
+ * must be atomic or idempotent. An error, even a `RejectDelivery`, then applies to an event only once that is alone in the call.
+ */
+export type ConsumeBatchHandler<Data = unknown, Events = unknown> = (
+  events: TypedEvent<Events, PlainEvent<Data>>[],
+  deliveries: BatchDelivery[],
+) => unknown;
+
+/**
+ * Like {@link ConsumeBatchHandler}, with the option `inbox`. It gets only the events that are new. They commit or roll back
+ * together, so after `fail`, it is called again with the others.
+ */
+export type InboxBatchHandler<Tx, Data = unknown, Events = unknown> = (
+  events: TypedEvent<Events, PlainEvent<Data>>[],
+  deliveries: (BatchDelivery & Recorder<Events>)[],
+  transaction: InTransaction<Tx>,
+) => unknown;
+
+/** Any kind of handler, in the one form in which the consumer calls it. */
+export interface Handler {
+  /** Whether its deliveries have `fail`. */
+  readonly takesBatches: boolean;
+  /** Throws if there is no handler for the event. */
+  check(event: PlainEvent): void;
+  call(events: PlainEvent[], deliveries: ConsumedDelivery[], transaction?: InTransaction<unknown>): unknown;
+}
+
+/** Adapts the handler of `consumeBatch`. Throws a TypeError for anything but a function. */
+export function toBatchHandler(handler: unknown): Handler {
+  if (typeof handler !== "function") throw new TypeError("handler must be a function");
+  return { takesBatches: true, check() {}, call: (...args) => (handler as Handler["call"])(...args) };
+}
+
+/** Adapts the handler of `consume`, or its map of handlers. Throws a TypeError for anything else. */
+export function toSingleHandler(handler: unknown): Handler {
+  const handlers =
+    typeof handler === "function" ? new Map([["*", handler as ConsumeHandler]]) : readMap(handler);
+  function handlerOf({ type }: PlainEvent): ConsumeHandler {
+    const found = handlers.get(type) ?? handlers.get("*");
+    if (found !== undefined) return found;
+    throw new TypeError(
+      `There is no handler for the type ${JSON.stringify(type)}. Add one, add "*" for the other types, or narrow the subscription's filter.`,
+    );
+  }
+  return {
+    takesBatches: false,
+    check: handlerOf,
+    call: ([event], [delivery], transaction) =>
+      handlerOf(event!)(event!, Object.assign(delivery!, transaction)),
   };
 }
 
-/** Runs a handler in the attempt's span. Rejects with what it throws, or with an outcome that it returns. */
-export async function runAttempt(attempt: AttemptTrace, handle: () => Promise<unknown>): Promise<void> {
-  attempt.start();
-  try {
-    const returned = await attempt.within(handle);
-    if (isDeliveryOutcome(returned)) throw returned;
-  } catch (error) {
-    attempt.end({ error });
-    throw error;
+function readMap(handlers: unknown): ReadonlyMap<string, ConsumeHandler> {
+  const entries =
+    typeof handlers === "object" && !Array.isArray(handlers) ? Object.entries(handlers ?? {}) : [];
+  if (entries.length === 0)
+    throw new TypeError("handler must be a function, or an object with a function for each event type");
+  for (const [type, handler] of entries) {
+    if (typeof handler !== "function")
+      throw new TypeError(`The handler for ${JSON.stringify(type)} must be a function`);
+    if (type !== "*" && type.includes("*"))
+      throw new TypeError(
+        `Handlers are chosen by the exact type, so ${JSON.stringify(type)} would match nothing. Use "*" for the other types.`,
+      );
   }
-  attempt.end();
-}
-
-function logError(error: unknown, { name, attempt }: ConsumedDelivery): void {
-  // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
-  console.error("Weir: attempt %d of %s failed.", attempt, name, error);
+  // A handler that is written as a method can use `this`.
+  return new Map(entries.map(([type, handler]) => [type, (handler as ConsumeHandler).bind(handlers)]));
 }

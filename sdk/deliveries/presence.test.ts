@@ -25,7 +25,10 @@ test("a consumer that is too busy to wait sends heartbeats until it stops, even 
   const heartbeat = { consumer: "billing", client: `@weir/sdk ${VERSION}`, stopped: false };
   // One for every 15 s of the 30 s in which it was not waiting.
   expect(report.mock.calls.map(([request]) => request)).toMatchObject([heartbeat, heartbeat]);
-  await createPresence({ service, subscription: "subscriptions/a" }, "billing").reportStop();
+  await createPresence({ service, subscription: "subscriptions/a" }, "billing").reportStop(
+    undefined,
+    new AbortController().signal,
+  );
   const [first, second, ofNamesake] = report.mock.calls.map(([, options]) => options!.headers);
   expect(second).toEqual(first);
   expect(ofNamesake).not.toEqual(first);

@@ -1,17 +1,20 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 import { INSTANCE_HEADER } from "../../lib/core/subscriptions/consumer.ts";
+import { type WeirError, weirErrorOf } from "../rpc/error.ts";
+import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
 import { VERSION } from "../version.ts";
-import { type LeaseOptions } from "./leases.ts";
+import { type LeaseOptions } from "./leases/leases.ts";
 
 export { CLI_CONSUMER } from "../../lib/core/subscriptions/consumer.ts";
 
 /** Weir lists a consumer for a minute after each call. */
 const HEARTBEAT_MS = 15_000;
-/** A report that fails is not repeated, so stopping takes at most this much longer during an outage. */
+/** One try of a report may take this long. */
 const REPORT_TIMEOUT_MS = 2_000;
-/** A report that names a wait is worth repeating, because it may have met a dead connection from the transport's pool. */
-const MAX_TRIES = 3;
+/** How long the report of a stop is repeated. Stopping takes at most this much longer during an outage. */
+const STOP_REPORT_MS = 3_000;
+const MIN_RETRY_MS = 100;
 
 /** The fields with which a consumer introduces itself. */
 export interface Identity {
@@ -27,7 +30,7 @@ export interface Presence {
   /** Sends heartbeats until `signal` aborts, except while `isWaiting`, since a wait is a sign of life itself. */
   keepAlive(isWaiting: () => boolean, signal: AbortSignal): Promise<void>;
   /** Weir also releases whatever it has leased to the wait that the stop has cancelled. */
-  reportStop(abandonedWaitId?: bigint): Promise<void>;
+  reportStop(abandonedWaitId: bigint | undefined, givingUp: AbortSignal): Promise<void>;
 }
 
 export function createPresence(
@@ -37,18 +40,30 @@ export function createPresence(
   const identity = { consumer: name, client: `@weir/sdk ${VERSION}` };
   const headers = { [INSTANCE_HEADER]: crypto.getRandomValues(new Uint32Array(2)).join("-") };
 
-  async function report(stopped: boolean, abandonedWaitId?: bigint, tries = 1): Promise<void> {
+  /** Resolves with the error if the report has failed. */
+  async function report(
+    fields: { readonly stopped: boolean; readonly abandonedWaitId?: bigint },
+    timeoutMs: number,
+  ): Promise<WeirError | undefined> {
     try {
-      await service.reportConsumer(
-        { subscription, ...identity, stopped, ...(abandonedWaitId ? { abandonedWaitId } : {}) },
-        { headers, timeoutMs: REPORT_TIMEOUT_MS },
-      );
+      await service.reportConsumer({ subscription, ...identity, ...fields }, { headers, timeoutMs });
+      return undefined;
     } catch (error) {
-      // Other reports can be lost. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
-      if (!abandonedWaitId || tries === MAX_TRIES) return;
+      return weirErrorOf(ConnectError.from(error));
+    }
+  }
+
+  async function reportStop(waitId: bigint | undefined, givingUp: AbortSignal): Promise<void> {
+    const deadline = performance.now() + STOP_REPORT_MS;
+    const remainingMs = (): number => Math.floor(deadline - performance.now());
+    for (let failures = 0, abandonedWaitId = waitId; remainingMs() > 0 && !givingUp.aborted; failures += 1) {
+      const fields = { stopped: true, ...(abandonedWaitId ? { abandonedWaitId } : {}) };
+      const error = await report(fields, Math.max(1, Math.min(REPORT_TIMEOUT_MS, remainingMs())));
       // With a transport that sends JSON, Weir 0.7 rejects the wait's id as an unknown field.
-      const isRejected = ConnectError.from(error).code === Code.InvalidArgument;
-      await report(stopped, isRejected ? undefined : abandonedWaitId, tries + 1);
+      if (error?.code === Code.InvalidArgument && abandonedWaitId) abandonedWaitId = undefined;
+      else if (error === undefined || !isRetryable(error, true)) return;
+      // The delay is at most half of what is left, so that the last try comes shortly before the deadline.
+      else await pause(Math.min(backoffMs(failures), Math.max(remainingMs() / 2, MIN_RETRY_MS)), givingUp);
     }
   }
 
@@ -59,10 +74,11 @@ export function createPresence(
       for (;;) {
         await pause(HEARTBEAT_MS, signal);
         if (signal.aborted) return;
-        if (!isWaiting()) await report(false);
+        // A heartbeat can be lost. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
+        if (!isWaiting()) await report({ stopped: false }, REPORT_TIMEOUT_MS);
       }
     },
-    reportStop: (abandonedWaitId) => report(true, abandonedWaitId),
+    reportStop,
   };
 }
 

@@ -4,9 +4,9 @@ import { type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { backoffMs } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
-import { type CallTimes, type LeaseOptions } from "./leases.ts";
+import { type CallTimes, type LeaseOptions } from "./leases/leases.ts";
 import { type Presence } from "./presence.ts";
-import { type ResultQueue } from "./result-queue.ts";
+import { type ResultQueue } from "./leases/result-queue.ts";
 import { type Demand, type Scheduler } from "./scheduler.ts";
 import { createServerSupport } from "./server-support.ts";
 
@@ -36,8 +36,8 @@ export interface PullLoopOptions extends Pick<
   readonly stopping: AbortSignal;
   /** Cancels a pull. */
   readonly givingUp: AbortSignal;
-  /** Called with each response that has deliveries. It has `mayDelayAcks` only if this consumer should delay them. */
-  readonly onDeliveries: (response: PullDeliveriesResponse, times: CallTimes) => void;
+  /** Called with each response. It has `mayDelayAcks` only if this consumer should delay them. */
+  readonly onResponse: (response: PullDeliveriesResponse, times: CallTimes) => void;
   readonly onOpen: (() => void) | undefined;
   readonly onLost: (error: WeirError) => void;
 }
@@ -77,11 +77,10 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     server.noteResponse(response);
     abandonedWaitId = 0n;
     isMoreDue = server.isAtLeast07 ? response.moreDue : count >= request.maxCount;
-    if (count === 0) return response;
     // A pull that finds several deliveries shows a busy queue, where pulling again is quicker than waiting to be woken.
-    mayDelayAcks = response.mayDelayAcks && scheduler.prefetches && (count === 1 || isWaiting);
+    if (count > 0) mayDelayAcks = response.mayDelayAcks && scheduler.prefetches && (count === 1 || isWaiting);
     const waitedMs = response.waited ? durationMs(response.waited) : 0;
-    options.onDeliveries(
+    options.onResponse(
       { ...response, mayDelayAcks },
       {
         sentAt: Math.min(sentAt + waitedMs, performance.now()),

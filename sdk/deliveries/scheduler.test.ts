@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 import { pause } from "../timers.ts";
-import { type Batcher, createBatcher } from "./batcher.ts";
-import { createScheduler, type Task } from "./scheduler.ts";
+import { type Lease } from "./leases/leases.ts";
+import { createScheduler, type SchedulerOptions } from "./scheduler.ts";
+import { type Task } from "./task.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -12,62 +13,89 @@ const MAX_LEASE_MS = 60_000;
 const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 const names = (length: number): string[] => Array.from({ length }, (_, index) => `e${index}`);
 
+type TestTask = Task & { readonly handlerMs: number };
+
+/** A scheduler whose handler fails for the name "fails". `runBatch` replaces it if it gets several deliveries. */
 function setUp(
   concurrency?: number,
   prefetch?: boolean,
-  blockedMs = () => 0,
-  batcher?: Batcher,
-  recheckMs = ACK_MS,
+  overrides: Partial<SchedulerOptions> = {},
+  runBatch?: (batch: readonly Task[]) => Promise<unknown>,
 ) {
-  const scheduler = createScheduler({
-    concurrency,
-    prefetch,
-    blockedMs,
-    batcher,
-    maxLeaseMs: MAX_LEASE_MS,
-    onChange() {},
-    recheck: () => pause(recheckMs),
-  });
-  const log = { run: [], ack: [], fail: [], release: [], abandon: [], report: [] } as Record<
+  const log = { run: [], ack: [], fail: [], release: [], backOff: [], abandon: [], report: [] } as Record<
     string,
     string[]
   >;
-  function add(added: readonly string[], handlerMs: number, rest: Partial<Task> = {}): void {
-    scheduler.add(
-      added.map((name) => {
-        const note = (what: string) => () => void log[what]!.push(name);
-        const take =
-          (what: string, ms = ACK_MS) =>
-          () => (note(what)(), pause(ms));
-        const { signal } = new AbortController();
-        const lease = {
-          ackId: name,
-          leaseMs: MAX_LEASE_MS,
-          lose() {},
-          signal,
-          isConfirmed: () => true,
-          ack: take("ack"),
-          fail: take("fail"),
-          release: take("release"),
-          abandon: note("abandon"),
-        };
-        const call = {
-          run: name === "fails" ? () => Promise.reject(new Error(name)) : take("run", handlerMs),
-          giveUp: note("report"),
-          report: note("report"),
-        };
-        return {
-          name,
-          isIsolated: false,
-          continuesRun: false,
-          mayRelease: true,
-          receivedAt: performance.now(),
-          lease,
-          call: call as unknown as Task["call"],
-          ...rest,
-        };
-      }),
-    );
+  const nameOf = new Map<Lease, string>();
+  const take = (what: string, leases: Iterable<Lease>, ms = ACK_MS) => {
+    for (const lease of leases) log[what]!.push(nameOf.get(lease)!);
+    return pause(ms);
+  };
+  function handle(batch: readonly Task[]): Promise<unknown> {
+    const { name, lease, handlerMs } = batch[0] as TestTask;
+    if (batch.length > 1) return runBatch!(batch);
+    return name.startsWith("fails") ? Promise.reject(new Error(name)) : take("run", [lease], handlerMs);
+  }
+  const scheduler = createScheduler({
+    slots: concurrency ?? 10,
+    prefetch: prefetch ? "runs" : (prefetch ?? concurrency) === undefined ? "deliveries" : "none",
+    maxSize: 1,
+    maxWaitMs: 0,
+    maxLeaseMs: MAX_LEASE_MS,
+    blockedMs: () => 0,
+    onChange() {},
+    onBlocked() {},
+    recheck: () => pause(ACK_MS),
+    fail: (errors) => take("fail", errors.keys()),
+    backOff: (leases) => take("backOff", leases),
+    call: (batch) => ({
+      run: () =>
+        handle(batch).then(
+          () => ({ failed: new Map(), rest: { kind: "succeeded" } }),
+          (error: unknown) => ({ failed: new Map(), rest: { kind: "threw", error } }),
+        ),
+      abandon: () => void log["report"]!.push(...batch.map(({ name }) => name)),
+      report() {},
+    }),
+    ...overrides,
+  });
+  function add(
+    added: readonly string[],
+    handlerMs: number,
+    rest: Partial<Task> & { continuesRun?: true } = {},
+  ): void {
+    const tasks: TestTask[] = [];
+    for (const name of added) {
+      const lease: Lease = {
+        endReason: undefined,
+        isUnwanted: false,
+        signal: () => new AbortController().signal,
+        confirmedAt: () => 0,
+        ack: () => take("ack", [lease]),
+        release: () => take("release", [lease]),
+        abandon: () => void take("abandon", [lease], 0),
+      };
+      nameOf.set(lease, name);
+      const receivedAt = performance.now();
+      tasks.push({
+        name,
+        lease,
+        handlerMs,
+        receivedAt,
+        checkedAt: receivedAt,
+        previous: rest.continuesRun && tasks.at(-1),
+        group: "",
+        isIsolated: false,
+        mayPrefetch: true,
+        canRelease: true,
+        bytes: 0,
+        acceptedAt: Infinity,
+        isReadable: () => true,
+        state: "waiting",
+        ...rest,
+      } as TestTask);
+    }
+    scheduler.add(tasks, true);
   }
   return { scheduler, log, add };
 }
@@ -80,10 +108,10 @@ test.each([
   ["slow handlers", undefined, 300, true, 0],
   ["an explicit concurrency", 10, 1, true, 0],
   ["a server that does not allow it", undefined, 1, false, 0],
-])("prefetches as much as is right for %s", async (_, concurrency, handlerMs, mayRelease, prefetchCount) => {
+])("prefetches as much as is right for %s", async (_, concurrency, handlerMs, mayPrefetch, prefetchCount) => {
   const { scheduler, add } = setUp(concurrency);
   for (let round = 0; round < 4; round++) {
-    add(names(10), handlerMs, { mayRelease });
+    add(names(10), handlerMs, { mayPrefetch });
     await pass(1_000);
   }
   expect(scheduler.demand()).toEqual({ maxCount: 10, prefetchCount });
@@ -120,6 +148,17 @@ test("a delivery that comes back waits for its earlier handler", async () => {
   expect(log["run"]).toEqual(["a", "b", "a"]);
 });
 
+test("a delivery whose earlier handler hangs takes no slot, uses no attempt, and is given back after a second", async () => {
+  const { scheduler, log, add } = setUp(1);
+  add(["hangs"], Infinity);
+  await pass(MAX_LEASE_MS);
+  add(["hangs"], 1, { isIsolated: true });
+  await pass(999);
+  expect([scheduler.demand()?.maxCount, log["backOff"]]).toEqual([1, []]);
+  await pass(100);
+  expect(log).toMatchObject({ run: ["hangs"], backOff: ["hangs"], fail: [], release: [] });
+});
+
 test("up to 100 abandoned handlers give up their slots, and their late results are sent", async () => {
   const { scheduler, log, add } = setUp(105);
   add(names(105), 2 * MAX_LEASE_MS);
@@ -143,7 +182,7 @@ test("an isolated delivery begins after the others' acks, and nothing is pulled 
 });
 
 test("isolation holds up a consumer for two seconds at most", async () => {
-  const { scheduler, log, add } = setUp();
+  const { scheduler, log, add } = setUp(undefined, undefined, { recheck: async () => {} });
   add(["a"], Infinity);
   add(["isolated"], Infinity, { isIsolated: true });
   await pass(2_000);
@@ -187,7 +226,9 @@ test("the rest of a run goes back while a slow handler is still running", async 
 });
 
 test("after a handler has blocked the event loop, the next begins only when Weir has its result", async () => {
-  const { scheduler, log, add } = setUp(10, undefined, (): number => log["run"]!.length * 4_000);
+  const { scheduler, log, add } = setUp(10, undefined, {
+    blockedMs: (): number => log["run"]!.length * 4_000,
+  });
   add(["a", "b"], 20);
   await pass(20 + ACK_MS - 1);
   expect([log["run"], scheduler.awaitsResults()]).toEqual([["a"], true]);
@@ -196,12 +237,8 @@ test("after a handler has blocked the event loop, the next begins only when Weir
 });
 
 /** One handler of batches, which does `run` if it gets several deliveries. */
-function setUpBatches(run: () => Promise<unknown>, recheckMs?: number) {
-  const calls = {
-    inspect: () => ({ fitsSchema: true, bytes: 0, acceptedAt: Infinity }),
-    combine: () => ({ run, giveUp() {}, report() {} }),
-  };
-  return setUp(1, true, undefined, createBatcher(calls, 100, 1_000), recheckMs);
+function setUpBatches(run: (batch: readonly Task[]) => Promise<unknown>, recheckMs = ACK_MS) {
+  return setUp(1, true, { maxSize: 100, maxWaitMs: 1_000, recheck: () => pause(recheckMs) }, run);
 }
 
 test("a slow search for a bad event releases nothing", async () => {
@@ -221,7 +258,11 @@ test("an isolated delivery gets its turn after a slow batch", async () => {
 
 test("a handler of batches that keeps failing gets at most 20 calls a second", async () => {
   const { log, add } = setUpBatches(() => Promise.reject(new Error("down")));
-  add(names(100).fill("fails"), 1);
+  add(
+    names(100).map((name) => `fails ${name}`),
+    1,
+    { canRelease: false, mayPrefetch: false },
+  );
   await pass(2_000);
   log["fail"]!.length = 0;
   await pass(1_000);

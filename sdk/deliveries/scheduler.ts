@@ -1,42 +1,30 @@
-import { type Timer, MAX_TIMER_MS, pause } from "../timers.ts";
-import { type Batcher } from "./batcher.ts";
-import { PostponeDelivery } from "./errors.ts";
+import { MAX_TIMER_MS, pause, type Timer } from "../timers.ts";
+import { createBatchSizer } from "./batch-size.ts";
 import { type EventLoopWatch } from "./event-loop.ts";
-import { type DeliveryCall, type HandlerCall } from "./handler.ts";
-import { type Lease, type LeaseKeeper } from "./leases.ts";
-import { MAX_BATCH } from "./result-queue.ts";
+import { type LeaseKeeper } from "./leases/leases.ts";
+import { ISOLATION_MS, MAX_BATCH_BYTES, nextStep, type Snapshot, type Step } from "./next-step.ts";
+import { MAX_BATCH } from "./leases/result-queue.ts";
+import { type Task, type TaskState } from "./task.ts";
+import { type CallResult, judge, type Verdicts } from "./verdicts.ts";
 
-const DEFAULT_CONCURRENCY = 10;
+// The scheduler keeps the tasks by state, and carries out two decisions that are made elsewhere: what to do with the tasks
+// that have not begun (next-step.ts), and what a call's result means for its tasks (verdicts.ts).
+
 /** A consumer prefetches what its handlers can finish in this time. */
 const PREFETCH_MS = 200;
-/** A delivery that has not begun after this long is released. One that had to wait for its batch is rechecked instead. */
-const MAX_WAIT_MS = 500;
-/** How long an isolated delivery waits for the others to finish, and how long it then holds up new ones. */
-const ISOLATION_MS = 1_000;
 /** After the event loop was blocked, new handlers wait for this long at most until Weir has the results so far. */
 const CATCH_UP_MS = 1_000;
-/** How often MAX_WAIT_MS, ISOLATION_MS and CATCH_UP_MS are checked while one of them applies. */
+/** How often the decision is made again while it depends on the time. */
 const TICK_MS = 25;
 /** A handler is quick if it usually takes less than this. */
 const QUICK_MS = 20;
+/** How long a slot rests after its handler could not be called. The next call would probably meet the same trouble. */
+const NOT_CALLED_PAUSE_MS = 1_000;
 /** Pulling pauses while this many results have not reached Weir. */
 const MAX_UNSENT = 2 * MAX_BATCH;
 /** Further abandoned handlers keep their slots, so that they cannot fill the memory. */
 const MAX_ABANDONED = 100;
 const MAX_ABANDONED_BATCHES = 10;
-
-/** A pulled delivery. */
-export interface Task {
-  readonly name: string;
-  readonly isIsolated: boolean;
-  /** It may begin only after the task before it has succeeded, or in the same batch. */
-  readonly continuesRun: boolean;
-  readonly mayRelease: boolean;
-  /** By `performance.now()`. */
-  readonly receivedAt: number;
-  readonly lease: Lease;
-  readonly call: DeliveryCall;
-}
 
 /** How many deliveries to pull. */
 export interface Demand {
@@ -46,11 +34,22 @@ export interface Demand {
   readonly maxRunLength?: number;
 }
 
-/** Decides when a consumer's deliveries begin, and how many more it should pull. */
+/** One call of the application's handler. */
+export interface Call {
+  /** Calls the handler. It never rejects. */
+  run(): Promise<CallResult>;
+  /** Reports that the consumer no longer waits for it. */
+  abandon(reason: Error): void;
+  /** Passes the errors behind the verdicts to the application. */
+  report(result: CallResult, verdicts: Verdicts): void;
+}
+
+/** Runs a consumer's tasks, and knows how many more it should pull. */
 export interface Scheduler {
   /** Whether it may hold more deliveries than it has handlers. */
   readonly prefetches: boolean;
-  add(tasks: readonly Task[]): void;
+  /** Takes the tasks of a pull, which may be none. `isMoreDue` says whether that has left deliveries that are due. */
+  add(tasks: readonly Task[], isMoreDue: boolean): void;
   /** Undefined if nothing should be pulled now. `ackCount` is the number of acknowledgements that the pull would carry. */
   demand(ackCount?: number): Demand | undefined;
   /** Whether something waits until Weir has the results so far. */
@@ -61,148 +60,122 @@ export interface Scheduler {
   isHandling(): boolean;
   /** Whether nothing is left but abandoned handlers. */
   isIdle(): boolean;
-  /** From now on, releases deliveries instead of beginning them, where it may. */
+  /** From now on, releases deliveries instead of beginning them, where it can. */
   stop(): void;
   /** Gives up on every delivery, and reports those whose handlers are running. */
   abandonAll(reason: Error): void;
 }
 
-export interface SchedulerOptions extends Pick<EventLoopWatch, "blockedMs">, Pick<LeaseKeeper, "recheck"> {
-  readonly concurrency: number | undefined;
-  readonly prefetch: boolean | undefined;
+export interface SchedulerOptions
+  extends Pick<EventLoopWatch, "blockedMs">, Pick<LeaseKeeper, "recheck" | "fail" | "backOff"> {
+  /** How many calls may run at once. */
+  readonly slots: number;
+  /** "runs" also asks for consecutive deliveries of an ordered key. */
+  readonly prefetch: "none" | "deliveries" | "runs";
+  /** The most tasks in a call, and how long a partial batch waits for more. */
+  readonly maxSize: number;
+  readonly maxWaitMs: number;
   readonly maxLeaseMs: number;
-  /** Without it, each call of the handler has one delivery. */
-  readonly batcher?: Batcher | undefined;
+  readonly call: (tasks: readonly Task[]) => Call;
+  /** Called with blocked tasks that are given back. */
+  readonly onBlocked: (tasks: readonly Task[]) => void;
   /** Called whenever `demand`, `awaitsResults` or `isIdle` may have changed. */
   readonly onChange: () => void;
 }
 
 export function createScheduler(options: SchedulerOptions): Scheduler {
-  const { concurrency, maxLeaseMs, blockedMs, onChange, batcher } = options;
-  const prefetches = options.prefetch ?? concurrency === undefined;
-  const slots = concurrency ?? DEFAULT_CONCURRENCY;
-  /** The tasks that have not begun, each with the one before it in its run. */
-  let waiting = new Map<Task, Task | undefined>();
-  /** When a task last waited for Weir to confirm its lease. That wait does not count, or a slow network would let none begin. */
-  const unconfirmedAt = new WeakMap<Task, number>();
-  /** When Weir last answered a recheck of a task. Infinity during one, so that a slow answer does not get the task released. */
-  const recheckedAt = new WeakMap<Task, number>();
-  let isRechecking = false;
-  const succeeded = new WeakSet<Task>();
-  /** The tasks that have a slot. */
-  const active = new Set<Task>();
-  const activeCalls = new Set<HandlerCall>();
-  const abandonedCalls = new Set<HandlerCall>();
-  /** By name, a function that abandons each running handler. */
-  const running = new Map<string, (reason: Error) => void>();
-  /** The names of the deliveries whose handlers were abandoned, and have not returned. */
-  const abandoned = new Set<string>();
-  const unsent = new Set<Task>();
-  /** Nothing is pulled until this task has ended, or until this time. */
-  let isolation: { readonly task: Task; readonly until: number } | undefined;
-  /** No handler begins until Weir has all results, or until this time. */
-  let catchUpUntil: number | undefined;
-  let seenBlockedMs = 0;
-  let meanMs: number | undefined;
-  let lastStartedAt = 0;
-  let prefetch = 0;
+  const { slots, maxSize, maxWaitMs, maxLeaseMs, blockedMs, onChange } = options;
+  const [prefetches, isBatching] = [options.prefetch !== "none", maxSize > 1];
+  const sizer = createBatchSizer(maxSize);
+  const tasks: Record<Exclude<TaskState, "ended">, Set<Task>> = {
+    waiting: new Set(),
+    blocked: new Set(),
+    checking: new Set(),
+    running: new Set(),
+    abandoned: new Set(),
+    reporting: new Set(),
+  };
+  const inHandler = new Set<string>();
+  /** The calls that have a slot, each with a function that abandons it. */
+  const calls = new Map<Call, (reason: Error) => void>();
+  /** What holds up pulls and new calls. Each ends when its time is up, or earlier. */
+  const holds: { isolation?: { readonly task: Task; readonly until: number }; catchUpUntil?: number } = {};
+  /** What the consumer has learnt so far, which decides how much it pulls. */
+  const pace = { meanMs: NaN, lastStartedAt: 0, prefetch: 0, blockedMs: 0 };
+  let lastPull = { isMoreDue: true, hasOnlyFailing: false };
+  let abandonedCount = 0;
   let isStopping = false;
   let tick: Timer | undefined;
 
-  const maxAbandoned = batcher ? MAX_ABANDONED_BATCHES : MAX_ABANDONED;
-  const freeSlots = (): number => slots - activeCalls.size - Math.max(0, abandonedCalls.size - maxAbandoned);
-  const batchSize = (): number => batcher?.size() ?? 1;
-  const mayBegin = (): boolean => freeSlots() > 0 && catchUpUntil === undefined && !isRechecking;
-  const isStale = (task: Task, now: number): boolean =>
-    now - (recheckedAt.get(task) ?? task.receivedAt) >= MAX_WAIT_MS;
-  const perHandler = (): number => Math.min(Math.floor(PREFETCH_MS / meanMs!), MAX_BATCH);
-  const awaitsResults = (): boolean =>
-    isStopping || isolation !== undefined || catchUpUntil !== undefined || unsent.size >= MAX_UNSENT;
+  const freeSlots = (): number =>
+    slots - calls.size - Math.max(0, abandonedCount - (isBatching ? MAX_ABANDONED_BATCHES : MAX_ABANDONED));
+  const isHeld = (): boolean => holds.isolation !== undefined || holds.catchUpUntil !== undefined;
+  const awaitsResults = (): boolean => isStopping || isHeld() || tasks.reporting.size >= MAX_UNSENT;
+  const perHandler = (): number => Math.min(Math.floor(PREFETCH_MS / pace.meanMs), MAX_BATCH);
+
+  function move(moved: Iterable<Task>, state: TaskState): void {
+    for (const task of moved) {
+      if (task.state !== "ended") tasks[task.state].delete(task);
+      task.state = state;
+      if (state !== "ended") tasks[state].add(task);
+      if ((state === "ended" || state === "blocked") && holds.isolation?.task === task)
+        delete holds.isolation;
+    }
+  }
+
+  /** Makes tasks wait again, ahead of those that came after them. */
+  function putBack(returning: readonly Task[]): void {
+    if (returning.length === 0) return;
+    move(returning, "waiting");
+    tasks.waiting = new Set([...returning, ...tasks.waiting]);
+  }
+
+  function snapshot(): Snapshot {
+    return {
+      now: performance.now(),
+      date: Date.now(),
+      waiting: tasks.waiting,
+      blocked: tasks.blocked,
+      inHandler,
+      busyCount: tasks.running.size + tasks.reporting.size,
+      slots,
+      mayBegin: freeSlots() > 0 && holds.catchUpUntil === undefined && tasks.checking.size === 0,
+      isStopping,
+      isIsolating: holds.isolation !== undefined,
+      isMoreDue: lastPull.isMoreDue,
+      isBatching,
+      batchSize: sizer.size(),
+      batchWaitMs: maxWaitMs,
+      isFailing: sizer.isFailing,
+    };
+  }
 
   function advance(): void {
-    let delayMs = TICK_MS;
-    if (batcher?.isInOutage()) holdFew(batcher);
-    for (let ready = dispatch(); batcher && ready.size > 0 && mayBegin(); ready = dispatch()) {
-      const next = batcher.next(ready, !isStopping && isolation === undefined && waiting.size < batchSize());
-      if (typeof next === "number") {
-        delayMs = Math.min(delayMs, next);
-        break;
-      }
-      begin(next);
-    }
-    if (isolation !== undefined && performance.now() >= isolation.until) isolation = undefined;
-    if (waiting.size > 0 || isolation !== undefined || catchUpUntil !== undefined)
-      tick ??= setTimeout(onTick, delayMs);
+    checkEventLoop(tasks.reporting.size > 0);
+    let step = nextStep(snapshot());
+    for (; step.kind !== "wait"; step = nextStep(snapshot())) take(step);
+    if (performance.now() >= (holds.isolation?.until ?? 0)) delete holds.isolation;
+    if (tasks.waiting.size + tasks.blocked.size > 0 || isHeld())
+      tick ??= setTimeout(onTick, Math.min(TICK_MS, step.ms));
     onChange();
   }
 
-  /** Keeps one task for each slot. If only one group's events fail, Weir's turns then bring the others' events forward. */
-  function holdFew({ canRelease }: Batcher): void {
-    prefetch = 0;
-    const rest = [...waiting.keys()].slice(slots).filter(({ isIsolated }) => !isIsolated);
-    if (canRelease && rest.length > 0)
-      void settle(rest, Promise.all(rest.map(({ lease }) => lease.release())));
-  }
-
-  /** Calls the handler, unless a batch has waited so long that its events may have been erased or cancelled. */
-  function begin(tasks: readonly Task[]): void {
-    const now = performance.now();
-    const firstStale = batcher ? tasks.findIndex((task) => isStale(task, now)) : -1;
-    if (firstStale === 0) return void recheck(tasks);
-    // Tasks that arrived during a slow recheck are left for the next batch, or this one might never begin.
-    void run(firstStale < 0 ? tasks : tasks.slice(0, firstStale));
-    checkEventLoop(true);
-  }
-
-  async function recheck(tasks: readonly Task[]): Promise<void> {
-    isRechecking = true;
-    for (const task of tasks) recheckedAt.set(task, Infinity);
-    await options.recheck(tasks.map(({ lease }) => lease));
-    for (const task of tasks) recheckedAt.set(task, performance.now());
-    isRechecking = false;
-    advance();
-  }
-
-  /** Begins or gives up the waiting tasks whose time has come. Those that could begin in a batch are returned instead. */
-  function dispatch(): Map<Task, Task | undefined> {
-    const ready = new Map<Task, Task | undefined>();
-    let now = performance.now();
-    checkEventLoop(unsent.size > 0);
-    for (const [task, previous] of waiting) {
-      const waitedMs =
-        now -
-        (unconfirmedAt.get(task) ?? task.receivedAt) -
-        (task.isIsolated ? ISOLATION_MS : (batcher?.maxWaitMs ?? 0));
-      const unfinished = previous !== undefined && !succeeded.has(previous) ? previous : undefined;
-      // A suspect that was released would come back in a full batch, so the search for the bad event might never end.
-      // An isolated delivery makes the partial batch begin, and would be released each time if that is slow.
-      const mustKeep = batcher !== undefined && (batcher.isSuspect(task) || task.isIsolated);
-      const shouldRelease = mustKeep
-        ? isStopping
-        : task.mayRelease && (isStopping || (waitedMs >= MAX_WAIT_MS && isStale(task, now)));
-      const isAlone = waiting.size + active.size + unsent.size === 1;
-      // A lease that has run out is released too. Unless Weir has already recorded the expiry, the delivery
-      // then loses no attempt.
-      if (task.lease.signal.aborted || shouldRelease) {
-        prefetch = 0;
-        void settle([task], task.lease.release());
-      } else if (!task.lease.isConfirmed()) unconfirmedAt.set(task, now);
-      else if (unfinished !== undefined && !ready.has(unfinished)) {
-        if (!waiting.has(unfinished) && !active.has(unfinished)) void settle([task], task.lease.release());
-      } else if (abandoned.has(task.name)) {
-        if (unfinished !== undefined) continue;
-        const error = new Error("The handler of an earlier attempt is still running.");
-        void settle([task], task.lease.fail(error));
-        task.call.giveUp(error);
-      } else if (!mayBegin()) break;
-      else if (running.has(task.name)) continue;
-      else if (batcher && !task.isIsolated) ready.set(task, unfinished);
-      else if (!task.isIsolated || isAlone || waitedMs >= 0) {
-        begin([task]);
-        now = performance.now();
-      }
+  function take({ kind, tasks: chosen }: Exclude<Step, { kind: "wait" }>): void {
+    switch (kind) {
+      case "begin":
+        void run(chosen);
+        return checkEventLoop(true);
+      case "recheck":
+        return void recheck(chosen);
+      case "release":
+        pace.prefetch = 0;
+        return void release(chosen);
+      case "block":
+        return move(chosen, "blocked");
+      case "backOff":
+        options.onBlocked(chosen);
+        return void backOff(chosen);
     }
-    return ready;
   }
 
   /**
@@ -211,89 +184,94 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
    */
   function checkEventLoop(mayHaveResults: boolean): void {
     const totalMs = blockedMs();
-    if (totalMs > seenBlockedMs && mayHaveResults) catchUpUntil = performance.now() + CATCH_UP_MS;
-    seenBlockedMs = totalMs;
+    if (totalMs > pace.blockedMs && mayHaveResults) holds.catchUpUntil = performance.now() + CATCH_UP_MS;
+    pace.blockedMs = totalMs;
   }
 
   function onTick(): void {
     tick = undefined;
-    if (unsent.size === 0 || performance.now() >= (catchUpUntil ?? 0)) catchUpUntil = undefined;
+    if (tasks.reporting.size === 0 || performance.now() >= (holds.catchUpUntil ?? 0))
+      delete holds.catchUpUntil;
     advance();
   }
 
-  async function run(tasks: readonly Task[]): Promise<void> {
-    const first = tasks[0]!;
-    const call = tasks.length === 1 ? first.call : batcher!.combine(tasks.map((task) => task.call));
-    const places = tasks.map((task) => [task, waiting.get(task)] as const);
-    const startedAt = performance.now();
-    lastStartedAt = startedAt;
+  async function recheck(batch: readonly Task[]): Promise<void> {
+    move(batch, "checking");
+    await options.recheck(batch.map(({ lease }) => lease));
+    for (const task of batch) task.checkedAt = performance.now();
+    putBack(batch.filter(({ state }) => state === "checking"));
+    advance();
+  }
+
+  async function run(batch: readonly Task[]): Promise<void> {
+    const startedAt = (pace.lastStartedAt = performance.now());
+    move(batch, "running");
+    for (const { name } of batch) inHandler.add(name);
+    if (batch[0]!.isIsolated) holds.isolation = { task: batch[0]!, until: startedAt + ISOLATION_MS };
     const limit = setTimeout(
       () =>
         abandon(new Error(`The handler ran longer than maxLeaseMs (${maxLeaseMs} ms), and is abandoned.`)),
       Math.min(maxLeaseMs, MAX_TIMER_MS),
     );
+    let state = "running" as "running" | "abandoned" | "returned";
     function abandon(reason: Error): void {
+      if (state !== "running") return;
+      state = "abandoned";
       clearTimeout(limit);
-      freeSlot();
-      abandonedCalls.add(call);
-      for (const { name, lease } of tasks) {
-        running.delete(name);
-        abandoned.add(name);
-        lease.abandon(reason);
-      }
-      call.giveUp(reason);
+      calls.delete(call);
+      abandonedCount += 1;
+      move(batch, "abandoned");
+      for (const { lease } of batch) lease.abandon(reason);
+      call.abandon(reason);
       advance();
     }
-    function freeSlot(): void {
-      activeCalls.delete(call);
-      for (const task of tasks) active.delete(task);
-    }
-    activeCalls.add(call);
-    for (const task of tasks) {
-      waiting.delete(task);
-      active.add(task);
-      running.set(task.name, abandon);
-    }
-    if (first.isIsolated) isolation = { task: first, until: startedAt + ISOLATION_MS };
+    const call = options.call(batch);
+    calls.set(call, abandon);
 
-    const failure = await call.run().then(
-      () => undefined,
-      (error: unknown) => ({ error }),
-    );
+    const result = await call.run();
     clearTimeout(limit);
-    const wasAbandoned = abandonedCalls.delete(call);
-    for (const { name } of tasks) {
-      running.delete(name);
-      abandoned.delete(name);
-    }
-    const pauseMs = batcher?.record(tasks, failure) ?? 0;
-    if (failure === undefined) {
-      void settle(tasks, Promise.all(tasks.map(({ lease }) => lease.ack())));
-      for (const task of tasks) if (!task.lease.signal.aborted) succeeded.add(task);
-    } else if (tasks.length > 1) {
-      call.report(failure.error);
-      // Releasing an abandoned batch would record no attempt, so it could time out again without end.
-      if (!wasAbandoned) waiting = new Map([...places, ...waiting]);
-    } else {
-      const sent = settle(tasks, first.lease.fail(failure.error));
-      if (!(failure.error instanceof PostponeDelivery)) call.report(failure.error);
-      // Each failure is a call of its own, and keeping the slot limits their number.
-      await sent;
-      if (pauseMs > 0) await pause(pauseMs);
-    }
-    freeSlot();
-    adjustPrefetch(tasks, performance.now() - startedAt);
+    const wasAbandoned = state === "abandoned";
+    state = "returned";
+    if (wasAbandoned) abandonedCount -= 1;
+    for (const { name } of batch) inHandler.delete(name);
+    putBack([...tasks.blocked].filter(({ name }) => !inHandler.has(name)));
+    const verdicts = judge(batch, result, wasAbandoned);
+    const pauseMs = verdicts.backOff.length > 0 ? NOT_CALLED_PAUSE_MS : sizer.record(batch, verdicts);
+    const failing = carryOut(verdicts);
+    call.report(result, verdicts);
+    // Failures are not sent in the background, so that the slots limit the number of those calls.
+    if (failing) await failing;
+    if (pauseMs > 0) await pause(pauseMs);
+    calls.delete(call);
+    adjustPrefetch(batch, performance.now() - startedAt);
     advance();
   }
 
-  async function settle(tasks: readonly Task[], sending: Promise<unknown>): Promise<void> {
-    for (const task of tasks) {
-      waiting.delete(task);
-      unsent.add(task);
-    }
-    await sending;
-    for (const task of tasks) unsent.delete(task);
-    if (isolation?.task === tasks[0]) isolation = undefined;
+  /** Returns a promise if there are failures to send. */
+  function carryOut(verdicts: Verdicts): Promise<void> | undefined {
+    const { ack, fail, retry, expire } = verdicts;
+    for (const task of ack) if (task.lease.endReason === undefined) task.hasSucceeded = true;
+    void report(ack, () => Promise.all(ack.map(({ lease }) => lease.ack())));
+    void release(verdicts.release);
+    void backOff(verdicts.backOff);
+    move(expire, "ended");
+    for (const part of retry) for (const task of part) task.part = part[0]!;
+    putBack(retry.flat());
+    if (fail.size === 0) return undefined;
+    const errors = new Map([...fail].map(([{ lease }, error]) => [lease, error]));
+    return report([...fail.keys()], () => options.fail(errors));
+  }
+
+  const release = (given: readonly Task[]): Promise<void> =>
+    report(given, () => Promise.all(given.map(({ lease }) => lease.release())));
+  const backOff = (given: readonly Task[]): Promise<void> =>
+    report(given, () => options.backOff(given.map(({ lease }) => lease)));
+
+  async function report(reported: readonly Task[], send: () => Promise<unknown>): Promise<void> {
+    if (reported.length === 0) return;
+    move(reported, "reporting");
+    await send();
+    move(reported, "ended");
     advance();
   }
 
@@ -301,52 +279,63 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
    * `prefetch` starts at 0 and grows by one for each handled delivery, which about doubles it with each pull.
    * So a consumer that crashes soon after its start costs few deliveries an attempt.
    */
-  function adjustPrefetch(tasks: readonly Task[], durationMs: number): void {
-    const { mayRelease, isIsolated } = tasks[0]!;
-    meanMs = 0.9 * (meanMs ?? durationMs) + 0.1 * durationMs;
+  function adjustPrefetch(batch: readonly Task[], durationMs: number): void {
+    const { mayPrefetch, isIsolated } = batch[0]!;
+    pace.meanMs = Number.isNaN(pace.meanMs) ? durationMs : 0.9 * pace.meanMs + 0.1 * durationMs;
     if (isIsolated) return;
-    const limit = Math.min(slots * perHandler() * batchSize(), Math.max(MAX_BATCH, batchSize()));
-    prefetch = prefetches && mayRelease ? Math.min(prefetch + tasks.length, limit) : 0;
+    const limit = Math.min(slots * perHandler() * sizer.size(), Math.max(MAX_BATCH, sizer.size()));
+    pace.prefetch = prefetches && mayPrefetch ? Math.min(pace.prefetch + batch.length, limit) : 0;
+  }
+
+  function demand(ackCount = 0): Demand | undefined {
+    if (awaitsResults()) return undefined;
+    const size = sizer.size();
+    const unsentCount = prefetches ? 0 : Math.max(0, tasks.reporting.size - ackCount);
+    let free = freeSlots() * size - tasks.waiting.size - tasks.checking.size - unsentCount;
+    let { prefetch } = pace;
+    if (isBatching) {
+      const waiting = [...tasks.waiting];
+      if (waiting.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_BATCH_BYTES) return undefined;
+      // More would only be released again. One at a time is enough for Weir's turns to bring another group forward.
+      if (lastPull.hasOnlyFailing)
+        [free, prefetch] = [Math.min(free, freeSlots() - waiting.filter(sizer.isFailing).length), 0];
+    }
+    if (free + prefetch / 2 <= 0) return undefined;
+    const maxCount = Math.min(Math.max(free, 1), MAX_BATCH);
+    const counts = { maxCount, prefetchCount: Math.min(free + prefetch, MAX_BATCH) - maxCount };
+    if (options.prefetch !== "runs") return counts;
+    if (isBatching) return { ...counts, maxRunLength: Math.min(size + prefetch, MAX_BATCH) };
+    return prefetch > 0 ? { ...counts, maxRunLength: perHandler() } : counts;
   }
 
   return {
     prefetches,
-    add(tasks) {
-      for (const [index, task] of tasks.entries()) {
-        waiting.set(task, task.continuesRun ? tasks[index - 1] : undefined);
-        if (task.isIsolated) isolation = { task, until: task.receivedAt + 2 * ISOLATION_MS };
+    add(added, isMoreDue) {
+      const hasOnlyFailing = added.length === 0 ? lastPull.hasOnlyFailing : added.every(sizer.isFailing);
+      lastPull = { isMoreDue, hasOnlyFailing };
+      for (const task of added) {
+        tasks.waiting.add(task);
+        if (task.isIsolated) holds.isolation = { task, until: task.receivedAt + 2 * ISOLATION_MS };
       }
       advance();
     },
-    demand(ackCount = 0) {
-      const unsentCount = Math.max(0, unsent.size - ackCount);
-      const free = freeSlots() * batchSize() - waiting.size - (prefetches ? 0 : unsentCount);
-      if (awaitsResults() || free + prefetch / 2 <= 0 || batcher?.hasRoom(waiting.keys()) === false)
-        return undefined;
-      const maxCount = Math.min(Math.max(free, 1), MAX_BATCH);
-      const prefetchCount = Math.min(free + prefetch, MAX_BATCH) - maxCount;
-      return {
-        maxCount,
-        prefetchCount,
-        ...(options.prefetch && prefetch > 0 && { maxRunLength: perHandler() }),
-        ...(options.prefetch && batcher && { maxRunLength: Math.min(batchSize() + prefetch, MAX_BATCH) }),
-      };
-    },
+    demand,
     awaitsResults,
     resultExpectedMs: () =>
-      running.size > 0 && (meanMs ?? 0) < QUICK_MS
-        ? Math.max(0, lastStartedAt + QUICK_MS - performance.now())
+      tasks.running.size > 0 && !(pace.meanMs >= QUICK_MS)
+        ? Math.max(0, pace.lastStartedAt + QUICK_MS - performance.now())
         : 0,
-    isHandling: () => running.size > 0,
-    isIdle: () => waiting.size + active.size + unsent.size === 0,
+    isHandling: () => tasks.running.size > 0,
+    isIdle: () => Object.entries(tasks).every(([state, { size }]) => size === 0 || state === "abandoned"),
     stop() {
       isStopping = true;
       advance();
     },
     abandonAll(reason) {
-      for (const { lease } of waiting.keys()) lease.abandon(reason);
-      waiting.clear();
-      for (const abandon of running.values()) abandon(reason);
+      const notBegun = [...tasks.waiting, ...tasks.blocked, ...tasks.checking];
+      for (const { lease } of notBegun) lease.abandon(reason);
+      move(notBegun, "ended");
+      for (const abandon of calls.values()) abandon(reason);
       clearTimeout(tick);
     },
   };

@@ -81,7 +81,7 @@ async function connectTypeOrm(
 }
 
 /** Returns the class that `prisma generate` writes for a schema without models. That command downloads a program. */
-function generatePrismaClient(): ReturnType<typeof getPrismaClient> {
+export function generatePrismaClient(): ReturnType<typeof getPrismaClient> {
   const require = createRequire(import.meta.url);
   const compiler = "@prisma/client/runtime/query_compiler_fast_bg.postgresql";
   return getPrismaClient({

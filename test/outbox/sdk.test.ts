@@ -5,8 +5,9 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, 
 import { formatEventName } from "#core/event-name.ts";
 
 import { inTransaction } from "../../examples/shop/database.ts";
+import { type ReceivedEvent } from "../../sdk/cloudevents/received-event.ts";
 import { PostponeDelivery } from "../../sdk/deliveries/errors.ts";
-import { trackHandler } from "../../sdk/deliveries/running-handlers.ts";
+import { trackHandler } from "../../sdk/inbox/running-handlers.ts";
 import {
   createOutbox,
   markAllHandled,
@@ -16,7 +17,7 @@ import {
   recordEventStatement,
   type Transaction,
 } from "../../sdk/outbox.ts";
-import { createTestOutbox } from "../../sdk/testing.ts";
+import { createTestOutbox, runBatchHandler } from "../../sdk/testing.ts";
 import { type Application, begin, createApplication } from "./application.ts";
 import { LIBRARIES, type Library } from "./libraries.ts";
 
@@ -251,10 +252,12 @@ it("markHandled warns once of transactions that share a connection, but not of a
   const mark = (tx: Transaction, id: string) => markHandled(tx, "sharing", { ...RECEIVED, id });
   const pooled = drizzle(shop.app);
   const batch = ids.map((id) => ({ ...RECEIVED, id }));
-  await trackHandler(batch, () =>
-    pooled.transaction(async (tx) => {
-      for (const event of batch) await markHandled(tx, "batch", event);
-    }),
+  await trackHandler(
+    { events: batch, options: {}, inboxName: undefined, marks: new Map(), skipped: new Set() },
+    () =>
+      pooled.transaction(async (tx) => {
+        for (const event of batch) await markHandled(tx, "batch", event);
+      }),
   );
   await Promise.all(ids.map((id) => pooled.transaction((tx) => mark(tx, id))));
   await pooled.transaction(async (tx) => {
@@ -268,20 +271,68 @@ it("markHandled warns once of transactions that share a connection, but not of a
   expect(warn.mock.calls).toEqual([[expect.stringContaining("shared connection")]]);
 });
 
-it("warns if a handler returns a postponement that lets its mark commit, but not if it throws one", async () => {
-  using warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+describe("a handler that marks its events itself", () => {
   const later = new PostponeDelivery({ delayMs: 1_000 });
-  const handle = (end: () => unknown) =>
-    trackHandler([RECEIVED], () =>
-      drizzle(shop.app).transaction((tx) => markHandled(tx, "returning", RECEIVED).then(end)),
+  const logger = { warn() {}, error() {} };
+  const time = new Date();
+  /** Handles the same two events at each call, and returns the names of their errors. */
+  async function handle(handler: Parameters<typeof runBatchHandler>[0]): Promise<string[]> {
+    const events = ["a", "b"].map((id) => ({ source: "/shop", type: "t", id, time }));
+    const { failures } = await runBatchHandler(handler, events, { logger });
+    return failures.map(({ index, error }) => `${events[index]!.id} ${(error as Error).name}`);
+  }
+  const markAll = (consumer: string) =>
+    handle((events) => transact((tx) => markAllHandled(tx, consumer, events)));
+  const transact = <T>(work: (tx: Transaction) => Promise<T>) => drizzle(shop.app).transaction(work);
+
+  it("has them rejected if it has committed their marks and returned a postponement, until the marks are deleted", async () => {
+    const rejected = ["a RejectDelivery", "b RejectDelivery"];
+    expect(
+      await handle((events) =>
+        transact(async (tx) =>
+          (await markAllHandled(tx, "returning", events)).length > 0 ? later : undefined,
+        ),
+      ),
+    ).toEqual(rejected);
+    expect(await markAll("returning")).toEqual(rejected);
+    await shop.owner.query("delete from weir.handled where consumer = 'returning'");
+    expect([await markAll("returning"), await markAll("returning")]).toEqual([[], []]);
+  });
+
+  it("has an event rejected that it has failed by name in a transaction that commits", async () => {
+    await handle((events, deliveries) =>
+      transact(async (tx) => {
+        if ((await markAllHandled(tx, "failing", events)).length === 2) deliveries[1]!.fail(new Error("bad"));
+      }),
     );
-  await expect(handle(() => Promise.reject(later))).rejects.toBe(later);
-  await trackHandler([RECEIVED], () => later);
-  expect(warn).not.toHaveBeenCalled();
-  await handle(() => later);
-  expect(warn.mock.calls).toEqual([
-    [expect.stringContaining("returned PostponeDelivery after it called markHandled")],
-  ]);
+    expect(await markAll("failing")).toEqual(["b RejectDelivery"]);
+  });
+
+  it("may roll back and return a postponement, although another process then handles the events", async () => {
+    const events: ReceivedEvent[] = [];
+    await handle(async (batch) => {
+      using tx = await begin(shop.app);
+      events.push(...structuredClone(await markAllHandled(tx, "careful", batch)));
+      await tx.query("rollback");
+      return later;
+    });
+    for (const { source, id, time } of events)
+      await shop.app.query("select weir.mark_handled('careful', $1, $2, $3)", [source, id, time]);
+    expect(await markAll("careful")).toEqual([]);
+  });
+
+  it("may give each event a transaction, of which one throws", async () => {
+    const failures = await handle((events) =>
+      Promise.allSettled(
+        events.map((event) =>
+          transact(async (tx) => {
+            if ((await markHandled(tx, "separate", event)) && event.id === "b") throw new Error("bad");
+          }),
+        ),
+      ),
+    );
+    expect(failures).toEqual(["b Error"]);
+  });
 });
 
 it("an outbox refuses a client on which BEGIN was forgotten", async () => {

@@ -135,7 +135,9 @@ test("a handler can give up or choose its retry, and its errors are logged witho
   const { name, nextAttemptTime, lastAttempt } = await subscription.until("later", "RETRYING");
   expect(Number(nextAttemptTime!.seconds - lastAttempt!.time!.seconds)).toBeCloseTo(600, -2);
   await consumer.stop();
-  expect(logged).toHaveBeenCalledWith(expect.any(String), 1, name, errors.later);
+  expect(logged).toHaveBeenCalledWith(
+    expect.stringContaining(`attempt 1 of ${name} failed. RetryDelivery: busy\n    at `),
+  );
   for (const delayMs of [-1, Number.NaN, 86_400_001])
     expect(() => new RetryDelivery("", { delayMs })).toThrow(RangeError);
 });
@@ -153,6 +155,7 @@ test("nacks if the server cannot reject, even if onError fails", async () => {
 });
 
 test("a handler that hangs runs once and is reported, and neither other events nor stopping wait for it", async () => {
+  using warned = vi.spyOn(console, "warn").mockReturnValue();
   const subscription = await fixture.pull(
     { lease: millis(1_000) },
     { retry: { delays: [millis(0), millis(0)] } },
@@ -165,28 +168,36 @@ test("a handler that hangs runs once and is reported, and neither other events n
     onError,
   });
   for (const id of ["a", "b"]) await subscription.until(id, "DELIVERED");
-  const { name, lastAttempt } = await subscription.until("hangs", "FAILED");
+  await expect.poll(() => warned.mock.calls.join()).toContain("still running");
   await consumer.stop();
+  const { name, attemptCount } = await subscription.until("hangs", "RETRYING");
   expect(hang).toHaveBeenCalledOnce();
-  expect(lastAttempt!.error).toContain("still running");
+  expect(attemptCount).toBe(1);
   expect(onError.mock.calls[0]).toMatchObject([
     { message: "The handler ran longer than maxLeaseMs (50 ms), and is abandoned." },
     { name },
   ]);
 });
 
-test("cut off from Weir, it aborts the signal by its own clock, and still sends the ack", async () => {
+test("cut off from Weir, it aborts the signal by its own clock, and acknowledges only a handler that has not read it", async () => {
   const subscription = await fixture.pull({ lease: millis(1_000) });
-  await subscription.publish("a");
-  const acks = countCalls("AckDeliveries");
+  await subscription.publish("reads", "ignores");
+  const [acks, nacks] = [countCalls("AckDeliveries"), countCalls("NackDeliveries")];
   const client = await clientVia((url) => (url.endsWith("ExtendLeases") ? undefined : url));
   const reason = Promise.withResolvers<unknown>();
-  const handler: ConsumeHandler = (_, { signal }) =>
-    once(signal, "abort").then(() => reason.resolve(signal.reason));
-  const consumer = startConsuming(client, subscription, handler, { concurrency: 1 });
+  const handler: ConsumeHandler = async ({ id }, delivery) => {
+    if (id === "ignores") return void (await reason.promise);
+    await once(delivery.signal, "abort");
+    return reason.resolve(delivery.signal.reason);
+  };
+  // What onError reads does not count.
+  const consumer = startConsuming(client, subscription, handler, {
+    concurrency: 2,
+    onError: (_, { signal }) => signal,
+  });
   expect(await reason.promise).toMatchObject({ message: "The lease has ended." });
   await consumer.stop();
-  expect(acks()).toBe(1);
+  expect([acks(), nacks()]).toEqual([1, 1]);
 });
 
 test("stopTimeoutMs ends the wait for handlers and for acks", async () => {

@@ -4,7 +4,9 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
 import { type PullDeliveriesRequestSchema, type PullDeliveriesResponse } from "#gen/weir/v1/delivery_pb.ts";
 
-import { consume, type ConsumeOptions } from "../../sdk/deliveries/consume.ts";
+import { consume } from "../../sdk/deliveries/consume.ts";
+import { type ConsumeOptions, readConsumeOptions } from "../../sdk/deliveries/consume-options.ts";
+import { type ConsumeHandler, toSingleHandler } from "../../sdk/deliveries/handler.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import {
   type DeliveryFixture,
@@ -52,11 +54,13 @@ function startConsumer(
     return response;
   };
   const stopping = new AbortController();
+  const handler: ConsumeHandler = ({ id }, { attempt }) => void handled.push(`${id} attempt ${attempt}`);
   const ended = consume(
     { ...deliveries, pullDeliveries, extendLeases, reportConsumer },
+    {},
     queue.name,
-    ({ id }, { attempt }) => void handled.push(`${id} attempt ${attempt}`),
-    { ...options, signal: stopping.signal, onLost() {} },
+    toSingleHandler(handler),
+    readConsumeOptions({ ...options, signal: stopping.signal, onLost() {} }),
   );
   function stop(): Promise<void> {
     stopping.abort();

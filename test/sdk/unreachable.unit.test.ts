@@ -27,5 +27,5 @@ test("a consumer logs an outage, but not each failed pull", async () => {
   };
   const weir = createWeirClient({ baseUrl: "http://weir.invalid", token: "token", fetch });
   await weir.consume("invoices", () => {}, { signal: stop.signal });
-  expect(log.mock.calls).toEqual([[expect.stringContaining("cannot pull"), "invoices", "fetch failed"]]);
+  expect(log.mock.calls).toEqual([[expect.stringMatching(/cannot pull from invoices.*fetch failed/)]]);
 });

@@ -149,13 +149,12 @@ it("traces no background call, and counts no postponement as an error", async ()
   expect(spansOf(SpanKind.CLIENT)).toMatchObject([{ name: "PullDeliveries" }]);
 });
 
-it("has spans for a handler that never returns", async () => {
+it("has a span for a handler that never returns", async () => {
   const subscription = await fixture.pull({ lease: millis(1_000) }, ONE_RETRY);
   await subscription.publish("a");
   const consumer = startConsuming(weir, subscription, () => new Promise(() => {}), { maxLeaseMs: 50 });
-  expect((await untilAttempts(2)).map(({ status }) => status.message)).toEqual([
+  expect((await untilAttempts(1)).map(({ status }) => status.message)).toEqual([
     "Error: The handler ran longer than maxLeaseMs (50 ms), and is abandoned.",
-    "Error: The handler of an earlier attempt is still running.",
   ]);
   await consumer.stop();
 });

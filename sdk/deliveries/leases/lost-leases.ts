@@ -1,3 +1,5 @@
+import { log, type LoggerOptions } from "../../logger.ts";
+
 /** What a consumer knows about a lease that ended before Weir had its result. */
 export interface LeaseLoss {
   readonly leaseMs: number;
@@ -26,7 +28,7 @@ function seconds(ms: number): string {
 }
 
 /** Returns a function that logs lost leases. Hundreds can be lost at once, so those with the same message share a line. */
-export function createLossLog(): (delivery: string, message: string) => void {
+export function createLossLog(options: LoggerOptions): (delivery: string, message: string) => void {
   const counts = new Map<string, number>();
   return (delivery, message) => {
     counts.set(message, (counts.get(message) ?? 0) + 1);
@@ -34,12 +36,8 @@ export function createLossLog(): (delivery: string, message: string) => void {
     queueMicrotask(() => {
       const others = counts.get(message)! - 1;
       counts.delete(message);
-      // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
-      console.error(
-        "Weir: lost the lease of %s. %s",
-        others === 0 ? delivery : `${delivery} and ${others} more`,
-        message,
-      );
+      const lost = others === 0 ? delivery : `${delivery} and ${others} more`;
+      log(options, "error", `lost the lease of ${lost}. ${message}`);
     });
   };
 }

@@ -1,5 +1,5 @@
-import { backoffMs } from "../rpc/retry.ts";
-import { createTimers } from "../timers.ts";
+import { backoffMs } from "../../rpc/retry.ts";
+import { createTimers } from "../../timers.ts";
 
 /** The most deliveries or ack ids in one call. */
 export const MAX_BATCH = 500;

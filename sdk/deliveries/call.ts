@@ -1,0 +1,160 @@
+import { context } from "@opentelemetry/api";
+import type { NewEvent, PlainEvent } from "../cloudevents/plain-event.ts";
+import type { Inbox, OpenTransaction } from "../inbox/inbox.ts";
+import { doubtFailed, doubtReturned, type RunningHandler, trackHandler } from "../inbox/running-handlers.ts";
+import { log, type LoggerOptions } from "../logger.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
+import { describeErrorForLog, hasSqlState } from "./describe-error.ts";
+import { isWholeBatchPostponement, MarkedWithoutWork } from "./errors.ts";
+import type { ConsumedDelivery, Handler } from "./handler.ts";
+import { findFailure } from "./returned.ts";
+import type { Task } from "./task.ts";
+import type { CallResult } from "./verdicts.ts";
+
+export interface CallOptions {
+  readonly handler: Handler;
+  readonly inbox: Inbox | undefined;
+  readonly maxLeaseMs: number;
+  readonly client: SchemaOptions & LoggerOptions;
+}
+
+/** The error for rolling back, when there is nothing to report but the events that have failed by name. */
+const ROLL_BACK = new Error("Some events of the batch have failed.");
+const EARLIER_MISTAKE =
+  "an earlier attempt committed its mark, and then returned a failure or called fail. Throw inside a transaction, or use the option inbox.";
+
+/** Calls the application's handler with these tasks, in the inbox's transaction if there is one. It never rejects. */
+export async function callHandler(tasks: readonly Task[], options: CallOptions): Promise<CallResult> {
+  const { handler, inbox, maxLeaseMs, client } = options;
+  const failed = new Map<Task, unknown>();
+  /** The tasks whose signals the handler has read. */
+  const watched = new Set<Task>();
+  let stage = "preparing" as "preparing" | "beginning" | "handling" | "ended";
+
+  function deliveryOf(
+    task: Task,
+    event: PlainEvent,
+    transaction: OpenTransaction<unknown> | undefined,
+  ): ConsumedDelivery {
+    const delivery = toDelivery(task, () => watched.add(task));
+    function fail(error: unknown): void {
+      if (stage === "ended")
+        log(
+          client,
+          "error",
+          `fail was called for ${task.name} after its handler had ended, and has no effect: ${describeErrorForLog(error)}`,
+        );
+      else if (!failed.has(task)) failed.set(task, error);
+    }
+    const record = (given: NewEvent): Promise<string> =>
+      transaction!.record({ ...given, causedBy: given?.causedBy ?? event });
+    return Object.assign(delivery, handler.takesBatches && { fail }, transaction && { record });
+  }
+
+  /** Rejects with what the handler throws, or with what counts as that. */
+  async function handle(
+    called: readonly Task[],
+    events: readonly PlainEvent[],
+    transaction?: OpenTransaction<unknown>,
+  ): Promise<void> {
+    stage = "handling";
+    const running: RunningHandler = {
+      events,
+      options: client,
+      inboxName: inbox?.name,
+      marks: new Map(),
+      skipped: new Set(),
+    };
+    const deliveries = called.map((task, index) => deliveryOf(task, events[index]!, transaction));
+    try {
+      // The handler may change its array. Awaiting also starts a lazy result, such as a query builder.
+      const failure = await trackHandler(running, async () =>
+        findFailure(await handler.call([...events], deliveries, transaction && { tx: transaction.tx })),
+      );
+      if (failure !== undefined) {
+        doubtReturned(running, failure.wasThrown);
+        throw failure.error;
+      }
+    } finally {
+      if (running.marks.size > 0) judgeOwnMarks(running, called, failed);
+    }
+    for (const { lease } of watched) if (lease.endReason !== undefined) throw lease.endReason;
+    if (transaction && failed.size > 0) throw ROLL_BACK;
+  }
+
+  async function handleInInbox(events: readonly PlainEvent[]): Promise<void> {
+    // Another consumer may get the event of a lease that has ended, and would wait for this transaction's mark.
+    const ended = new AbortController();
+    const signals = tasks.map(({ lease }) => lease.signal());
+    const onAbort = ({ target }: Event): void => ended.abort((target as AbortSignal).reason);
+    for (const signal of signals) signal.addEventListener("abort", onAbort);
+    stage = "beginning";
+    // A library may call back in the context of another handler, which had the connection before.
+    const active = context.active();
+    try {
+      await inbox!.run({ events, options: client, signal: ended.signal, maxLeaseMs }, (transaction) => {
+        const pick = <T>(all: readonly T[]): T[] => transaction.positions.map((position) => all[position]!);
+        return context.with(active, () => handle(pick(tasks), pick(events), transaction));
+      });
+    } finally {
+      for (const signal of signals) signal.removeEventListener("abort", onAbort);
+    }
+  }
+
+  let rest: CallResult["rest"] = { kind: "succeeded" };
+  try {
+    const events = tasks.map((task) => task.takeEvent());
+    for (const event of events) handler.check(event);
+    await (inbox ? handleInInbox(events) : handle(tasks, events));
+  } catch (error) {
+    if (stage === "beginning") rest = { kind: "notCalled", error };
+    else rest = error === ROLL_BACK ? { kind: "rolledBack" } : { kind: "threw", error };
+  }
+  stage = "ended";
+  return interpret(tasks, { failed: new Map(failed), rest }, inbox !== undefined);
+}
+
+/** The delivery of a task. Its signal is made on first use, and `onSignalRead` is called at each. */
+export function toDelivery({ name, pulled, lease }: Task, onSignalRead?: () => void): ConsumedDelivery {
+  return {
+    name,
+    attempt: pulled.attempt,
+    message: pulled.event!,
+    get signal() {
+      onSignalRead?.();
+      return lease.signal();
+    },
+  };
+}
+
+/** Keeps a handler with a transaction of its own from skipping work, because of marks that it has committed too early. */
+function judgeOwnMarks(running: RunningHandler, tasks: readonly Task[], failed: Map<Task, unknown>): void {
+  const { events, skipped } = running;
+  const unacknowledged = new Set<Task | undefined>(failed.keys());
+  for (const task of tasks) if (task.previous && unacknowledged.has(task.previous)) unacknowledged.add(task);
+  const eventsOf = (chosen: Pick<Set<Task>, "has">): object[] =>
+    events.filter((_, index) => chosen.has(tasks[index]!));
+  doubtFailed(running, eventsOf(failed), eventsOf(unacknowledged));
+  for (const [index, task] of tasks.entries())
+    if (skipped.has(events[index]!)) failed.set(task, new MarkedWithoutWork(EARLIER_MISTAKE));
+}
+
+/** Handles the errors that say something about other events than the one for which they were given. */
+function interpret(
+  tasks: readonly Task[],
+  { failed, rest }: CallResult & { failed: Map<Task, unknown> },
+  hasInbox: boolean,
+): CallResult {
+  if (rest.kind === "threw" && rest.error instanceof MarkedWithoutWork)
+    return { failed: new Map(tasks.map((task) => [task, rest.error])), rest };
+  let thrown: { readonly error: unknown } | undefined;
+  for (const [task, error] of failed) {
+    // After one statement has failed, PostgreSQL refuses those of the later events too.
+    if (!isWholeBatchPostponement(error) && !(hasInbox && tasks.length > 1 && hasSqlState(error, "25P02")))
+      continue;
+    failed.delete(task);
+    if (!isWholeBatchPostponement(thrown?.error)) thrown = { error };
+  }
+  const isPostponed = rest.kind === "threw" && isWholeBatchPostponement(rest.error);
+  return { failed, rest: thrown && !isPostponed ? { kind: "threw", ...thrown } : rest };
+}

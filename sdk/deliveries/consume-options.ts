@@ -1,0 +1,159 @@
+import { CONSUMER_TEXT_RULE, isConsumerText } from "../../lib/core/subscriptions/consumer.ts";
+import { checkKeys } from "../check-keys.ts";
+import type { Inbox } from "../inbox/inbox.ts";
+import { type WeirError } from "../rpc/error.ts";
+import { type ConsumedDelivery } from "./handler.ts";
+import { type SchedulerOptions } from "./scheduler.ts";
+
+/** Options of `consume`. */
+export interface ConsumeOptions {
+  /** What Weir lists this consumer as. Consumers with the same name are listed once. Default: the host and process id. */
+  readonly name?: string | undefined;
+  /**
+   * How many handlers run at once. Default 10, or 9 with an inbox. Setting it turns prefetching off: the consumer then has at most this many
+   * unacknowledged deliveries, so each handler waits for Weir between two events. Add `prefetch: true` to keep quick ones busy.
+   */
+  readonly concurrency?: number | undefined;
+  /**
+   * Fetches ahead at any `concurrency`, which makes quick handlers several times faster. It is on by default unless
+   * `concurrency` is set, and does nothing if the subscription has a maximum age, a limit or coalescing. The consumer holds what its handlers
+   * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second.
+   *
+   * If you set it to true, consecutive events of an ordered key also come together, and run one after another. A crash can
+   * then repeat several of them, so a handler can see 1, 2, 3, 1, 2, 3, each as attempt 1.
+   */
+  readonly prefetch?: boolean | undefined;
+  /** Aborting it stops pulling. `consume` resolves once the running handlers have finished and Weir has their results. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long stopping may take, in milliseconds. Handlers that are still running are then abandoned. Default: no limit. */
+  readonly stopTimeoutMs?: number | undefined;
+  /**
+   * How long a handler may run, in milliseconds. Default one hour, or five minutes with an inbox. It is then abandoned: its signal aborts, its lease is left
+   * to expire, and it no longer counts towards `concurrency` or delays stopping.
+   */
+  readonly maxLeaseMs?: number | undefined;
+  /** Called with whatever a handler throws, when one is abandoned or the inbox cannot begin, and when a lease is lost. Default: write to the client's `logger`. */
+  readonly onError?: ((error: unknown, delivery: ConsumedDelivery) => unknown) | undefined;
+  /** Called when the first pull succeeds, and again after each outage. */
+  readonly onOpen?: (() => void) | undefined;
+  /** Called for each failed pull that will be retried. Default: write to the client's `logger`, at most once a minute. */
+  readonly onLost?: ((error: WeirError) => void) | undefined;
+}
+
+/** Options of `consumeBatch`. */
+export interface ConsumeBatchOptions extends ConsumeOptions {
+  /** The most events in a batch, up to 10,000. Default 100. A batch is also full once it has about 16 MiB of payload. */
+  readonly maxSize?: number | undefined;
+  /** The longest that a batch waits for more events, in milliseconds, up to an hour. Default 1,000. */
+  readonly maxWaitMs?: number | undefined;
+  /** How many batches are handled at once. Default 1. */
+  readonly concurrency?: number | undefined;
+  /** Fetches the next batch while a quick handler runs, and lets a batch have several events of an ordered key. Default true. */
+  readonly prefetch?: boolean | undefined;
+}
+
+/** The option that gives a handler its transaction. */
+export interface WithInbox<Tx> {
+  /**
+   * From `createInbox` in `@weir/sdk/outbox`. Each call of the handler then runs in a transaction that marks its events as handled,
+   * and repeats are skipped. It commits if the handler succeeds, and otherwise rolls back, also if the handler is abandoned.
+   */
+  readonly inbox: Inbox<Tx>;
+}
+
+/** A consumer's valid options, with their defaults. */
+export interface Settings
+  extends
+    Pick<ConsumeOptions, "name" | "signal" | "onError" | "onOpen" | "onLost">,
+    Pick<SchedulerOptions, "slots" | "prefetch" | "maxSize" | "maxWaitMs" | "maxLeaseMs"> {
+  readonly stopTimeoutMs: number;
+  readonly inbox: Inbox | undefined;
+}
+
+type AnyOptions = ConsumeBatchOptions & Partial<WithInbox<unknown>>;
+
+const KEYS = [
+  "name",
+  "inbox",
+  "concurrency",
+  "prefetch",
+  "maxLeaseMs",
+  "signal",
+  "stopTimeoutMs",
+  "onError",
+  "onOpen",
+  "onLost",
+];
+const MAX_SIZE = 10_000;
+const MAX_WAIT_MS = 3_600_000;
+const DEFAULTS = { slots: 10, maxLeaseMs: 3_600_000 };
+/**
+ * Most pools have ten connections, and handlers that query the pool need one that no transaction holds. A transaction that hangs
+ * keeps its locks, so it gets less time.
+ */
+const INBOX_DEFAULTS = { slots: 9, maxLeaseMs: 300_000 };
+
+/** Reads the options of `consume`, which is a consumer whose batches have one event. Throws for an invalid one. */
+export function readConsumeOptions(options: AnyOptions = {}): Settings {
+  checkKeys(options, KEYS);
+  return { ...readShared(options), maxSize: 1, maxWaitMs: 0 };
+}
+
+/** Reads the options of `consumeBatch`. Throws for an invalid one. */
+export function readBatchOptions(options: AnyOptions = {}): Settings {
+  checkKeys(options, ["maxSize", "maxWaitMs", ...KEYS]);
+  const { maxSize = 100, maxWaitMs = 1_000, concurrency = 1, prefetch = true } = options;
+  if (!Number.isInteger(maxSize) || maxSize < 1 || maxSize > MAX_SIZE)
+    throw new RangeError(`maxSize must be an integer from 1 to ${MAX_SIZE}, not ${quote(maxSize)}`);
+  if (!Number.isFinite(maxWaitMs) || maxWaitMs < 0 || maxWaitMs > MAX_WAIT_MS)
+    throw new RangeError(`maxWaitMs must be a number from 0 to ${MAX_WAIT_MS}, not ${quote(maxWaitMs)}`);
+  return { ...readShared({ ...options, concurrency, prefetch }), maxSize, maxWaitMs };
+}
+
+function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"> {
+  const {
+    name,
+    inbox,
+    concurrency,
+    prefetch,
+    signal,
+    stopTimeoutMs = Infinity,
+    onError,
+    onOpen,
+    onLost,
+  } = options;
+  const defaults = inbox === undefined ? DEFAULTS : INBOX_DEFAULTS;
+  const { maxLeaseMs = defaults.maxLeaseMs } = options;
+  if (name !== undefined && !(typeof name === "string" && isConsumerText(name)))
+    throw new TypeError(`The option name must be a string of ${CONSUMER_TEXT_RULE}`);
+  if (inbox !== undefined && typeof inbox?.run !== "function")
+    throw new TypeError('inbox must be the result of createInbox from "@weir/sdk/outbox"');
+  if (onError !== undefined && typeof onError !== "function")
+    throw new TypeError("onError must be a function");
+  if (concurrency !== undefined && (!Number.isInteger(concurrency) || concurrency < 1))
+    throw new RangeError(`concurrency must be an integer of at least 1, not ${quote(concurrency)}`);
+  if (prefetch !== undefined && typeof prefetch !== "boolean")
+    throw new TypeError(
+      "prefetch must be true or false. The consumer chooses the number of deliveries itself.",
+    );
+  if (!(maxLeaseMs >= 1)) throw new RangeError(`maxLeaseMs must be at least 1, not ${maxLeaseMs}`);
+  if (typeof stopTimeoutMs !== "number" || !(stopTimeoutMs >= 0))
+    throw new RangeError(`stopTimeoutMs must be a number of at least 0, not ${stopTimeoutMs}`);
+  return {
+    name,
+    inbox,
+    signal,
+    stopTimeoutMs,
+    onError,
+    onOpen,
+    onLost,
+    // A string from the environment passes the check above.
+    maxLeaseMs: Number(maxLeaseMs),
+    slots: concurrency ?? defaults.slots,
+    prefetch: prefetch ? "runs" : (prefetch ?? concurrency) === undefined ? "deliveries" : "none",
+  };
+}
+
+function quote(value: unknown): string {
+  return typeof value === "string" ? JSON.stringify(value) : String(value);
+}

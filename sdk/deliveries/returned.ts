@@ -1,0 +1,63 @@
+import { isDescriptive } from "./describe-error.ts";
+import { isDeliveryOutcome, isWholeBatchPostponement } from "./errors.ts";
+
+/** A failure in what a handler has returned. */
+export interface ReturnedFailure {
+  readonly error: unknown;
+  /** Whether it is the reason of a rejected promise, and so was thrown by some of the handler's code. */
+  readonly wasThrown: boolean;
+}
+
+/**
+ * Waits for all the work in a handler's result, and returns a failure if that shows one: a rejection, an `Error`, a rejected result of
+ * `allSettled`, or `batchItemFailures` with entries. It never says which event has failed, because a handler may have
+ * filtered or sorted its events, so that a position means nothing.
+ */
+export async function findFailure(returned: unknown): Promise<ReturnedFailure | undefined> {
+  if (typeof returned !== "object" || returned === null) return undefined;
+  const failures: ReturnedFailure[] = [];
+  const seen = new Set<unknown>();
+  const pending: Promise<void>[] = [];
+
+  function visit(value: unknown, isInArray: boolean): void {
+    if (typeof value !== "object" || value === null) return;
+    const { then, status, reason, batchItemFailures } = value as Record<string, unknown>;
+    if (Array.isArray(value)) {
+      if (seen.has(value)) return;
+      seen.add(value);
+      for (const item of value) visit(item, true);
+    } else if (isDescriptive(value)) failures.push({ error: value, wasThrown: false });
+    else if (typeof then === "function") {
+      const onRejected = (error: unknown): void => void failures.push({ error, wasThrown: true });
+      pending.push(
+        Promise.resolve(value)
+          .then((result) => visit(result, false))
+          .catch(onRejected),
+      );
+    } else if (Array.isArray(batchItemFailures) && batchItemFailures.length > 0)
+      failures.push({ error: new Error(BATCH_ITEM_FAILURES), wasThrown: false });
+    else if (status === "fulfilled" && isSettled(value, "value"))
+      visit((value as { value: unknown }).value, false);
+    // By itself, this shape is more likely to be the answer of an API, such as a declined payment.
+    else if (status === "rejected" && isSettled(value, "reason") && (isInArray || reason instanceof Error))
+      failures.push({ error: reason, wasThrown: true });
+  }
+
+  visit(returned, false);
+  // Each of them can add more.
+  for (const promise of pending) await promise;
+  // A rate limit may explain the other errors. An ordinary error means that work is left, which an outcome could drop.
+  return (
+    failures.find(({ error }) => isWholeBatchPostponement(error)) ??
+    failures.find(({ error }) => !isDeliveryOutcome(error)) ??
+    failures[0]
+  );
+}
+
+const BATCH_ITEM_FAILURES =
+  "The handler returned batchItemFailures, which counts as throwing. To fail one event of a batch, call fail(error) on its delivery.";
+
+/** A table's row can have a status too, but hardly ever only these two columns. */
+function isSettled(value: object, key: "value" | "reason"): boolean {
+  return key in value && Object.keys(value).length === 2;
+}

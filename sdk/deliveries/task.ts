@@ -1,0 +1,109 @@
+import { timestampMs } from "@bufbuild/protobuf/wkt";
+import { type PlainEvent, toParsedEvent } from "../cloudevents/plain-event.ts";
+import { type PullDeliveriesResponse, type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
+import { requireFit } from "../schemas/data.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
+import { type Lease } from "./leases/leases.ts";
+
+/**
+ * Where a pulled delivery is in its consumer.
+ *
+ * ```
+ * blocked ◀─▶ waiting ◀─▶ running ──▶ reporting ──▶ ended
+ *               ▲ ▼          ▼            ▲
+ *             checking    abandoned ──────┘
+ * ```
+ *
+ * A task that is waiting or blocked goes straight to "reporting" if it is given back. One that is running returns to
+ * "waiting" if its batch has failed because of another event. An abandoned one whose lease is left to expire just ends.
+ */
+export type TaskState =
+  /** Its handler has not begun. */
+  | "waiting"
+  /** The handler of an earlier attempt at the same delivery has not returned. */
+  | "blocked"
+  /** It has waited for so long that the consumer asks Weir whether it may still begin. */
+  | "checking"
+  | "running"
+  /** Its handler has run out of time, but has not returned. */
+  | "abandoned"
+  /** Its result is on its way to Weir. */
+  | "reporting"
+  | "ended";
+
+/** A pulled delivery. Times are by `performance.now()`. Only the scheduler changes it. */
+export interface Task {
+  readonly name: string;
+  readonly pulled: PulledDelivery;
+  readonly lease: Lease;
+  readonly receivedAt: number;
+  /** The task before it in its run. It may begin only after that one has succeeded, or in the same batch. */
+  readonly previous: Task | undefined;
+  /** Its group, if the subscription's groups take turns. Otherwise empty. */
+  readonly group: string;
+  readonly isIsolated: boolean;
+  /** Whether the subscription lets a consumer hold more than it can begin, and give back what has waited. */
+  readonly mayPrefetch: boolean;
+  /** Whether the server is known to take deliveries back. */
+  readonly canRelease: boolean;
+  /** The size of its event's payload. */
+  readonly bytes: number;
+  /** When Weir accepted its event, in milliseconds since 1970. */
+  readonly acceptedAt: number;
+  /** False if its event does not fit its schema. It then fails in a call of its own, without reaching the handler. */
+  isReadable(): boolean;
+  /** Returns its event, or throws if that is not readable. Each call has a new one, because a handler may change it. */
+  takeEvent(): PlainEvent;
+  state: TaskState;
+  /** When Weir last said that it may begin. */
+  checkedAt: number;
+  /** After its batch has failed, the first task of the part with which it is tried again. */
+  part?: Task;
+  hasSucceeded?: true;
+}
+
+/** Makes the tasks of a pull that has just returned. `leases[i]` belongs to its `deliveries[i]`. */
+export function createTasks(
+  { deliveries, mayPrefetch, acceptsAcks }: PullDeliveriesResponse,
+  leases: readonly Lease[],
+  options: SchemaOptions,
+): Task[] {
+  const receivedAt = performance.now();
+  const tasks: Task[] = [];
+  for (const [index, pulled] of deliveries.entries()) {
+    const { dataSize, receiveTime } = pulled.event!;
+    const read = (): PlainEvent => requireFit(toParsedEvent(pulled.event!, options));
+    let unused: PlainEvent | undefined;
+    let isReadable: boolean | undefined;
+    tasks.push({
+      name: pulled.name,
+      pulled,
+      lease: leases[index]!,
+      receivedAt,
+      previous: pulled.continuesRun ? tasks[index - 1] : undefined,
+      group: pulled.group,
+      isIsolated: pulled.isolated,
+      mayPrefetch,
+      // Weir 0.6 can release too, but says so only where it allows prefetching.
+      canRelease: acceptsAcks || mayPrefetch,
+      bytes: Number(dataSize),
+      acceptedAt: receiveTime === undefined ? Infinity : timestampMs(receiveTime),
+      isReadable() {
+        try {
+          if (isReadable === undefined) [isReadable, unused] = [true, read()];
+        } catch {
+          isReadable = false;
+        }
+        return isReadable;
+      },
+      takeEvent() {
+        const event = unused ?? read();
+        unused = undefined;
+        return event;
+      },
+      state: "waiting",
+      checkedAt: receivedAt,
+    });
+  }
+  return tasks;
+}

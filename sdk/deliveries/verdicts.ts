@@ -1,0 +1,64 @@
+import { isWholeBatchPostponement } from "./errors.ts";
+import { type Task } from "./task.ts";
+
+/** How a call of the handler has ended. */
+export interface CallResult {
+  /** The tasks that have failed by name, with their errors. */
+  readonly failed: ReadonlyMap<Task, unknown>;
+  /** What holds for the others. */
+  readonly rest:
+    | { readonly kind: "succeeded" }
+    | { readonly kind: "threw"; readonly error: unknown }
+    /** Their work was undone, only because of those that have failed by name. */
+    | { readonly kind: "rolledBack" }
+    /** The handler was not called, for a reason that has nothing to do with the events. */
+    | { readonly kind: "notCalled"; readonly error: unknown };
+}
+
+/** What becomes of the tasks of a call. Each is in exactly one list. */
+export interface Verdicts {
+  readonly ack: readonly Task[];
+  /** Each gets its error as a failed attempt, a rejection or a postponement. */
+  readonly fail: ReadonlyMap<Task, unknown>;
+  /** Given back without an attempt, because an earlier event of the same key has failed. */
+  readonly release: readonly Task[];
+  /** Given back without an attempt, so that they do not return at once. */
+  readonly backOff: readonly Task[];
+  /** Each part gets another call. */
+  readonly retry: readonly (readonly Task[])[];
+  /** Their leases are left to expire. */
+  readonly expire: readonly Task[];
+}
+
+/**
+ * Decides what a call's result means for each of its tasks. It changes nothing. A batch that throws is split in two, and
+ * each part is a batch again. So a task fails only by name or alone, and n tasks take fewer than 2n calls.
+ */
+export function judge(tasks: readonly Task[], { failed, rest }: CallResult, wasAbandoned: boolean): Verdicts {
+  const [fail, release, others] = [new Map<Task, unknown>(), new Set<Task>(), [] as Task[]];
+  for (const task of tasks) {
+    if (task.previous && (fail.has(task.previous) || release.has(task.previous))) release.add(task);
+    else if (failed.has(task)) fail.set(task, failed.get(task));
+    else others.push(task);
+  }
+  const verdicts = { ack: [], fail, release: [...release], backOff: [], retry: [], expire: [] };
+  if (rest.kind === "succeeded") return { ...verdicts, ack: others };
+  if (rest.kind === "notCalled") return { ...verdicts, backOff: others };
+  if (rest.kind === "threw" && (tasks.length === 1 || isWholeBatchPostponement(rest.error))) {
+    for (const task of others) fail.set(task, rest.error);
+    return verdicts;
+  }
+  // Releasing an abandoned batch would record no attempt, so it could time out again without end.
+  if (wasAbandoned) return { ...verdicts, expire: others };
+  const parts = rest.kind === "threw" ? split(others) : [others];
+  return { ...verdicts, retry: parts.filter((part) => part.length > 0) };
+}
+
+/** Groups that take turns are interleaved, so halving by position would leave a failing group in every part. */
+function split(tasks: readonly Task[]): readonly (readonly Task[])[] {
+  const groups = [...new Set(tasks.map(({ group }) => group))];
+  const half = <T>(all: readonly T[]): readonly T[] => all.slice(0, Math.ceil(all.length / 2));
+  if (groups.length === 1) return [half(tasks), tasks.slice(half(tasks).length)];
+  const firstGroups = new Set(half(groups));
+  return [true, false].map((isFirst) => tasks.filter(({ group }) => firstGroups.has(group) === isFirst));
+}

@@ -1,0 +1,56 @@
+import { brand } from "../brand.ts";
+import type { NewEvent } from "../cloudevents/plain-event.ts";
+import type { ReceivedEvent } from "../cloudevents/received-event.ts";
+import type { LoggerOptions } from "../logger.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
+
+/** The option `inbox` of `consume` and `consumeBatch`, which `createInbox` makes. `Tx` is the type of a handler's `tx`. */
+export interface Inbox<Tx = unknown> {
+  /** The consumer's name in its marks. */
+  readonly name: string;
+  /**
+   * For the SDK's own use. Marks the events in a transaction, runs `work` unless all are repeats, and resolves only once
+   * that has committed.
+   */
+  run(call: InboxCall, work: (transaction: OpenTransaction<Tx>) => Promise<void>): Promise<void>;
+}
+
+/** One call of a handler, as the inbox sees it. */
+export interface InboxCall {
+  readonly events: readonly ReceivedEvent[];
+  /** The client's options. */
+  readonly options: SchemaOptions & LoggerOptions;
+  /** When it aborts, the inbox stops waiting for the handler, and rolls back. */
+  readonly signal: AbortSignal;
+  /** The longest that the handler may run. */
+  readonly maxLeaseMs: number;
+}
+
+/** A transaction in which events are marked. */
+export interface OpenTransaction<Tx> {
+  /** The positions of the events that are new. */
+  readonly positions: readonly number[];
+  readonly tx: Tx;
+  readonly record: (event: NewEvent) => Promise<string>;
+}
+
+/** An error of the inbox itself, and not of a handler. */
+export class InboxError extends Error {
+  static {
+    brand(this, "InboxError");
+  }
+
+  override readonly name = "InboxError";
+  /** After one of the first three, the handler was not called, and the delivery comes again without using an attempt. */
+  readonly reason:
+    | "CONNECTION_TIMEOUT"
+    | "EVENT_LOCKED"
+    | "DATABASE_ERROR"
+    | "NOT_COMMITTED"
+    | "TRANSACTION_ENDED";
+
+  constructor(reason: InboxError["reason"], message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.reason = reason;
+  }
+}

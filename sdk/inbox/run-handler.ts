@@ -1,0 +1,128 @@
+import { create } from "@bufbuild/protobuf";
+import { timestampNow } from "@bufbuild/protobuf/wkt";
+import { decodeUtf8 } from "../../lib/core/encoding/utf8.ts";
+import { fromNewEvent, type NewEvent, type PlainEvent } from "../cloudevents/plain-event.ts";
+import type { TypedEvent } from "../cloudevents/typed-event.ts";
+import { callHandler } from "../deliveries/call.ts";
+import {
+  type ConsumeHandler,
+  type ConsumeHandlers,
+  type Handler,
+  type InboxBatchHandler,
+  type InboxDelivery,
+  toBatchHandler,
+  toSingleHandler,
+} from "../deliveries/handler.ts";
+import type { Lease } from "../deliveries/leases/leases.ts";
+import { createTasks, type Task } from "../deliveries/task.ts";
+import { judge } from "../deliveries/verdicts.ts";
+import type { CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { PullDeliveriesResponseSchema } from "../gen/weir/v1/delivery_pb.ts";
+import type { OutboxOptions } from "../outbox/checker.ts";
+import { createTestOutbox } from "../outbox/test-outbox.ts";
+import type { Inbox } from "./inbox.ts";
+
+/** Options of {@link runHandler} and {@link runBatchHandler}. */
+export interface RunHandlerOptions<Tx, Events = unknown> extends OutboxOptions<Events> {
+  /** What the handler gets as `tx`: a transaction that your test rolls back, or a stand-in. */
+  readonly tx?: Tx | undefined;
+}
+
+/** What a handler has done in a test. */
+export interface HandlerRun<Events = unknown> {
+  /** The events that it has recorded in calls that would have committed, as a consumer would get them. */
+  readonly recorded: readonly TypedEvent<Events, PlainEvent>[];
+}
+
+/**
+ * Runs a handler of `consume`, or a map of them, as the option `inbox` would, but without Weir or a database. It rejects with what
+ * the handler throws, or with what counts as that. It marks nothing, so no event is a repeat.
+ *
+ * @example
+ * ```ts
+ * const { recorded } = await runHandler(handlers, { source: "/shop", type: "com.acme.order.placed", data }, { tx, schemas });
+ * expect(recorded).toMatchObject([{ type: "com.acme.invoice.created" }]);
+ * ```
+ */
+export async function runHandler<Tx, Events = unknown, Data = unknown>(
+  handler:
+    | ConsumeHandler<Data, NoInfer<Events>, InboxDelivery<Tx, NoInfer<Events>>>
+    | ConsumeHandlers<Data, NoInfer<Events>, InboxDelivery<Tx, NoInfer<Events>>>,
+  event: NoInfer<TypedEvent<Events, NewEvent>>,
+  options: RunHandlerOptions<Tx, Events> = {},
+): Promise<HandlerRun<Events>> {
+  const { recorded, failures } = await run(toSingleHandler(handler), [event as NewEvent], options);
+  if (failures.length > 0) throw failures[0]!.error;
+  return { recorded } as HandlerRun<Events>;
+}
+
+/**
+ * Like {@link runHandler}, for a handler of `consumeBatch`. As in a consumer, it is called again after a failure, and `failures` has
+ * each event that fails in the end, with its position in `events`. Nothing that it has done through `tx` is rolled back.
+ */
+export async function runBatchHandler<Tx, Events = unknown, Data = unknown>(
+  handler: InboxBatchHandler<Tx, Data, NoInfer<Events>>,
+  events: readonly NoInfer<TypedEvent<Events, NewEvent>>[],
+  options: RunHandlerOptions<Tx, Events> = {},
+): Promise<HandlerRun<Events> & Failures> {
+  return (await run(toBatchHandler(handler), events as readonly NewEvent[], options)) as HandlerRun<Events> &
+    Failures;
+}
+
+interface Failures {
+  readonly failures: readonly { readonly index: number; readonly error: unknown }[];
+}
+
+async function run(
+  handler: Handler,
+  events: readonly NewEvent[],
+  { tx, ...options }: RunHandlerOptions<unknown>,
+): Promise<HandlerRun & Failures> {
+  const recorded: PlainEvent[] = [];
+  const inbox: Inbox = {
+    name: "test",
+    async run(call, work) {
+      const outbox = createTestOutbox(options);
+      const records: Promise<string>[] = [];
+      const record = (event: NewEvent): Promise<string> =>
+        records[records.push(outbox.record(tx, event)) - 1]!;
+      await work({ positions: [...call.events.keys()], tx, record });
+      await Promise.all(records);
+      recorded.push(...outbox.recorded);
+    },
+  };
+  const tasks = await toTasks(events, options);
+  const failures: Failures["failures"][number][] = [];
+  const batches: (readonly Task[])[] = tasks.length > 0 ? [tasks] : [];
+  for (const batch of batches) {
+    const result = await callHandler(batch, { handler, inbox, maxLeaseMs: Infinity, client: options });
+    const { fail, retry } = judge(batch, result, false);
+    for (const [task, error] of fail) failures.push({ index: tasks.indexOf(task), error });
+    batches.push(...retry);
+  }
+  return { recorded, failures: failures.toSorted((a, b) => a.index - b.index) };
+}
+
+/** Rejects for an event that `publish` would reject. */
+async function toTasks(events: readonly NewEvent[], options: OutboxOptions): Promise<Task[]> {
+  const complete = events.map((event) => ({ id: crypto.randomUUID(), time: new Date(), ...event }));
+  const names = await createTestOutbox(options).recordAll(undefined, complete);
+  const deliveries = complete.map((event, index) => ({
+    name: `subscriptions/test/deliveries/${index + 1}`,
+    attempt: 1,
+    event: {
+      name: names[index]!,
+      cloudEvent: asStored(fromNewEvent(event, options)),
+      receiveTime: timestampNow(),
+    },
+  }));
+  const { signal } = new AbortController();
+  const leases = deliveries.map(() => ({ signal: () => signal }) as Lease);
+  return createTasks(create(PullDeliveriesResponseSchema, { deliveries }), leases, options);
+}
+
+/** Weir returns every payload that is valid UTF-8 as text. */
+function asStored(event: CloudEvent): CloudEvent {
+  const text = event.data.case === "binaryData" ? decodeUtf8(event.data.value) : undefined;
+  return text === undefined ? event : { ...event, data: { case: "textData", value: text } };
+}
