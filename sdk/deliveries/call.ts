@@ -4,6 +4,7 @@ import type { Inbox, OpenTransaction } from "../inbox/inbox.ts";
 import { doubtFailed, doubtReturned, type RunningHandler, trackHandler } from "../inbox/running-handlers.ts";
 import { log, type LoggerOptions } from "../logger.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
+import { Delivery } from "./delivery.ts";
 import { describeErrorForLog, hasSqlState } from "./describe-error.ts";
 import { isWholeBatchPostponement, MarkedWithoutWork } from "./errors.ts";
 import type { ConsumedDelivery, Handler } from "./handler.ts";
@@ -36,7 +37,7 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     event: PlainEvent,
     transaction: OpenTransaction<unknown> | undefined,
   ): ConsumedDelivery {
-    const delivery = toDelivery(task, () => watched.add(task));
+    const delivery = new Delivery(task, watched);
     function fail(error: unknown): void {
       if (stage === "ended")
         log(
@@ -76,6 +77,8 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
         throw failure.error;
       }
     } finally {
+      // From here on, the inbox may commit.
+      stage = "ended";
       if (running.marks.size > 0) judgeOwnMarks(running, called, failed);
     }
     for (const { lease } of watched) if (lease.endReason !== undefined) throw lease.endReason;
@@ -112,19 +115,6 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
   }
   stage = "ended";
   return interpret(tasks, { failed: new Map(failed), rest }, inbox !== undefined);
-}
-
-/** The delivery of a task. Its signal is made on first use, and `onSignalRead` is called at each. */
-export function toDelivery({ name, pulled, lease }: Task, onSignalRead?: () => void): ConsumedDelivery {
-  return {
-    name,
-    attempt: pulled.attempt,
-    message: pulled.event!,
-    get signal() {
-      onSignalRead?.();
-      return lease.signal();
-    },
-  };
 }
 
 /** Keeps a handler with a transaction of its own from skipping work, because of marks that it has committed too early. */

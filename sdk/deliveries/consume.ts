@@ -53,6 +53,7 @@ export async function consume(
   const subscription = name.includes("/") ? name : `subscriptions/${name}`;
   const stopping = new AbortController();
   const givingUp = new AbortController();
+  const ended = new AbortController();
   const timers = createTimers();
   const permanentErrors: unknown[] = [];
   const reporter = createReporter(name, client, settings.onError);
@@ -110,7 +111,7 @@ export async function consume(
 
   async function reportStop(): Promise<void> {
     isReportingStop = true;
-    await presence.reportStop(loop.abandonedWaitId(), givingUp.signal);
+    await presence.reportStop(loop.abandonedWaitId(), ended.signal);
     isReportingStop = false;
     wake();
   }
@@ -153,6 +154,7 @@ export async function consume(
     signal?.removeEventListener("abort", stop);
     stop();
     while (!isDone()) await nextChange();
+    ended.abort();
     timers.clearAll();
     eventLoop.close();
     leases.close();

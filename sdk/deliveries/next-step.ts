@@ -88,33 +88,37 @@ interface Scan {
 function scan(snapshot: Snapshot): Scan {
   const { waiting, inHandler, slots, mayBegin, isBatching, batchSize, isFailing } = snapshot;
   const [released, clashing, batch] = [new Set<Task>(), [] as Task[], new Set<Task>()];
-  let [first, alone]: (Task | undefined)[] = [];
+  let first: Task | undefined;
+  let alone: Task | undefined;
   let [bytes, failingCount] = [0, 0];
   const isFull = (): boolean => batch.size >= batchSize || bytes >= MAX_BATCH_BYTES;
 
   for (const task of waiting) {
     const previous = task.previous?.hasSucceeded ? undefined : task.previous;
-    const fails = !task.isIsolated && isFailing(task);
+    const willFail = !task.isIsolated && isFailing(task);
+    if (willFail) failingCount += 1;
     // Of those that will probably fail, one for each slot is enough. Weir's turns then bring other groups' events forward.
-    const isSurplus = fails && task.canRelease && ++failingCount > slots;
-    if (
-      isSurplus ||
-      shouldRelease(task, snapshot) ||
-      (previous && (released.has(previous) || hasFailed(previous)))
-    )
+    const isSurplus = willFail && failingCount > slots && task.canRelease;
+    const followsFailure = previous !== undefined && (released.has(previous) || hasFailed(previous));
+    if (isSurplus || followsFailure || shouldRelease(task, snapshot)) {
       released.add(task);
-    else if (task.lease.confirmedAt() === Infinity || (previous && !batch.has(previous))) continue;
-    else if (inHandler.has(task.name)) clashing.push(task);
-    else if (!mayBegin) break;
-    else if (
-      task.isIsolated ? mayBeginIsolated(task, snapshot) : fails || (isBatching && !task.isReadable())
-    ) {
-      if (previous === undefined) alone ??= task;
-    } else if (!task.isIsolated && !isFull() && task.part === (first ??= task).part) {
-      batch.add(task);
-      bytes += task.bytes;
-      if (isFull() && failingCount === 0) break;
+      continue;
     }
+    if (task.lease.confirmedAt() === Infinity || (previous && !batch.has(previous))) continue;
+    if (inHandler.has(task.name)) {
+      clashing.push(task);
+      continue;
+    }
+    if (!mayBegin) break;
+    if (task.isIsolated || willFail || (isBatching && !task.isReadable())) {
+      if (previous === undefined && (!task.isIsolated || mayBeginIsolated(task, snapshot))) alone ??= task;
+      continue;
+    }
+    first ??= task;
+    if (isFull() || task.part !== first.part) continue;
+    batch.add(task);
+    bytes += task.bytes;
+    if (isFull() && failingCount === 0) break;
   }
   return { released: [...released], clashing, alone, batch: [...batch], isFull: isFull() };
 }

@@ -29,8 +29,8 @@ export interface Presence {
   readonly headers: Readonly<Record<string, string>>;
   /** Sends heartbeats until `signal` aborts, except while `isWaiting`, since a wait is a sign of life itself. */
   keepAlive(isWaiting: () => boolean, signal: AbortSignal): Promise<void>;
-  /** Weir also releases whatever it has leased to the wait that the stop has cancelled. */
-  reportStop(abandonedWaitId: bigint | undefined, givingUp: AbortSignal): Promise<void>;
+  /** Tries for a few seconds, or until `signal` aborts. Weir also releases whatever it has leased to the wait that the stop has cancelled. */
+  reportStop(abandonedWaitId: bigint | undefined, signal: AbortSignal): Promise<void>;
 }
 
 export function createPresence(
@@ -53,17 +53,17 @@ export function createPresence(
     }
   }
 
-  async function reportStop(waitId: bigint | undefined, givingUp: AbortSignal): Promise<void> {
+  async function reportStop(waitId: bigint | undefined, signal: AbortSignal): Promise<void> {
     const deadline = performance.now() + STOP_REPORT_MS;
     const remainingMs = (): number => Math.floor(deadline - performance.now());
-    for (let failures = 0, abandonedWaitId = waitId; remainingMs() > 0 && !givingUp.aborted; failures += 1) {
+    for (let failures = 0, abandonedWaitId = waitId; remainingMs() > 0 && !signal.aborted; failures += 1) {
       const fields = { stopped: true, ...(abandonedWaitId ? { abandonedWaitId } : {}) };
       const error = await report(fields, Math.max(1, Math.min(REPORT_TIMEOUT_MS, remainingMs())));
       // With a transport that sends JSON, Weir 0.7 rejects the wait's id as an unknown field.
       if (error?.code === Code.InvalidArgument && abandonedWaitId) abandonedWaitId = undefined;
       else if (error === undefined || !isRetryable(error, true)) return;
       // The delay is at most half of what is left, so that the last try comes shortly before the deadline.
-      else await pause(Math.min(backoffMs(failures), Math.max(remainingMs() / 2, MIN_RETRY_MS)), givingUp);
+      else await pause(Math.min(backoffMs(failures), Math.max(remainingMs() / 2, MIN_RETRY_MS)), signal);
     }
   }
 

@@ -1,14 +1,14 @@
 import { context } from "@opentelemetry/api";
 import { log, type LoggerOptions } from "../logger.ts";
 import { type WeirError } from "../rpc/error.ts";
-import { toDelivery } from "./call.ts";
+import { Delivery } from "./delivery.ts";
 import { describeErrorForLog } from "./describe-error.ts";
 import { isDeliveryOutcome, PostponeDelivery } from "./errors.ts";
 import { type ConsumedDelivery } from "./handler.ts";
 import { createLossLog } from "./leases/lost-leases.ts";
 import { type Call } from "./scheduler.ts";
 import { type Task } from "./task.ts";
-import { type AttemptTrace, traceAttempt, traceBatch } from "./tracing.ts";
+import { traceAttempt, traceBatch } from "./tracing.ts";
 import { type CallResult } from "./verdicts.ts";
 
 /** Troubles that last would fill the log, so each kind is written at most this often. */
@@ -34,8 +34,6 @@ export function createReporter(
   const outer = context.active();
   const logLoss = createLossLog(options);
   const loggedAt = new Map<string, number>();
-  /** The trace of each task's own call, in which its errors are reported. */
-  const traces = new WeakMap<Task, AttemptTrace>();
 
   function logRarely(kind: string, level: "warn" | "error", message: () => string): void {
     if (performance.now() - (loggedAt.get(kind) ?? -Infinity) < REPEAT_MS) return;
@@ -48,8 +46,8 @@ export function createReporter(
   }
 
   function report(task: Task, error: unknown): void {
-    (traces.get(task) ?? traceAttempt(outer, task.pulled))
-      .within(async () => await (onError ? onError(error, toDelivery(task)) : logError(task, error)))
+    (task.trace ?? traceAttempt(outer, task.pulled))
+      .within(async () => await (onError ? onError(error, new Delivery(task)) : logError(task, error)))
       .catch((thrown: unknown) =>
         logError(task, new AggregateError([error, thrown], "The handler failed, and so did onError.")),
       );
@@ -64,7 +62,7 @@ export function createReporter(
             tasks.map(({ pulled }) => pulled),
           )
         : traceAttempt(outer, first.pulled);
-    if (tasks.length === 1) traces.set(first, trace);
+    if (tasks.length === 1) first.trace = trace;
     return {
       async run() {
         trace.start();

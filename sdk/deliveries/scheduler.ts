@@ -106,6 +106,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   let abandonedCount = 0;
   let isStopping = false;
   let tick: Timer | undefined;
+  let advancing: Promise<void> | undefined;
 
   const freeSlots = (): number =>
     slots - calls.size - Math.max(0, abandonedCount - (isBatching ? MAX_ABANDONED_BATCHES : MAX_ABANDONED));
@@ -272,7 +273,8 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     move(reported, "reporting");
     await send();
     move(reported, "ended");
-    advance();
+    // One response confirms hundreds of results, and one decision is enough for them all.
+    advancing ??= Promise.resolve().then(() => ((advancing = undefined), advance()));
   }
 
   /**

@@ -4,6 +4,7 @@ import { type PullDeliveriesResponse, type PulledDelivery } from "../gen/weir/v1
 import { requireFit } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { type Lease } from "./leases/leases.ts";
+import { type AttemptTrace } from "./tracing.ts";
 
 /**
  * Where a pulled delivery is in its consumer.
@@ -31,7 +32,7 @@ export type TaskState =
   | "reporting"
   | "ended";
 
-/** A pulled delivery. Times are by `performance.now()`. Only the scheduler changes it. */
+/** A pulled delivery. Times are by `performance.now()`. Only the scheduler changes its state. */
 export interface Task {
   readonly name: string;
   readonly pulled: PulledDelivery;
@@ -58,8 +59,10 @@ export interface Task {
   /** When Weir last said that it may begin. */
   checkedAt: number;
   /** After its batch has failed, the first task of the part with which it is tried again. */
-  part?: Task;
-  hasSucceeded?: true;
+  part: Task | undefined;
+  hasSucceeded: boolean;
+  /** The trace of a call that it has had to itself, in which its errors are reported. */
+  trace: AttemptTrace | undefined;
 }
 
 /** Makes the tasks of a pull that has just returned. `leases[i]` belongs to its `deliveries[i]`. */
@@ -103,6 +106,9 @@ export function createTasks(
       },
       state: "waiting",
       checkedAt: receivedAt,
+      part: undefined,
+      hasSucceeded: false,
+      trace: undefined,
     });
   }
   return tasks;
