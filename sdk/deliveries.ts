@@ -32,6 +32,7 @@ export type {
   ConsumeHandlers,
   InboxBatchHandler,
   InboxDelivery,
+  InboxHandlers,
 } from "./deliveries/handler.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { toApiJson } from "./deliveries/json.ts";

@@ -33,6 +33,7 @@ export type {
   ConsumeHandlers,
   InboxBatchHandler,
   InboxDelivery,
+  InboxHandlers,
 } from "./deliveries/handler.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { type PlainTail } from "./lazy.ts";

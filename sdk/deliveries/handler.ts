@@ -68,6 +68,9 @@ export type ConsumeHandlers<
       readonly "*"?: ConsumeHandler<Data, unknown, Delivery>;
     };
 
+/** {@link ConsumeHandlers} for the option `inbox`, such as `InboxHandlers<pg.PoolClient, typeof schemas>`. */
+export type InboxHandlers<Tx, Events = unknown> = ConsumeHandlers<unknown, Events, InboxDelivery<Tx, Events>>;
+
 /**
  * Processes one or more events. `deliveries[i]` belongs to `events[i]`. Returning acknowledges all but those whose `fail` it has
  * called. If it throws, or returns what counts as thrown for a {@link ConsumeHandler}, it is called again with each half, so it

@@ -40,7 +40,8 @@ type TransactionOf<Db> = Db extends {
  * marks its events as handled, and repeats are skipped. A delivery is acknowledged only once that has committed. The marks are those
  * of `markHandled`.
  *
- * `database` is a pg pool, or a client of Drizzle, Prisma or Kysely. Throws a TypeError for a single connection.
+ * `database` is a pg pool, or a client of Drizzle, Prisma or Kysely. Throws a TypeError for a single connection. Kysely keeps
+ * its pg pool to itself, so give that pool and its clients a listener for "error", or a closed connection ends the process.
  *
  * @example
  * ```ts
@@ -57,7 +58,7 @@ export function createInbox<Db extends Database>(
 ): Inbox<TransactionOf<Db>>;
 /**
  * With another library, pass a function that calls `run` in a new transaction on a connection of its own. It must commit if `run`
- * resolves, roll back if it rejects, and settle only then.
+ * resolves, roll back if it rejects, and settle only then. If the library uses a pg pool of yours, that needs the same listeners as with Kysely.
  *
  * @example
  * ```ts

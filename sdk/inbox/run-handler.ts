@@ -57,7 +57,7 @@ export async function runHandler<Tx, Events = unknown, Data = unknown>(
 }
 
 /**
- * Like {@link runHandler}, for a handler of `consumeBatch`. As in a consumer, it is called again after a failure, and `failures` has
+ * Like {@link runHandler}, for a handler of `consumeBatch` with an inbox. As in a consumer, it is called again after a failure, and `failures` has
  * each event that fails in the end, with its position in `events`. Nothing that it has done through `tx` is rolled back.
  */
 export async function runBatchHandler<Tx, Events = unknown, Data = unknown>(

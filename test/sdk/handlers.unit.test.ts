@@ -4,12 +4,7 @@ import type pg from "pg";
 import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 
-import {
-  type ConsumeHandlers,
-  type InboxDelivery,
-  PostponeDelivery,
-  RejectDelivery,
-} from "../../sdk/index.ts";
+import { type InboxHandlers, PostponeDelivery, RejectDelivery } from "../../sdk/index.ts";
 import { createInbox, markHandled } from "../../sdk/outbox.ts";
 import { createTestClient, runBatchHandler, runHandler } from "../../sdk/testing.ts";
 
@@ -19,7 +14,7 @@ const name = "billing";
 const bad = new Error("bad");
 
 test("a handler for each type gets its data, and records events with their cause", async () => {
-  const handlers: ConsumeHandlers<unknown, typeof schemas, InboxDelivery<string[], typeof schemas>> = {
+  const handlers: InboxHandlers<string[], typeof schemas> = {
     async placed({ data }, { tx, record }) {
       tx.push(data.order);
       await record({ source: "/billing", type: "billed", data: { total: 1 } });
