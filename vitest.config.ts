@@ -2,7 +2,7 @@ import { globSync } from "node:fs";
 import { defineConfig, type ViteUserConfig } from "vitest/config";
 
 import { hasBothLogsTag, whyNoKafka } from "./test/support/kafka.ts";
-import { UnitTestsLast } from "./test/support/sequencer.ts";
+import { LongestFirst } from "./test/support/sequencer.ts";
 import { hasSlowCases, REPEAT_ON_KAFKA, type Tier, tierOf } from "./test/support/tiers.ts";
 
 const folders = "{lib,server,workers,sdk,cli,console,dev}";
@@ -16,6 +16,11 @@ const QUICK = [...filesOf("unit"), ...filesOf("integration")];
 /** These release tests saturate the machine by themselves. Beside other files, Weir's requests and leases would time out. */
 const RUN_ALONE = filesOf("release").filter((file) =>
   /^test\/(faults\/|deliveries\/small-server)/.test(file),
+);
+
+/** These slow files replace global state, or kill servers whose clients may go on reconnecting, so each gets a new process. */
+const ISOLATED = filesOf("slow").filter((file) =>
+  /^test\/(faults|sdk|telemetry|upgrade)\/|outage|failover|frozen|network-cut|silent-loss/.test(file),
 );
 
 const noKafka = whyNoKafka();
@@ -56,9 +61,18 @@ const shared = {
   env: { WEIR_TEST_NODE_FLAGS: [...SHORT_LIVED, "--initial-old-space-size=128"].join(" ") },
 };
 
-const slowCases = { ...shared, tagsFilter: ["slow"] };
+// Slow files share processes too, but compute too much for those flags. They wait more, so more of them run at once.
+const slow = {
+  ...common,
+  isolate: false,
+  maxWorkers: 6,
+  sequence: { groupOrder: 4 },
+  // Each poll takes CPU from the other files.
+  expect: { poll: { ...common.expect.poll, interval: 150 } },
+};
+const slowCases = { ...slow, tagsFilter: ["slow"] };
 
-// These files replace more of their process's state, and start whole clusters.
+// Release files replace more of their process's state, and start whole clusters.
 const isolated = { ...common, isolate: true, sequence: { groupOrder: 3 } };
 const alone = { ...isolated, maxWorkers: 1, sequence: { groupOrder: 1 } };
 
@@ -67,7 +81,7 @@ const config: ViteUserConfig = defineConfig({
     globalSetup: "./test/support/services.ts",
     // For --watch. Vitest cannot see which sources a test loads, or which ones run in the processes that it starts.
     forceRerunTriggers: [`${import.meta.dirname}/{${folders},serve,test}/**/*.{ts,tsx,mjs}`],
-    sequence: { sequencer: UnitTestsLast },
+    sequence: { sequencer: LongestFirst },
     reporters: ["default", ["./test/support/totals.ts", { noKafka }]],
     coverage: {
       provider: "v8",
@@ -81,7 +95,8 @@ const config: ViteUserConfig = defineConfig({
       { test: { ...shared, name: "unit", include: filesOf("unit") } },
       { test: { ...shared, name: "integration", include: filesOf("integration") } },
       { test: { ...slowCases, name: "slow-cases", include: QUICK.filter(hasSlowCases) } },
-      { test: { ...isolated, name: "slow", include: filesOf("slow") } },
+      { test: { ...slow, name: "slow", include: filesOf("slow"), exclude: ISOLATED } },
+      { test: { ...slow, name: "slow-isolated", include: ISOLATED, isolate: true } },
       { test: { ...isolated, name: "release", include: filesOf("release"), exclude: RUN_ALONE } },
       { test: { ...alone, name: "release-alone", include: RUN_ALONE } },
       {

@@ -14,7 +14,7 @@ if (needs !== 0) process.exit(needs);
 const args = process.argv.slice(2);
 if (!args.some((arg) => arg.startsWith("--project"))) {
   const hasFilter = args.some((arg) => !arg.startsWith("-"));
-  const tiers = ["quick", ...(hasFilter ? ["slow", "release", "release-alone"] : [])];
+  const tiers = ["quick", ...(hasFilter ? ["slow", "slow-isolated", "release", "release-alone"] : [])];
   args.push(...tiers.map((tier) => `--project=${tier}`));
   if (!hasFilter) args.push("--tagsFilter=!slow");
 }

@@ -20,6 +20,6 @@ watchFile(file, readFileSync(file, "utf8").includes("INSTALL_MS") ? INSTALL_MS :
 fc.configureGlobal({ seed: SEED });
 
 // The next file may run in the same process.
-afterAll(() => void vi.useRealTimers().unstubAllEnvs());
+afterAll(() => void vi.useRealTimers().unstubAllEnvs().restoreAllMocks());
 // Node.js otherwise writes the cache on exit, so each process of a first run would strip and compile the same modules.
 afterAll(() => flushCompileCache());

@@ -25,7 +25,7 @@ export const NOT_DURABLE = { fsync: "off", full_page_writes: "off" } as const;
 /** The settings of the PostgreSQL that a run's files share. */
 export const TEST_POSTGRES_SETTINGS: Readonly<Record<string, string>> = {
   ...NOT_DURABLE,
-  max_connections: "400",
+  max_connections: "600",
 };
 
 /** A service that runs as a local process. */

@@ -8,7 +8,7 @@ import { createReconcile } from "../../workers/dead-letters/reconcile.ts";
 import { createBacklog } from "../../workers/persist/backlog.ts";
 import { eventRecords, openBench } from "./bench.ts";
 
-const soon = { timeout: 50_000, interval: 50 };
+const soon = { timeout: 50_000 };
 
 test("a running worker stores and dead-letters the records of added partitions", async () => {
   await using bench = await openBench(2);

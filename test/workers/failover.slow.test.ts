@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
 import { eventRecords, openBench } from "./bench.ts";
 
-const soon = { timeout: 45_000, interval: 50 };
+const soon = { timeout: 45_000 };
 
 test("after a failover to a copy that was behind, quiet partitions are completed without a new record", async () => {
   const { folder, remove } = createServiceFolder("weir-failover-");

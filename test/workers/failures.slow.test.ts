@@ -7,7 +7,7 @@ import { type RecordingLogger } from "../kafka/broker.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench, type Worker } from "./bench.ts";
 import { POISON, poison, raiseFor } from "./rejections.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 
 const cure = (bench: Bench): Promise<unknown> => bench.db.pool.query("drop function public.refuse cascade");
 

@@ -13,7 +13,7 @@ import { readTopic } from "../support/topic.ts";
 import { createProxy } from "../postgres/fixture.ts";
 import { type Bench, eventRecords, openBench } from "./bench.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 
 const noLetters = (): Promise<never> => Promise.reject(new Error("this test expects no dead letters"));
 

@@ -7,7 +7,7 @@ import { createEmptyDatabase } from "../support/database.ts";
 import { eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 
 test("stores events, reports that it is ready, and shuts down cleanly", async () => {
   await using bench = await openBench(2);

@@ -11,7 +11,7 @@ import { openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";
 import { letters } from "./redrive-fixture.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 
 test("a worker process applies WEIR_RETENTION, reports its capacity, and restores missing rows of the dead-letter index", async () => {
   await using bench = await openBench();

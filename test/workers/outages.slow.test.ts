@@ -4,9 +4,9 @@ import { test } from "vitest";
 import { createProxy } from "../postgres/fixture.ts";
 import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 /** Also allows for the backoff of a partition that has failed several times. */
-const later = { timeout: 45_000, interval: 50 };
+const later = { timeout: 45_000 };
 
 async function letters(bench: Bench): Promise<number> {
   return (await bench.read(bench.deadLetters)).length;

@@ -16,7 +16,7 @@ import { holdBack } from "../postgres/hold-back.ts";
 import { persistBatch } from "../support/persist.ts";
 import { accepted, type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 
 /** Sets a partition's checkpoint, as an earlier worker would have. */
 async function setCheckpoint(bench: Bench, nextOffset: bigint, partition = 0): Promise<void> {

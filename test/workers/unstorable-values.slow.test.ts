@@ -9,7 +9,7 @@ import { type OutgoingRecord } from "#event-log/log.ts";
 import { accepted, eventRecord, eventRecords, openBench } from "./bench.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 
 test("a payload that PostgreSQL's text and jsonb cannot hold is stored byte for byte", async () => {
   await using bench = await openBench();

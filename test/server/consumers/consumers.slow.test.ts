@@ -17,7 +17,7 @@ import { type Clients, createClients, rejectionOf } from "../clients.ts";
 import { auditClean, type Cluster, newestEntry, openCluster } from "./cluster.ts";
 import { openTail, type OpenTail, positionOf, untilOffset } from "../tail/tailing.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 const wait = { seconds: 25n, nanos: 0 };
 /** The timestamps of the events in partition 0, one second apart. */
 const TIMES = Array.from({ length: 10 }, (_, index) => Date.now() - 60_000 + index * 1_000);

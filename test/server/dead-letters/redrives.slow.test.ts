@@ -9,7 +9,7 @@ import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts
 import { createClients, rejectionOf } from "../clients.ts";
 import { publish, sql, usePoisoned } from "./poison.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 const suite = usePoisoned();
 
 beforeAll(async () => {

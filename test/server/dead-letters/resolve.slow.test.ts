@@ -8,7 +8,7 @@ import { createClients, rejectionOf } from "../clients.ts";
 import { publish, publishRejected, sql, usePoisoned } from "./poison.ts";
 
 const suite = usePoisoned();
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 const api = () => suite.clients.deadLetters;
 const list = async (filter: string, unresolved = false) =>
   (await api().listDeadLetters({ filter, unresolved, pageSize: 200 })).deadLetters;

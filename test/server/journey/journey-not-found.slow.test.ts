@@ -5,7 +5,7 @@ import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { sql, usePoisoned } from "../dead-letters/poison.ts";
 
-const soon = { timeout: 30_000, interval: 50 };
+const soon = { timeout: 30_000 };
 const suite = usePoisoned();
 
 describe("the journey of an unknown event", () => {
