@@ -61,7 +61,7 @@ const shared = {
   env: { WEIR_TEST_NODE_FLAGS: [...SHORT_LIVED, "--initial-old-space-size=128"].join(" ") },
 };
 
-// Slow files share processes too, but compute too much for those flags. They wait more, so more of them run at once.
+// Slow files share processes too, but gain nothing from those flags. They wait more, so more of them run at once.
 const slow = {
   ...common,
   isolate: false,
