@@ -38,8 +38,6 @@ export interface Handovers {
   onLost(release: (wait: WaitRef) => void): void;
 }
 
-/** Nobody may tell Weir that a frozen consumer has lost its wait, so a handover can delay an event by one lease. */
-const MAX_LEASE_MS = 60_000;
 /** How long a wait that ends still waits for a storing transaction. It is within the margin of the call's deadline. */
 const COMMIT_WAIT_MS = 250;
 /** An id matters only while a notification or a request with it is under way. */
@@ -53,11 +51,6 @@ interface Wait extends WaitRef {
   storing?: Promise<void> | undefined;
   handedOver?: HandedOver | undefined;
   isClosed: boolean;
-}
-
-/** Whether waits on a subscription with these terms can get deliveries. */
-export function allowsHandover(terms: HandoverTerms | undefined): terms is HandoverTerms {
-  return terms !== undefined && terms.leaseMs <= MAX_LEASE_MS;
 }
 
 export function createHandovers(): Handovers {

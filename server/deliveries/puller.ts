@@ -15,7 +15,7 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { workOf } from "../tenants/work.ts";
 import { type Consumer, type ConsumerTracker } from "./consumers.ts";
-import { allowsHandover, type Handovers, type OpenWait } from "./handovers.ts";
+import { type Handovers, type OpenWait } from "./handovers.ts";
 import { abandonWait } from "./lost-waits.ts";
 import { createPullQueues } from "./pull-queues.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
@@ -222,7 +222,7 @@ export function createPuller({
       }
       pulled = await withQueue(ref, context, (queue) => recallOrPull(queue, []));
     }
-    const mayHandOver = handovers !== undefined && allowsHandover(pulled.handover);
+    const mayHandOver = handovers !== undefined && pulled.handover !== undefined;
     const result = { ...pulled, acknowledged: first.acknowledged, mayHandOver };
     // If storing has failed, its retry may already have made a delivery due.
     if (open?.isOver()) result.nextDueMs = 0;

@@ -1,5 +1,5 @@
 import { type LocalPulls } from "#postgres/deliveries/fan-out.ts";
-import { allowsHandover, createHandovers, type Handovers } from "./handovers.ts";
+import { createHandovers, type Handovers } from "./handovers.ts";
 import { createQueueMemory, type QueueMemory } from "./queue-memory.ts";
 
 /** What a server shares with the workers of its process, so that storing can answer its waiting pulls. */
@@ -17,7 +17,7 @@ export function createSharedPulls(): SharedPulls {
     noteDue: (key) => memory.noteDue(key),
     reserve(key) {
       const terms = memory.handoverTerms(key);
-      return allowsHandover(terms) ? handovers.reserve(key, terms) : undefined;
+      return terms && handovers.reserve(key, terms);
     },
   };
 }

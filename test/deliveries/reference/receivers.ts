@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 
+import { permissionsOf } from "#core/deliveries/pull-permissions.ts";
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { type Endpoint, type Sent } from "#destinations/driver.ts";
 import { type Destinations } from "#destinations/index.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { recordDispatches } from "#postgres/deliveries/push/dispatch.ts";
@@ -110,8 +112,8 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
           if (!lease.continuesRun) begun.push([]);
           assert(begun.at(-1)!.push(lease.eventId) <= maxRunLength, "A run is too long.");
         }
-        waiting =
-          keepsWaiting && pulled.nextDueMs > 0 ? pulled.handover && { ...pulled.handover, count } : undefined;
+        const terms = keepsWaiting && pulled.isActive && pulled.nextDueMs > 0 && (await readTerms(db, queue));
+        waiting = terms ? { ...terms, count } : undefined;
         if (pulled.nextDueMs !== 0) return true;
         if (pulled.leased.length > 0) return false;
       }
@@ -128,6 +130,23 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
         await withPullQueue(db, queue, [], (locked) => fail(locked, store, [leases.get(id)!], { outcome }));
     },
   };
+}
+
+/** The terms of a handover, if only the length of the lease rules one out. The model's leases last for over an hour. */
+function readTerms(db: Database, queue: PullQueue): Promise<HandoverTerms | false> {
+  const time = { text: `select ${microsSql("now()")} as now` };
+  return withPullQueue(db, queue, [time], async ({ subscription }, [result]) => {
+    const { revision, destination } = subscription;
+    const { mayHandOver } = permissionsOf({ ...subscription, destination: { ...destination, leaseMs: 0 } });
+    return (
+      mayHandOver && {
+        uid: queue.uid,
+        revision,
+        leaseMs: destination.leaseMs,
+        readAt: BigInt(result!.rows[0].now),
+      }
+    );
+  });
 }
 
 /** Longer than any run, by either clock. */

@@ -2,7 +2,8 @@ import type pg from "pg";
 
 import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
-import { afterLeasing, allowedCount, hasLimits, type Usage } from "#core/deliveries/pull-limits.ts";
+import { afterLeasing, allowedCount, type Usage } from "#core/deliveries/pull-limits.ts";
+import { permissionsOf } from "#core/deliveries/pull-permissions.ts";
 
 import { type DueBatch, type EventSource, RECHECK_MS } from "../due.ts";
 import { expireTooOld } from "../expiry.ts";
@@ -44,15 +45,6 @@ const MAX_ROUNDS = 10;
  */
 const MAX_ISOLATION_MS = 30_000;
 
-/**
- * Whether a client may pull deliveries before it can begin them. Not with a maximum age or with coalescing,
- * because a delivery could become too old, or be superseded by a later event, while it waits in the client.
- * Not with a limit either: deliveries that had waited there would begin in a burst, and would keep idle consumers from working.
- */
-export function allowsPrefetch({ retry, destination }: LockedPullQueue["subscription"]): boolean {
-  return retry.maxAgeMs === undefined && !destination.coalesce && !hasLimits(destination);
-}
-
 /** Chooses deliveries of an active subscription. It reads the queue again whenever clearing it may have brought up others. */
 export async function choose(
   locked: LockedPullQueue,
@@ -89,7 +81,7 @@ export async function choose(
     // The rounds are used up, and `readIsolated` may have ended some of `others`, so those cannot be handed out.
     if (isolated?.isStale) return applyLimits(subscription, status, [], 0);
     if (isolated?.ready.length) return applyLimits(subscription, status, [isolated.ready], 0);
-    const runs = allowsPrefetch(subscription)
+    const runs = permissionsOf(subscription).mayPrefetch
       ? toRuns(others.ready, batch!.followers, demand.count + (demand.prefetchCount ?? 0))
       : others.ready.slice(0, demand.count).map((delivery) => [delivery]);
     const nextDueMs =

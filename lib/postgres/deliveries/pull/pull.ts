@@ -1,3 +1,5 @@
+import { permissionsOf, type PullPermissions } from "#core/deliveries/pull-permissions.ts";
+
 import { encodeArray, encodeTimestamptz } from "../../db/encoding/binary-format.ts";
 import { type Database } from "../../db/pool.ts";
 import { CHANGE } from "../../schema/delivery-states.ts";
@@ -5,7 +7,7 @@ import { NO_GROUP } from "../../schema/keys.ts";
 import { type EventSource } from "../due.ts";
 import { type DueDelivery } from "../gate.ts";
 import { type Acknowledged, acknowledging, recordAcks } from "./acks.ts";
-import { allowsPrefetch, choose, type Choice } from "./choose.ts";
+import { choose, type Choice } from "./choose.ts";
 import { type PullLease } from "./leases.ts";
 import { handsOut, type LockedPullQueue, type PullQueue, withPullQueue } from "./queue.ts";
 import { type Demand, readingQueue } from "./read-queue.ts";
@@ -43,20 +45,18 @@ export interface HandoverTerms {
 }
 
 /** What a pull did. */
-export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs" | "isRateLimited"> {
+export interface Pulled
+  extends Acknowledged, Pick<Choice, "nextDueMs" | "isRateLimited">, Omit<PullPermissions, "mayHandOver"> {
   /** It has leased deliveries, or could have. */
   readonly hasFound: boolean;
   readonly leased: readonly LeasedDelivery[];
   readonly leaseMs: number;
-  readonly mayPrefetch: boolean;
   /** The database is on hold after a restore. */
   readonly isHeld: boolean;
   /** The subscription is active, and the database is not on hold. */
   readonly isActive: boolean;
   /** Undefined if only a pull may lease its deliveries. */
   readonly handover: HandoverTerms | undefined;
-  /** No other delivery waits for the acknowledgements of those that it has leased. */
-  readonly mayDelayAcks: boolean;
 }
 
 /**
@@ -105,32 +105,27 @@ export function pull(
       ? await choose(locked, store, queue, demand, { read, results: results.slice(ackStatements.length) })
       : undefined;
     const hasFound = choice !== undefined && choice.runs.length > 0;
+    const { mayHandOver, ...permissions } = permissionsOf(subscription, choice?.runs[0]?.[0]?.isIsolated);
+    const {
+      revision,
+      destination: { leaseMs },
+    } = subscription;
     return {
       ...acknowledged,
+      ...permissions,
       hasFound,
       leased: hasFound && !demand.isWaitOnly ? lease(locked, queue, choice) : [],
       nextDueMs: hasFound && demand.isWaitOnly ? 0 : (choice?.nextDueMs ?? Infinity),
       isRateLimited: choice?.isRateLimited === true,
-      leaseMs: subscription.destination.leaseMs,
-      mayPrefetch: allowsPrefetch(subscription),
+      leaseMs,
       isHeld: subscription.isHeld,
       isActive: choice !== undefined,
-      handover: choice && handoverTerms(locked, queue, choice),
-      mayDelayAcks: allowsPrefetch(subscription) && !queue.ordered && !choice?.runs[0]?.[0]?.isIsolated,
+      handover:
+        choice && mayHandOver
+          ? { uid: queue.uid, revision, leaseMs, readAt: BigInt(choice.usage.now) }
+          : undefined,
     };
   });
-}
-
-function handoverTerms(
-  { subscription }: LockedPullQueue,
-  { uid, ordered }: PullQueue,
-  { usage }: Choice,
-): HandoverTerms | undefined {
-  const { tenant, revision, destination } = subscription;
-  // Order, turns and limits need a read of the queue, and a tenant's pulls are charged to its budget.
-  if (ordered || destination.fairBy !== undefined || !allowsPrefetch(subscription) || tenant !== null)
-    return undefined;
-  return { uid, revision, leaseMs: destination.leaseMs, readAt: BigInt(usage.now) };
 }
 
 function lease(

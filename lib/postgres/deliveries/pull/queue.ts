@@ -32,7 +32,10 @@ export interface PullQueue extends Readonly<Pick<SubscriptionRow, "key" | "uid" 
 /** A transaction that holds a pull subscription's queue lock, and the subscription as of that lock. */
 export interface LockedPullQueue {
   readonly tx: Tx;
-  readonly subscription: Pick<SubscriptionRow, "key" | "id" | "state" | "retry" | "revision" | "tenant"> & {
+  readonly subscription: Pick<
+    SubscriptionRow,
+    "key" | "id" | "state" | "retry" | "revision" | "tenant" | "ordered"
+  > & {
     readonly destination: PullDestination;
     /** The database is on hold after a restore. */
     readonly isHeld: boolean;
@@ -69,6 +72,7 @@ const COLUMNS = selectList<LockedPullQueue["subscription"]>({
   retry: subscriptions.retry,
   revision: subscriptions.revision,
   tenant: subscriptions.tenant,
+  ordered: subscriptions.ordered,
   destination: subscriptions.destination,
   isHeld: IS_HELD,
 });
