@@ -917,7 +917,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.ReportConsumerRequest.subscription": "\"subscriptions/{id}\".",
   "weir.v1.ReportConsumerRequest.consumer": "As in the consumer's pulls.",
   "weir.v1.ReportConsumerRequest.client": "As in the consumer's pulls.",
-  "weir.v1.ReportConsumerRequest.stopped": "It will pull no more, so its silence is no reason for the condition NO_CONSUMER. Its leases are not affected.",
+  "weir.v1.ReportConsumerRequest.stopped": "It will pull no more, so its silence is no reason for the condition NO_CONSUMER. Its leases are not affected.\nThe stop is saved before the response. If the call fails, repeat it on any server.",
   "weir.v1.ReportConsumerRequest.abandoned_wait_id": "As in PullDeliveriesRequest.",
   "weir.v1.ReportConsumerResponse": "The response of ReportConsumer.",
   "weir.v1.ExtendLeasesRequest": "The request of ExtendLeases.",

@@ -49,6 +49,16 @@ test("keeps a stop until it can be saved", async () => {
   expect(lastSaved()).toMatchObject([{ name: "a", stoppedAt: expect.any(Number) }]);
 });
 
+test("drops a call that it could not save for a minute, because the stop that followed may be forgotten by now", async () => {
+  const { store, run, note } = start();
+  store.save.mockRejectedValue(new Error("This server cannot reach PostgreSQL."));
+  note("a");
+  await run(61);
+  store.save.mockReset();
+  await run(20);
+  expect(store.save).not.toHaveBeenCalled();
+});
+
 test("consumers beyond a subscription's limit count as one without a name, until others have gone", async () => {
   const { run, note, lastSaved } = start();
   for (let index = 0; index < 2 * MAX_CONSUMERS; index++) note(`consumer-${index}`);

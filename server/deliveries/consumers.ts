@@ -55,6 +55,7 @@ export function createConsumerTracker(store: ConsumerStore): ConsumerTracker {
   }
 
   async function flush(): Promise<void> {
+    forgetSilent();
     const unsaved = [...bySubscription.values()]
       .flatMap((entries) => Array.from(entries.values()))
       .filter(({ latest, saved }) => latest !== saved);
@@ -64,11 +65,14 @@ export function createConsumerTracker(store: ConsumerStore): ConsumerTracker {
     for (const [index, entry] of unsaved.entries()) entry.saved = activity[index]!;
   }
 
+  // An old call is dropped even if it is unsaved. Its consumer may have told another server of its stop, and PostgreSQL may have
+  // forgotten that by now. The call would then bring back a consumer that seems to have crashed.
   function forgetSilent(): void {
     const limit = performance.now() - CONSUMER_TIMEOUT_MS;
     for (const [subscription, entries] of bySubscription) {
       for (const [name, { latest, saved }] of entries)
-        if (latest === saved && latest.lastSeenAt < limit) entries.delete(name);
+        if (latest.lastSeenAt < limit && (latest === saved || latest.stoppedAt === undefined))
+          entries.delete(name);
       if (entries.size === 0) bySubscription.delete(subscription);
     }
   }
@@ -85,7 +89,6 @@ export function createConsumerTracker(store: ConsumerStore): ConsumerTracker {
     lastStepAt = now;
     if (!isRoundDue) return;
     nextRoundAt = now + INTERVAL_MS;
-    forgetSilent();
     // After an outage of Weir, every consumer seems silent. Each gets the whole timeout to call again.
     if (hasSilent && now - availableSince >= CONSUMER_TIMEOUT_MS) await store.expire();
   }

@@ -7,6 +7,7 @@ import { type Demand } from "#postgres/deliveries/pull/read-queue.ts";
 import { type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
 import { acknowledge, pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
 import { type LockedPullQueue, type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
+import { saveStop } from "#postgres/subscriptions/consumers.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { wakePulls } from "#postgres/subscriptions/wakeups.ts";
 import { callerOf } from "../auth/auth.ts";
@@ -63,7 +64,7 @@ export interface Puller {
     context: HandlerContext,
     acks: readonly PullLease[],
   ): Promise<readonly PullLease[]>;
-  /** Notes that a consumer is alive, or that it stops. */
+  /** Notes that a consumer is alive, or that it stops. A stop is committed when this resolves. */
   report(
     ref: SubscriptionRef,
     context: HandlerContext,
@@ -238,12 +239,14 @@ export function createPuller({
     abandon: (ref, context, waitId) =>
       withQueue(ref, context, (queue) => abandonWait(database, { queue, waitId })),
     acknowledge: (ref, context, acks) => withQueue(ref, context, (queue) => acknowledgeOnly(queue, acks)),
-    // The empty transaction checks that the cached queue still exists. If its subscription was recreated,
-    // this runs again with the new one.
+    // The transaction checks that the cached queue still exists. If its subscription was recreated, this runs again with
+    // the new one. It also saves a stop, which the consumer will not repeat once it has the response.
     report: (ref, context, consumer, isStopping) =>
       withQueue(ref, context, (queue) => {
         consumers.note(queue.key, consumer, isStopping);
-        return withPullQueue(database, queue, [], () => Promise.resolve());
+        return withPullQueue(database, queue, [], async ({ tx }) => {
+          if (isStopping) saveStop(tx, queue.key, consumer);
+        });
       }),
     change: (ref, context, work) => withQueue(ref, context, (queue) => change(queue, work)),
   };

@@ -2,7 +2,7 @@ import { CLI_CONSUMER, CONSUMER_TIMEOUT_MS, MAX_CONSUMERS } from "#core/subscrip
 
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
-import { transaction } from "../db/tx.ts";
+import { transaction, type Tx } from "../db/tx.ts";
 import { firstDueOf, leasesOf } from "../schema/delivery-lookups.ts";
 
 // The programs that pull a subscription. A consumer is live until it says that it stops, or goes silent. A silent one that has a
@@ -115,6 +115,25 @@ export async function saveConsumers(db: Database, activity: readonly ConsumerAct
     ];
     await tx.query({ text: SAVE, values });
   });
+}
+
+// The stop may be the first that any server saves of a consumer. It then adds a row, unless the subscription has its limit of those.
+const SAVE_STOP = `
+insert into delivery.consumer as stored (subscription, name, client, first_seen_at, last_seen_at, stopped_at)
+select $1::int4, $2::text, $3::text, now(), now(), now()
+where exists (select from delivery.consumer where subscription = $1 and name = $2)
+  or (select count(*) from delivery.consumer where subscription = $1) < ${MAX_CONSUMERS}
+on conflict (subscription, name) do update set has_vanished = false,
+  last_seen_at = greatest(stored.last_seen_at, now()), stopped_at = greatest(stored.stopped_at, now())`;
+
+/** Records that a consumer of the subscription with this key stops. A client without a name stands for many, and cannot stop. */
+export function saveStop(
+  tx: Tx,
+  key: number,
+  consumer: Pick<ConsumerActivity, "name" | "instance" | "client">,
+): void {
+  if (consumer.name !== "")
+    tx.defer({ text: SAVE_STOP, values: [key, storedName(consumer), consumer.client] });
 }
 
 // The next conditions compare a silent `consumer` with an `other` of its subscription.

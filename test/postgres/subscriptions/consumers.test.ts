@@ -1,7 +1,12 @@
-import { describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 
 import { CLI_CONSUMER } from "#core/subscriptions/consumer.ts";
-import { expireConsumers, hasSilentConsumers, saveConsumers } from "#postgres/subscriptions/consumers.ts";
+import {
+  expireConsumers,
+  hasSilentConsumers,
+  saveConsumers,
+  saveStop,
+} from "#postgres/subscriptions/consumers.ts";
 import { getSubscription } from "#postgres/subscriptions/read.ts";
 import { deleteSubscription, pauseSubscription, resumeSubscription } from "#postgres/subscriptions/store.ts";
 
@@ -11,6 +16,9 @@ import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 const run = (text: string) => suite.db.pool.query(text);
+
+// The consumers of an earlier test would go silent during a later one.
+beforeEach(async () => void (await run("delete from delivery.consumer")));
 
 async function start(options?: QueueOptions) {
   const queue = await createQueue(suite.db, options);
@@ -70,6 +78,16 @@ describe("consumers", () => {
     await expireConsumers(suite.db);
     expect(await queue.view()).toMatchObject({ condition, consumers: names.map((name) => ({ name })) });
     expect(await hasSilentConsumers(suite.db)).toBe(false);
+  });
+
+  test("a reported stop holds if another server saves the consumer's only call afterwards", async () => {
+    const queue = await start();
+    await queue.store({ a: 0 });
+    await queue.locked(async ({ tx }) => saveStop(tx, queue.key, { name: "a", instance: "1", client: "" }));
+    await queue.call("a#1", 0);
+    await run("update delivery.consumer set last_seen_at = last_seen_at - interval '61 s'");
+    await expireConsumers(suite.db);
+    expect(await queue.condition()).toBe("HEALTHY");
   });
 
   test("one that vanished is a problem only while deliveries are due and no lease of its own is live", async () => {

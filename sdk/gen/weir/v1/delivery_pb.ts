@@ -1791,6 +1791,7 @@ export type ReportConsumerRequest = Message<"weir.v1.ReportConsumerRequest"> & {
 
   /**
    * It will pull no more, so its silence is no reason for the condition NO_CONSUMER. Its leases are not affected.
+   * The stop is saved before the response. If the call fails, repeat it on any server.
    *
    * @generated from field: bool stopped = 4;
    */
