@@ -1,4 +1,5 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { MAX_BACKOFF_MS } from "#core/deliveries/delivery.ts";
 import { CONSUMER_TEXT_RULE, INSTANCE_HEADER, isConsumerText } from "#core/subscriptions/consumer.ts";
 import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
 import { MAX_DELAY_MS } from "#core/subscriptions/subscription.ts";
@@ -49,7 +50,6 @@ type Methods =
 const MAX_COUNT = 500;
 const DEFAULT_COUNT = 10;
 const MAX_WAIT_MS = 30_000;
-const MAX_BACKOFF_MS = 300_000;
 /** What a tenant's nack may store as errors, in all. Each of its deliveries gets a copy. */
 const MAX_TENANT_NACK_BYTES = 128 * 1_024;
 /** What a release costs a tenant's write budget: two versions of the delivery's row, one for the lease and one for the release. */

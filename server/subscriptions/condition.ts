@@ -11,6 +11,7 @@ import { formatTime } from "../status/problem.ts";
 const PLACES: Readonly<Record<LatePlace, string>> = {
   retrying: "retrying",
   withConsumer: "with a consumer",
+  givenBack: "given back by a consumer",
   behindKey: "behind another with the same key",
   waiting: "waiting",
 };
@@ -38,6 +39,8 @@ export function describeCondition({
       sharing.fairBy !== undefined &&
       `Groups take turns by ${sharing.fairBy}, so a large group can be late while the others are on time.`,
     mayHang && "Look for a handler that hangs, and restart its consumer.",
+    Boolean(lateness?.places.givenBack) &&
+      "A consumer pulls deliveries that it cannot begin, as when its database is down or an earlier call hangs. Its log says why.",
     lateness?.blockedBy && `Delivery ${lateness.blockedBy} holds up the later ones with its key.`,
     lateness?.awaitsRecovery &&
       "A cancellation, undo or catch-up is still running, and can hold deliveries back.",

@@ -4,6 +4,7 @@ import { Code } from "@connectrpc/connect";
 import pg from "pg";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
+import { MAX_CONSUMERS } from "#core/subscriptions/consumer.ts";
 import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
 import { scope } from "#gen/weir/v1/options_pb.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -65,20 +66,67 @@ describe("a pull subscription", () => {
     expect(await waiting).toMatchObject({ deliveries: [{}], acceptsAcks: true, expiredAckIds: ["1-1"] });
   });
 
-  it.each(["paused", "on hold"])("commits the acknowledgements of a pull while it is %s", async (state) => {
-    const queue = await fixture.pull();
+  it.each(["paused", "on hold"])(
+    "extends leases with a warning, and commits the acknowledgements of a pull, while it is %s",
+    async (state) => {
+      const queue = await fixture.pull();
+      await queue.publish("a");
+      const request = leases(queue, await pull(queue));
+      expect((await fixture.clients.deliveries.extendLeases(request)).paused).toBe(false);
+      if (state === "paused") await fixture.clients.subscriptions.pauseSubscription({ name: queue.name });
+      else {
+        await queryOnce(fixture.weir.databaseUrl, "insert into admin.restore default values");
+        onTestFinished(
+          async () => void (await queryOnce(fixture.weir.databaseUrl, "delete from admin.restore")),
+        );
+      }
+      expect(await fixture.clients.deliveries.extendLeases(request)).toMatchObject({
+        paused: true,
+        expiredAckIds: [],
+      });
+      const answer = await fixture.clients.deliveries.pullDeliveries(request).catch(weirErrorOf);
+      expect(answer).toMatchObject(state === "paused" ? { expiredAckIds: [] } : { reason: "RESTORE_HOLD" });
+      expect((await queue.delivery("a")).state).toBe(DeliveryState.DELIVERED);
+    },
+  );
+
+  it("hands a waiting client a delivery when its backoff is over, in the same attempt and group", async () => {
+    const queue = await fixture.pull({ fairBy: "subject" });
     await queue.publish("a");
-    const request = leases(queue, await pull(queue));
-    if (state === "paused") await fixture.clients.subscriptions.pauseSubscription({ name: queue.name });
-    else {
-      await queryOnce(fixture.weir.databaseUrl, "insert into admin.restore default values");
-      onTestFinished(
-        async () => void (await queryOnce(fixture.weir.databaseUrl, "delete from admin.restore")),
+    const pulled = await pull(queue);
+    const waiting = pull(queue, 25_000);
+    await fixture.clients.deliveries.releaseDeliveries({ ...leases(queue, pulled), backoff: millis(200) });
+    expect(pulled[0]!.group).not.toBe("");
+    expect(await waiting).toMatchObject([{ attempt: 1, group: pulled[0]!.group }]);
+  });
+
+  it.each([{ backoff: millis(300_001) }, { backoff: millis(1_000), delay: millis(1_000) }])(
+    "refuses a backoff that is too long, or comes with a postponement (%#)",
+    async (fields) => {
+      const request = { subscription: "subscriptions/any", ...fields };
+      const error = await fixture.clients.deliveries.releaseDeliveries(request).catch(weirErrorOf);
+      expect(error).toMatchObject({ violations: [{ field: "backoff" }] });
+    },
+  );
+
+  it("has saved a consumer's stop when it answers, even if it is too full to remember that consumer", async () => {
+    const { deliveries, subscriptions } = fixture.clients;
+    const { name: subscription } = await fixture.pull();
+    const names = async () =>
+      (await subscriptions.getSubscription({ name: subscription })).subscription!.health!.consumers.map(
+        ({ name }) => name,
       );
-    }
-    const answer = await fixture.clients.deliveries.pullDeliveries(request).catch(weirErrorOf);
-    expect(answer).toMatchObject(state === "paused" ? { expiredAckIds: [] } : { reason: "RESTORE_HOLD" });
-    expect((await queue.delivery("a")).state).toBe(DeliveryState.DELIVERED);
+    for (let index = 0; index < MAX_CONSUMERS; index++)
+      await deliveries.reportConsumer({ subscription, consumer: `other-${index}` });
+    // As if it had called another server so far.
+    await queryOnce(
+      fixture.weir.databaseUrl,
+      `insert into delivery.consumer (subscription, name, client, first_seen_at, last_seen_at)
+      select key, 'a', '', now(), now() from delivery.subscription where id = '${subscription.split("/")[1]}'`,
+    );
+    expect(await names()).toContain("a");
+    await deliveries.reportConsumer({ subscription, consumer: "a", stopped: true });
+    expect(await names()).not.toContain("a");
   });
 
   it("tells clients to retry a pull or an acknowledgement that cannot get its queue in time", async () => {
@@ -301,7 +349,7 @@ it("the scope deliveries.pull:ID allows the pull methods on that subscription, a
   expect(await own.delivery("a")).toMatchObject({ state: DeliveryState.DELIVERED });
 });
 
-it("a tenant does not get an event's trace context", async () => {
+it("a tenant does not get an event's trace context, and can back off", async () => {
   const { eventTypes, ingest } = fixture.clients;
   await eventTypes.updateEventType({
     eventType: { name: "eventTypes/shown", public: true },
@@ -312,7 +360,10 @@ it("a tenant does not get an event's trace context", async () => {
   const event = toMessage(sketch({ type: "shown", tenant: tenant.id }));
   await ingest.createEvent({ event }, { headers: createCaller().headers });
   const pulled = await tenant.deliveries.pullDeliveries({ subscription: tenant.main, wait: millis(25_000) });
-  expect(pulled.deliveries).toMatchObject([{ traceParent: "", traceState: "" }]);
+  expect(pulled.deliveries).toMatchObject([{ traceParent: "", traceState: "", group: "" }]);
+  const [subscription, ackIds] = [tenant.main, [pulled.deliveries[0]!.ackId]];
+  await tenant.deliveries.releaseDeliveries({ subscription, ackIds, backoff: millis(300_000) });
+  expect((await tenant.deliveries.pullDeliveries({ subscription })).deliveries).toEqual([]);
 });
 
 describe("a maximum age", () => {

@@ -125,6 +125,9 @@ export function withDelay(transition: Transition, delayMs: number | undefined): 
   return delayMs === undefined || transition.delayMs === undefined ? transition : { ...transition, delayMs };
 }
 
+/** The longest that a pull client can keep a released delivery from being handed out, short of postponing it. */
+export const MAX_BACKOFF_MS = 300_000;
+
 /** The error of an attempt whose pull lease ran out. */
 export const LEASE_EXPIRED = "The lease expired without an acknowledgement.";
 

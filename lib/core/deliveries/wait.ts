@@ -76,6 +76,8 @@ export function describeWait(delivery: DeliverySituation): string {
   const reasons = join(
     isScheduled(delivery) && "It waits for its scheduled time.",
     awaitsRetry(delivery) && "An attempt failed, and it waits for the next.",
+    isBackingOff(delivery) &&
+      "A consumer could not begin it and gave it back, so it waits to be handed out again.",
     (blockedBy !== null || dueAt === null) &&
       `It waits for ${blocker}, which has the same key and must finish first.`,
     describeObstacle(obstacle),
@@ -122,10 +124,16 @@ export function isScheduled({ notBefore, readAt }: DeliverySituation): boolean {
 }
 
 function awaitsRetry(delivery: DeliverySituation): boolean {
-  const { state, dueAt, leasedAt, readAt } = delivery;
-  return (
-    state === "RETRYING" && leasedAt === null && dueAt !== null && dueAt > readAt && !isScheduled(delivery)
-  );
+  return delivery.state === "RETRYING" && isDueLater(delivery);
+}
+
+function isBackingOff(delivery: DeliverySituation): boolean {
+  return delivery.isPull && delivery.state === "PENDING" && isDueLater(delivery);
+}
+
+function isDueLater(delivery: DeliverySituation): boolean {
+  const { dueAt, leasedAt, readAt } = delivery;
+  return leasedAt === null && dueAt !== null && dueAt > readAt && !isScheduled(delivery);
 }
 
 function refusalOf(delivery: DeliverySituation): keyof typeof CANNOT_RETRY | undefined {
@@ -143,7 +151,11 @@ function effectOf(delivery: DeliverySituation): string {
   if (finishedAt === null && delivery.failureReason === "CANCELLED")
     return "A retry undoes its cancellation.";
   if (finishedAt === null)
-    return join(early, awaitsRetry(delivery) && "A retry makes the next attempt due now.");
+    return join(
+      early,
+      awaitsRetry(delivery) && "A retry makes the next attempt due now.",
+      isBackingOff(delivery) && "A retry makes it due now.",
+    );
   return join(
     early || "A retry queues it again, with a new set of attempts.",
     orderKey !== null && "It then arrives after any later event of its key that is queued or was sent.",

@@ -24,6 +24,13 @@ export const IS = {
 /** SQL: a waiting delivery whose time has come. */
 export const IS_DUE: string = `(${IS.waiting} and due_at <= statement_timestamp())`;
 
+/**
+ * SQL: the row `delivery` was released with a backoff that is not over. Nothing else makes a delivery wait that has neither failed
+ * nor been scheduled. After a failed attempt, a backoff counts as the wait for the retry.
+ */
+export const IS_BACKING_OFF = `(delivery.state = 'PENDING' and delivery.leased_at is null
+  and delivery.due_at > greatest(statement_timestamp(), delivery.not_before))`;
+
 /** SQL: a leased delivery whose lease has run out. */
 export const IS_LEASE_EXPIRED: string = `(${IS.leased} and ${unindexed("due_at <= statement_timestamp()")})`;
 

@@ -1,7 +1,8 @@
-import { LEASE_EXPIRED } from "#core/deliveries/delivery.ts";
+import { LEASE_EXPIRED, MAX_BACKOFF_MS } from "#core/deliveries/delivery.ts";
 import { type ConditionCode, CONDITIONS } from "#core/subscriptions/condition.ts";
 
 import { and, type SQL, sql } from "../db/drizzle.ts";
+import { IS_BACKING_OFF } from "../schema/delivery-states.ts";
 import { BACKLOG_SINCE, isKeyFreeSince, ITS_DELIVERIES } from "./backlog.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
 import { HAS_CONSUMER, HAS_LIVE_LEASE, HAS_LOST_CONSUMERS, MAY_BE_HANDLING } from "./consumers.ts";
@@ -36,10 +37,15 @@ const isUnattendedSince = (time: string): string => `${deserveFinding(dueSince(t
 const HAS_NO_CONSUMER = `${IS_PULL} and ${HAS_LOST_CONSUMERS}
   and (${isUnattendedSince("now()")} or ${HAS_LIVE_LEASE}) and not ${MAY_BE_HANDLING}`;
 
-// This looks at leases and attempts instead of the list of live consumers, so it also holds if a consumer is
+const HAS_BACKOFF = `exists (
+  select from (
+    select * from ${ITS_DELIVERIES} and due_at > now() and due_at < now() + interval '${MAX_BACKOFF_MS} ms' order by due_at limit 1000
+  ) as delivery where ${IS_BACKING_OFF})`;
+
+// This looks at leases, backoffs and attempts instead of the list of live consumers, so it also holds if a consumer is
 // alive but pulls nothing.
 const IS_NOT_PULLED = `${IS_PULL} and greatest(subscription.updated_at, ${LAST_ATTEMPT_AT}) < ${LATE_CUTOFF}
-  and ${isUnattendedSince(LATE_CUTOFF)}`;
+  and ${isUnattendedSince(LATE_CUTOFF)} and not ${HAS_BACKOFF}`;
 
 /** A long `late_after` must not delay the news of a complete outage. */
 const STILL_SUCCEEDS = `queue.last_success_at > greatest(${LATE_CUTOFF}, now() - interval '15 min')`;

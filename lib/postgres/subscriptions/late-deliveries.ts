@@ -1,6 +1,7 @@
+import { MAX_BACKOFF_MS } from "#core/deliveries/delivery.ts";
 import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
 
-import { IS } from "../schema/delivery-states.ts";
+import { IS, IS_BACKING_OFF } from "../schema/delivery-states.ts";
 import { NO_GROUP } from "../schema/keys.ts";
 import { FIRST_OF_KEY, ITS_DELIVERIES, oldestUnfinished } from "./backlog.ts";
 
@@ -53,12 +54,12 @@ const firstOf = (condition: string, order: string): string =>
   `(select ${COLUMNS} from ${ITS_DELIVERIES} and ${condition} order by ${order} limit ${MAX_PER_STATE})`;
 
 // The oldest deliveries can all be on time, for example behind a postponed one of their key. So that they hide no late one,
-// the first of those that are due, leased and being retried are then examined too.
+// the first of those that are due, leased and being retried are then examined too. One that keeps backing off is always due soon.
 const EXAMINED = `
   select * from oldest
   union all
   select * from (
-    ${firstOf(`due_at < ${LATE_CUTOFF}`, "due_at")}
+    ${firstOf(`due_at < now() + interval '${MAX_BACKOFF_MS} ms'`, "due_at")}
     union ${firstOf(IS.leased, "due_at")}
     union ${firstOf("state = 'RETRYING'", "created_at")}
     offset 0
@@ -109,6 +110,7 @@ const PLACE = `case
   when delivery.leased_at is not null then 'withConsumer'
   when delivery.id <> first.id or delivery.due_at is null then 'behindKey'
   when delivery.state = 'RETRYING' then 'retrying'
+  when ${IS_BACKING_OFF} then 'givenBack'
   else 'waiting' end`;
 
 /**

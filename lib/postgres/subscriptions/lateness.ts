@@ -16,7 +16,7 @@ import { FULL_GROUPS, REACHED_LIMIT } from "./reached-limits.ts";
 // Counts a subscription's late deliveries, and names the reason if it is a known one. Every expression here is about a row
 // `subscription`, joined to its `queue`.
 
-const PLACES = ["retrying", "withConsumer", "behindKey", "waiting"] as const;
+const PLACES = ["retrying", "withConsumer", "givenBack", "behindKey", "waiting"] as const;
 
 /** Where a late delivery is. */
 export type LatePlace = (typeof PLACES)[number];

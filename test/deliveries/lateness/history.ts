@@ -12,8 +12,8 @@ export interface Settings {
   readonly pastEvents?: number;
 }
 
-/** What the handler does with an event until it is fixed. A webhook can neither hang nor postpone, and fails instead. */
-export type Behaviour = "succeeds" | "fails" | "hangs" | "postpones once" | "rejects";
+/** What the handler does with an event until it is fixed. A webhook cannot hang, postpone or back off, and fails instead. */
+export type Behaviour = "succeeds" | "fails" | "hangs" | "postpones once" | "backs off" | "rejects";
 
 /** The consumer name of each process. Two of them share one. */
 export const CONSUMER_NAMES = ["mailer", "mailer", "billing"] as const;
@@ -38,7 +38,7 @@ const anyProcess = fc.nat(CONSUMER_NAMES.length - 1);
 const anyBehaviour = fc.oneof(
   { withCrossShrink: true },
   { weight: 10, arbitrary: of("succeeds") },
-  { weight: 9, arbitrary: of("fails", "hangs", "postpones once") },
+  { weight: 9, arbitrary: of("fails", "hangs", "postpones once", "backs off") },
   // A rejection is a problem for a day, which would hide a missing finding.
   { weight: 1, arbitrary: of("rejects") },
 );

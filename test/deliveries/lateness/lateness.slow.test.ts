@@ -101,6 +101,7 @@ describe("Weir agrees with the ledger about late deliveries", () => {
   // oxfmt-ignore
   test.each<[string, Partial<Settings>, Step[], late: number]>([
     ["every handler hangs", {}, [publish(0, "hangs", "hangs"), work(), wait(14), wait(1)], 2],
+    ["a consumer keeps backing off", {}, [publish(0, "backs off"), work(), wait(14), work(), wait(1)], 1],
     ["a webhook fails for one event", { kind: "push" }, [publish(0, "fails"), work(), wait(15), work(), THREE], 1],
     ["a pause's backlog makes progress, and then stops", {}, [THREE, ...PAUSE, ...SLOW_PROGRESS, wait(8)], 2],
     ["one of a pause's backlog fails", {}, [publish(0, "fails"), THREE, ...PAUSE, work(1), ...SLOW_PROGRESS], 1],

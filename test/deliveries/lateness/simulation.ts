@@ -15,6 +15,7 @@ import { Ledger } from "./ledger.ts";
 
 /** Time passes in whole minutes. These lie between two, or beyond the history, so that their jitter decides nothing. */
 const RETRY_MINUTES = [0.5, 1.5, 1.5, 5_000];
+const BACKOFF_MINUTES = 4.5;
 const POSTPONEMENT_MINUTES = 20;
 const CATCH_UP_MINUTES = 20;
 
@@ -86,6 +87,7 @@ export async function startSimulation(db: Database, clock: Clock, settings: Sett
       ledger.postpone(id, POSTPONEMENT_MINUTES);
       return receiver.postpone(id, clock.now() + POSTPONEMENT_MINUTES * MINUTE);
     }
+    if (behaviour === "backs off" && receiver.backOff) return receiver.backOff(id, BACKOFF_MINUTES * MINUTE);
     ledger.failAttempt(id);
     return receiver.end(id, behaviour === "rejects" ? "REJECTED" : "RETRYABLE");
   }

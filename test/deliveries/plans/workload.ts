@@ -102,7 +102,8 @@ async function takeTurns(fixture: DeliveryFixture, count: number): Promise<void>
     const held = await deliveries.pullDeliveries({ subscription, consumer: "test", maxCount: 5 });
     await consume(fixture, subscription, KEYS, "releaseDeliveries");
     await deliveries.explainDelivery({ subscription, event });
-    await deliveries.releaseDeliveries({ subscription, ackIds: held.deliveries.map(({ ackId }) => ackId) });
+    const ackIds = held.deliveries.map(({ ackId }) => ackId);
+    await deliveries.releaseDeliveries({ subscription, ackIds, backoff: millis(1) });
     await consume(fixture, subscription, count, "ackDeliveries");
   }
 }

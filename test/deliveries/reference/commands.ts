@@ -72,7 +72,7 @@ export type Command =
   | { readonly do: "end attempt"; readonly nth: number; readonly outcome: Outcome }
   | ({ readonly do: "start job"; readonly steps: number } & Job)
   | { readonly do: "take steps"; readonly count: number }
-  | { readonly do: "postpone"; readonly nth: number; readonly hours: number }
+  | { readonly do: "postpone" | "back off"; readonly nth: number; readonly hours: number }
   | { readonly do: "wait" | "set delay"; readonly hours: number }
   | { readonly do: "wait briefly"; readonly ms: number }
   | { readonly do: "set sharing"; readonly sharing: Sharing }
@@ -135,6 +135,7 @@ const anyCommand = fc.oneof(
   command(2, "release", { nth }),
   command(1, "abandon wait", { nth }),
   command(3, "postpone", { nth, hours: of(0.95, 2.95) }),
+  command(2, "back off", { nth, hours: of(0.95) }),
   command(1, "set delay", { hours: of(0, 0, 2.95) }),
   command(2, "count", {}),
   command(1, "erase", { nth }),

@@ -214,6 +214,12 @@ async function run(
         model.postpone(delivery, command.hours);
         return real.receiver.postpone(delivery.id, clock.now() + command.hours * HOUR);
       }
+      case "back off": {
+        const delivery = pick(model.inFlight, command.nth);
+        if (delivery === undefined || real.receiver.backOff === undefined) return;
+        model.backOff(delivery, command.hours);
+        return real.receiver.backOff(delivery.id, command.hours * HOUR);
+      }
       case "set delay":
         if (settings.kind === "coalescing pull") return;
         model.setDelay(command.hours);

@@ -81,7 +81,7 @@ export class Model {
   resume(): void {
     this.pause();
     this.isPaused = false;
-    for (const delivery of this.deliveries) delivery.dueAt = this.now;
+    for (const delivery of this.deliveries) if (delivery.status === "RETRYING") delivery.dueAt = this.now;
   }
 
   /** A crash loses the requests in flight, which use up no attempt. Pull leases go on. */
@@ -145,6 +145,12 @@ export class Model {
     if (!isUnfinished(delivery)) return;
     if (this.isTooOld(delivery, this.now + hours)) delivery.status = "EXPIRED";
     else delivery.notBefore = this.now + hours;
+  }
+
+  backOff(delivery: Delivery, hours: number): void {
+    this.release(delivery);
+    delivery.dueAt = this.now + hours;
+    if (isUnfinished(delivery) && this.isTooOld(delivery, delivery.dueAt)) delivery.status = "EXPIRED";
   }
 
   /** A lease that has run out is a failed attempt unless it is in a run or was handed over, from when a pull or a worker notices it. */
@@ -276,7 +282,7 @@ export class Model {
     if (!isUnfinished(delivery)) return `it is ${delivery.status}`;
     if (delivery.attempt !== undefined) return "it is in flight already";
     if (this.isPaused) return "the subscription is paused";
-    if (delivery.dueAt > this.now) return "its retry is not due";
+    if (delivery.dueAt > this.now) return "its retry or backoff is not over";
     if (delivery.notBefore > this.now) return "it is scheduled";
     if (this.isWithheld(delivery)) return "a running cancellation covers it";
     if (delivery.suspicion === "isolated" && this.isIsolating) return "another isolated delivery is leased";
@@ -312,7 +318,7 @@ export class Model {
         (later) =>
           later.wasAttempted ||
           this.isLeased(later) ||
-          (isUnfinished(later) && later.notBefore > this.now) ||
+          (isUnfinished(later) && Math.max(later.notBefore, later.dueAt) > this.now) ||
           (isUnfinished(later) && !this.isWithheld(later) && !this.isTooOld(later)),
       );
   }

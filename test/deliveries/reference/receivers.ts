@@ -13,6 +13,7 @@ import { type EventSource, readDue } from "#postgres/deliveries/due.ts";
 import { type LocalReceivers } from "#postgres/deliveries/fan-out.ts";
 import { claimQueues, reloadQueues, sweepQueues } from "#postgres/deliveries/push/leases.ts";
 import {
+  backOff,
   extend,
   fail,
   postpone,
@@ -53,6 +54,7 @@ export interface Receiver extends LocalReceivers {
   /** Gives back the pull lease of this event. */
   release?(id: string): Promise<unknown>;
   extend?(id: string, leaseMs: number): Promise<unknown>;
+  backOff?(id: string, ms: number): Promise<unknown>;
   postpone?(id: string, time: number): Promise<unknown>;
   /** Records what has ended without an attempt. */
   flush?(): Promise<void>;
@@ -123,6 +125,8 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
       withPullQueue(db, queue, [], (locked) => extend(locked, [leases.get(id)!], leaseMs)),
     postpone: (id, time) =>
       withPullQueue(db, queue, [], (locked) => postpone(locked, store, [leases.get(id)!], time)),
+    backOff: (id, ms) =>
+      withPullQueue(db, queue, [], (locked) => backOff(locked, store, [leases.get(id)!], ms)),
     release: (id) => withPullQueue(db, queue, [], (locked) => release(locked, [leases.get(id)!])),
     async end(id, outcome) {
       if (outcome === "SUCCEEDED") await acknowledge(db, queue, [leases.get(id)!]);

@@ -5,6 +5,7 @@ import { occurredAt } from "#core/event-time.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { release } from "#postgres/deliveries/pull/leases.ts";
 import { type LeasedDelivery, pull } from "#postgres/deliveries/pull/pull.ts";
 import { PULL_SETTINGS } from "#postgres/deliveries/pull/queue.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
@@ -57,6 +58,32 @@ async function sharedQueue(settings: Partial<PullDestination>, ordered = false) 
 }
 
 describe("with fair_by", () => {
+  it("names each delivery's group, in a run and in isolation too, and none once turns are off", async () => {
+    const queue = await sharedQueue({}, true);
+    await queue.add("x1:old");
+    await queue.set(FAIR);
+    await queue.add("a1:run", "b1:run", "a2:own", "_1:none");
+    const leased = await queue.pull({ maxRunLength: 2 });
+    const groups = new Map(leased.map(({ eventId, group }) => [eventId, group]));
+    const members = [...Map.groupBy(leased, ({ group }) => group).values()].map(sorted);
+    expect(members.toSorted()).toEqual(["_1:none x1:old", "a1:run a2:own", "b1:run"]);
+    expect([...groups.values()].every(Boolean)).toBe(true);
+
+    await db.pool.query("update delivery.delivery set suspicion = 'ISOLATED' where event_id = 'a2:own'");
+    await queue.locked((locked) =>
+      release(
+        locked,
+        leased.filter(({ eventId }) => eventId === "a2:own"),
+      ),
+    );
+    const isolated = await queue.pull();
+    expect(isolated).toMatchObject([{ isIsolated: true, group: groups.get("a1:run") }]);
+
+    await queue.locked((locked) => release(locked, isolated));
+    await queue.set({});
+    expect(await queue.pull()).toMatchObject([{ eventId: "a2:own", group: undefined }]);
+  });
+
   it("serves every group before any gets a second turn, and gives the rest to those that are left", async () => {
     const queue = await sharedQueue(FAIR);
     await queue.add(...many("a", 9), "b1", "c1", "c2", "_1");

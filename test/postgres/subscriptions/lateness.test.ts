@@ -95,20 +95,21 @@ test.each(["cancel", "undo"] as const)(
 
 test("a long queue behind a postponed delivery does not hide the late deliveries of other keys", async () => {
   const queue = await start({ ordered: true });
-  await queue.store({ fails: 0, hangs: 0, waits: 0 });
+  await queue.store({ fails: 0, hangs: 0, waits: 0, backsOff: 0 });
   await run("update delivery.delivery set order_key = id");
   await queue.end(await queue.pull({ count: 1 }), "RETRYABLE");
   await queue.pull(HANG);
   await pass(16);
+  await run("update delivery.delivery set due_at = now() + '1 min' where event_id = 'backsOff'");
   await run(`
     insert into delivery.delivery
       (subscription, source, event_id, occurred_at, event_hash, data_size, order_key, created_at, queued_at, due_at, not_before)
     select ${queue.key}, '/behind', n, queued, gen_random_uuid(), 0, 0, queued, queued, due, due from generate_series(0, 10100) as n,
       lateral (select now() - interval '1 d' as queued, case when n = 0 then now() + interval '1 d' end as due) as times order by n`);
   expect((await queue.view()).lateness).toMatchObject({
-    count: 3,
+    count: 4,
     isCapped: true,
-    places: { retrying: 1, withConsumer: 1, waiting: 1 },
+    places: { retrying: 1, withConsumer: 1, givenBack: 1, waiting: 1 },
   });
 });
 

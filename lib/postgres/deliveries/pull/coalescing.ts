@@ -1,6 +1,6 @@
 import { type SQL, sql } from "../../db/drizzle.ts";
 import { orm } from "../../db/orm.ts";
-import { CHANGE, IS, unindexed } from "../../schema/delivery-states.ts";
+import { CHANGE, IS, IS_BACKING_OFF, unindexed } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { type EventSource, readAsDue } from "../due.ts";
 import { type DueDelivery } from "../gate.ts";
@@ -11,7 +11,8 @@ const MAX_COALESCED_AT_ONCE = 2_000;
 
 const LATEST = `
 select latest.* from unnest($2::uuid[]) as key, lateral (
-  select id, attempt_count > 0 or ${IS.leased} or (not_before > now()) is true as was_handed_out from delivery.delivery
+  select id, attempt_count > 0 or ${IS.leased} or (not_before > now() or ${IS_BACKING_OFF}) is true as was_handed_out
+  from delivery.delivery
   where subscription = $1 and coalesce_key = key and (finished_at is null or attempt_count > 0)
   order by stored_at desc, id desc limit 1
 ) as latest`;
@@ -27,7 +28,7 @@ const isReplacedBy = (ids: readonly bigint[]): SQL => sql`id = any(array(
 // Moves the replacing deliveries ($1) up to the earliest of the due ones ($2). Otherwise the latest delivery
 // of a subject that changes often would always be at the end of a long queue, and never be handed out.
 const MOVE_UP = CHANGE.bringForward(
-  `array(select id from delivery.delivery where id = any($1::int8[]) and ${unindexed("state = 'PENDING'")})`,
+  `array(select id from delivery.delivery where id = any($1::int8[]) and ${unindexed(`state = 'PENDING' and not ${IS_BACKING_OFF}`)})`,
   "(select min(due_at) from delivery.delivery where id = any($2::int8[]))",
 );
 
