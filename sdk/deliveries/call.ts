@@ -4,10 +4,11 @@ import type { Inbox, OpenTransaction } from "../inbox/inbox.ts";
 import { doubtFailed, doubtReturned, type RunningHandler, trackHandler } from "../inbox/running-handlers.ts";
 import { log, type LoggerOptions } from "../logger.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
-import { Delivery } from "./delivery.ts";
+import { toDelivery } from "./delivery.ts";
 import { describeErrorForLog, hasSqlState } from "./describe-error.ts";
 import { isWholeBatchPostponement, MarkedWithoutWork } from "./errors.ts";
 import type { ConsumedDelivery, Handler } from "./handler.ts";
+import { MAX_WAIT_MS } from "./next-step.ts";
 import { findFailure } from "./returned.ts";
 import type { Task } from "./task.ts";
 import type { CallResult } from "./verdicts.ts";
@@ -17,16 +18,21 @@ export interface CallOptions {
   readonly inbox: Inbox | undefined;
   readonly maxLeaseMs: number;
   readonly client: SchemaOptions & LoggerOptions;
+  readonly stopping?: AbortSignal;
 }
 
 /** The error for rolling back, when there is nothing to report but the events that have failed by name. */
 const ROLL_BACK = new Error("Some events of the batch have failed.");
+const NOT_WANTED =
+  "The consumer was stopped, or the delivery withdrawn, while the inbox waited for the database.";
+/** The SQLSTATEs of an event that cannot be marked, such as one whose id has a character that the database's encoding lacks. */
+const INVALID_DATA = ["22008", "22021", "22P05"];
 const EARLIER_MISTAKE =
   "an earlier attempt committed its mark, and then returned a failure or called fail. Throw inside a transaction, or use the option inbox.";
 
 /** Calls the application's handler with these tasks, in the inbox's transaction if there is one. It never rejects. */
 export async function callHandler(tasks: readonly Task[], options: CallOptions): Promise<CallResult> {
-  const { handler, inbox, maxLeaseMs, client } = options;
+  const { handler, inbox, maxLeaseMs, client, stopping } = options;
   const failed = new Map<Task, unknown>();
   /** The tasks whose signals the handler has read. */
   const watched = new Set<Task>();
@@ -37,7 +43,7 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     event: PlainEvent,
     transaction: OpenTransaction<unknown> | undefined,
   ): ConsumedDelivery {
-    const delivery = new Delivery(task, watched);
+    const delivery = toDelivery(task, watched);
     function fail(error: unknown): void {
       if (stage === "ended")
         log(
@@ -92,6 +98,12 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     const onAbort = ({ target }: Event): void => ended.abort((target as AbortSignal).reason);
     for (const signal of signals) signal.addEventListener("abort", onAbort);
     stage = "beginning";
+    // The wait for a connection can be long, and a stop or a pause also holds for a call that is still in it.
+    const watch = setInterval(() => {
+      if (stage !== "beginning") clearInterval(watch);
+      else if (stopping?.aborted || tasks.some(({ lease }) => lease.isUnwanted))
+        ended.abort(new Error(NOT_WANTED));
+    }, MAX_WAIT_MS);
     // A library may call back in the context of another handler, which had the connection before.
     const active = context.active();
     try {
@@ -100,6 +112,7 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
         return context.with(active, () => handle(pick(tasks), pick(events), transaction));
       });
     } finally {
+      clearInterval(watch);
       for (const signal of signals) signal.removeEventListener("abort", onAbort);
     }
   }
@@ -110,7 +123,8 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     for (const event of events) handler.check(event);
     await (inbox ? handleInInbox(events) : handle(tasks, events));
   } catch (error) {
-    if (stage === "beginning") rest = { kind: "notCalled", error };
+    if (stage === "beginning" && !INVALID_DATA.some((code) => hasSqlState(error, code)))
+      rest = { kind: "notCalled", error };
     else rest = error === ROLL_BACK ? { kind: "rolledBack" } : { kind: "threw", error };
   }
   stage = "ended";

@@ -70,7 +70,9 @@ export async function consume(
     fail: leases.fail,
     backOff: leases.backOff,
     call: (tasks) =>
-      reporter.observe(tasks, () => callHandler(tasks, { handler, inbox, maxLeaseMs, client })),
+      reporter.observe(tasks, () =>
+        callHandler(tasks, { handler, inbox, maxLeaseMs, client, stopping: stopping.signal }),
+      ),
     onBlocked: reporter.blocked,
     onChange,
   });

@@ -1,31 +1,22 @@
-import type { Event } from "../gen/weir/v1/event_pb.ts";
 import type { ConsumedDelivery } from "./handler.ts";
 import type { Task } from "./task.ts";
 
+const READ_SIGNAL = Symbol("readSignal");
+
+/** An own property survives `{ ...delivery }`. All deliveries share this getter, because one for each would make them slow. */
+const SIGNAL: PropertyDescriptor = {
+  enumerable: true,
+  get(this: { readonly [READ_SIGNAL]: () => AbortSignal }) {
+    return this[READ_SIGNAL]();
+  },
+};
+
 /** What the application sees of a task. Reading its signal adds the task to `watched`. */
-export class Delivery implements ConsumedDelivery {
-  /** An own property survives `{ ...delivery }`. All objects share the getter, because one for each would make them slow. */
-  static readonly #SIGNAL: PropertyDescriptor = {
-    enumerable: true,
-    get(this: Delivery) {
-      this.#watched?.add(this.#task);
-      return this.#task.lease.signal();
-    },
+export function toDelivery(task: Task, watched?: Set<Task>): ConsumedDelivery {
+  const { name, pulled, lease } = task;
+  const readSignal = (): AbortSignal => (watched?.add(task), lease.signal());
+  const delivery = { name, attempt: pulled.attempt, message: pulled.event!, [READ_SIGNAL]: readSignal };
+  return Object.defineProperty(delivery, "signal", SIGNAL) as typeof delivery & {
+    readonly signal: AbortSignal;
   };
-
-  readonly name: string;
-  readonly attempt: number;
-  readonly message: Event;
-  declare readonly signal: AbortSignal;
-  readonly #task: Task;
-  readonly #watched: Set<Task> | undefined;
-
-  constructor(task: Task, watched?: Set<Task>) {
-    this.name = task.name;
-    this.attempt = task.pulled.attempt;
-    this.message = task.pulled.event!;
-    this.#task = task;
-    this.#watched = watched;
-    Object.defineProperty(this, "signal", Delivery.#SIGNAL);
-  }
 }

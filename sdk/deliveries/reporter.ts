@@ -1,7 +1,7 @@
 import { context } from "@opentelemetry/api";
 import { log, type LoggerOptions } from "../logger.ts";
 import { type WeirError } from "../rpc/error.ts";
-import { Delivery } from "./delivery.ts";
+import { toDelivery } from "./delivery.ts";
 import { describeErrorForLog } from "./describe-error.ts";
 import { isDeliveryOutcome, PostponeDelivery } from "./errors.ts";
 import { type ConsumedDelivery } from "./handler.ts";
@@ -47,7 +47,7 @@ export function createReporter(
 
   function report(task: Task, error: unknown): void {
     (task.trace ?? traceAttempt(outer, task.pulled))
-      .within(async () => await (onError ? onError(error, new Delivery(task)) : logError(task, error)))
+      .within(async () => await (onError ? onError(error, toDelivery(task)) : logError(task, error)))
       .catch((thrown: unknown) =>
         logError(task, new AggregateError([error, thrown], "The handler failed, and so did onError.")),
       );

@@ -1,4 +1,4 @@
-import { isWholeBatchPostponement } from "./errors.ts";
+import { isWholeBatchPostponement, MarkedWithoutWork } from "./errors.ts";
 import { type Task } from "./task.ts";
 
 /** How a call of the handler has ended. */
@@ -37,7 +37,9 @@ export interface Verdicts {
 export function judge(tasks: readonly Task[], { failed, rest }: CallResult, wasAbandoned: boolean): Verdicts {
   const [fail, release, others] = [new Map<Task, unknown>(), new Set<Task>(), [] as Task[]];
   for (const task of tasks) {
-    if (task.previous && (fail.has(task.previous) || release.has(task.previous))) release.add(task);
+    const followsFailure = task.previous && (fail.has(task.previous) || release.has(task.previous));
+    // An event that is already marked cannot wait for its turn, because it would then count as a repeat.
+    if (followsFailure && !(failed.get(task) instanceof MarkedWithoutWork)) release.add(task);
     else if (failed.has(task)) fail.set(task, failed.get(task));
     else others.push(task);
   }

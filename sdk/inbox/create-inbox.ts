@@ -140,7 +140,13 @@ function createDriver(
         (tx) => work({ own: tx as Transaction, forHandler: (check) => guard(tx, check) }),
         timeoutMs,
       ),
-    runElsewhere: async (statement) =>
-      await transact(async (tx) => void (await queryText(tx as Transaction, statement, "The inbox")), 60_000),
+    async runElsewhere(statement) {
+      let value = "";
+      await transact(
+        async (tx) => void (value = await queryText(tx as Transaction, statement, "The inbox")),
+        60_000,
+      );
+      return value;
+    },
   };
 }

@@ -6,8 +6,8 @@ export interface Driver {
   readonly isTrusted: boolean;
   /** Commits if `work` resolves, and otherwise rolls back. */
   transact(work: (connection: Connection) => Promise<void>, limits: TransactionLimits): Promise<unknown>;
-  /** Runs a statement on another connection. */
-  runElsewhere(statement: Statement): Promise<unknown>;
+  /** Runs a statement on another connection, and returns its value. */
+  runElsewhere(statement: Statement): Promise<string>;
 }
 
 export interface TransactionLimits {

@@ -1,3 +1,4 @@
+import { queryText } from "../outbox-transaction.ts";
 import { type Driver, guard } from "./driver.ts";
 
 /** What the inbox uses of a pg pool. */
@@ -61,19 +62,23 @@ export function createPgDriver(pool: PgPool, session?: DrizzleSession): Driver {
       const release = await acquire(limits.closing);
       await transact(work, limits).finally(release);
     },
-    runElsewhere: ({ text, values }) => pool.query(text, values),
+    runElsewhere: (statement) =>
+      queryText({ query: (text, values) => pool.query(text, values) }, statement, "The inbox"),
   };
 }
 
 function toHandlerTx(client: PgClient, check: () => void, session: DrizzleSession | undefined): unknown {
   const checked = guard(client, check);
   const replaced: Partial<PgClient> = {
-    // A query that comes too late must reject and not throw, or one from a timer would end the process.
+    // A query that comes too late must not end the process, even if it is from a timer and nothing awaits it.
     query(...args) {
       try {
         return checked.query(...args);
       } catch (error) {
-        return Promise.reject(error as Error);
+        const callback: unknown = args.at(-1);
+        const rejected = Promise.reject(error as Error);
+        rejected.catch(typeof callback === "function" ? (callback as () => void) : () => {});
+        return rejected;
       }
     },
     // Releasing it, as one does with a client of one's own, would give an open transaction to the pool.

@@ -84,8 +84,12 @@ async function run(
     async run(call, work) {
       const outbox = createTestOutbox(options);
       const records: Promise<string>[] = [];
-      const record = (event: NewEvent): Promise<string> =>
-        records[records.push(outbox.record(tx, event)) - 1]!;
+      function record(event: NewEvent): Promise<string> {
+        const recording = outbox.record(tx, event);
+        recording.catch(() => {});
+        records.push(recording);
+        return recording;
+      }
       await work({ positions: [...call.events.keys()], tx, record });
       await Promise.all(records);
       recorded.push(...outbox.recorded);

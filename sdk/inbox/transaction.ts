@@ -1,10 +1,10 @@
-import { hasSqlState } from "../deliveries/describe-error.ts";
+import { describeErrorForLog, hasSqlState } from "../deliveries/describe-error.ts";
 import { MarkedWithoutWork } from "../deliveries/errors.ts";
-import { warnOnce } from "../logger.ts";
+import { log, warnOnce } from "../logger.ts";
 import { queryText, type Statement } from "../outbox-transaction.ts";
 import type { OutboxOptions } from "../outbox/checker.ts";
 import { createOutbox } from "../outbox/create-outbox.ts";
-import { createTimers } from "../timers.ts";
+import { createTimers, pause } from "../timers.ts";
 import type { Connection, Driver } from "./driver.ts";
 import { type Inbox, type InboxCall, InboxError, type OpenTransaction } from "./inbox.ts";
 import {
@@ -27,6 +27,8 @@ type Work = (transaction: OpenTransaction<unknown>) => Promise<void>;
 /** What one transaction has reached. */
 interface Progress {
   begun?: Begun;
+  /** What the transaction's status was after the handler. It is "unknown" from the handler's start until that has been read. */
+  status?: string;
   /** Whether only the commit is left. */
   isComplete?: boolean;
   /** The first reason to roll back. */
@@ -87,7 +89,7 @@ export function createTransactionRunner(
         "The handler used tx or record after its call had ended. Await every query and every record before you return.",
       );
       // Some of its work is missing, and it may not be too late to roll the rest back.
-      if (progress.isComplete) warnOnce(call.options, error.message);
+      if (progress.isComplete) log(call.options, "error", describeErrorForLog(error));
       else progress.fail(error);
       throw error;
     }
@@ -100,34 +102,42 @@ export function createTransactionRunner(
           event,
         );
       })();
-      // Its error fails the call, so it need not end the process if the handler has not awaited it.
-      if (!hasEnded) recording.catch(() => {});
+      // Its error fails the call or is logged, so it need not end the process if the handler has not awaited it.
+      recording.catch(() => {});
       records.push(recording);
       return recording;
     };
     async function handle(): Promise<void> {
       const tx = await connection.forHandler(check);
       throwIfFailed();
+      progress.status = "unknown";
       await work({ positions, tx, record });
       await Promise.all(records);
     }
 
     await Promise.race([handle().catch(progress.fail), progress.failed]);
     hasEnded = true;
-    // After an SQL error, even one that the handler has caught, COMMIT would roll back and report success.
-    const status = await queryText(connection.own, statusStatement(transactionId), "The inbox").catch(
-      (cause: unknown) =>
-        progress.fail(
-          hasSqlState(cause, "25P02") ? new InboxError("NOT_COMMITTED", CAUGHT_ERROR, { cause }) : cause,
-        ),
-    );
-    if (status === "committed" && progress.failure) {
-      const mistake =
-        "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT.";
-      progress.failure = { error: new MarkedWithoutWork(mistake, { cause: progress.failure.error }) };
-    } else if (status === "committed") warnOnce(call.options, OWN_COMMIT);
-    else if (status !== "open") progress.fail(new InboxError("NOT_COMMITTED", OWN_ROLLBACK));
+    try {
+      progress.status = await queryText(connection.own, statusStatement(transactionId), "The inbox");
+    } catch (cause) {
+      // After an SQL error, even one that the handler has caught, COMMIT would roll back and report success.
+      progress.fail(
+        hasSqlState(cause, "25P02") ? new InboxError("NOT_COMMITTED", CAUGHT_ERROR, { cause }) : cause,
+      );
+    }
+    if (progress.status === "committed") warnOnce(call.options, OWN_COMMIT);
+    else if (progress.status !== "open") progress.fail(new InboxError("NOT_COMMITTED", OWN_ROLLBACK));
     throwIfFailed();
+  }
+
+  /** Whether a handler that has failed had committed its marks. If its own connection could not say, another one is asked. */
+  async function hasCommittedEarly({ begun, status, isComplete }: Progress): Promise<boolean> {
+    if (status !== "unknown") return status === "committed" && !isComplete;
+    const answered = new AbortController();
+    const asking = driver.runElsewhere(statusStatement(begun!.transactionId)).catch(() => undefined);
+    const answer = await Promise.race([asking, pause(CONNECTION_WAIT_MS, answered.signal)]);
+    answered.abort();
+    return answer === "committed";
   }
 
   return async (call, work) => {
@@ -182,7 +192,10 @@ export function createTransactionRunner(
       // PostgreSQL does not notice a closed connection during a statement. If this fails too, the statement's timeout is left.
       if (progress.begun) driver.runElsewhere(cancelStatement(progress.begun)).catch(() => {});
     }
-    throw progress.failure!.error;
+    const { error } = progress.failure!;
+    throw (await hasCommittedEarly(progress))
+      ? new MarkedWithoutWork(FAILED_AFTER_COMMIT, { cause: error })
+      : error;
   };
 }
 
@@ -193,6 +206,8 @@ const OWN_ROLLBACK =
   "The handler rolled back the inbox's transaction. Throw an error instead, or return to commit.";
 const OWN_COMMIT =
   "a handler committed the inbox's transaction itself, so what it did afterwards is not part of it. Remove its BEGIN and COMMIT.";
+const FAILED_AFTER_COMMIT =
+  "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT.";
 
 function explainFailedBegin(cause: unknown): InboxError {
   if (hasSqlState(cause, "55P03"))

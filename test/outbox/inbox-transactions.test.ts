@@ -235,11 +235,25 @@ it("warns of a handler that commits by itself, and rejects its event if it then 
   const [inbox, logger] = [createInbox(shop.app, { name }), { warn: vi.fn<() => void>(), error() {} }];
   await run(inbox, async ({ tx }) => (await tx.query("commit"), tx.release()), undefined, { logger });
   expect(logger.warn.mock.calls).toEqual([[expect.stringContaining("Remove its BEGIN and COMMIT")]]);
-  await shop.owner.query("delete from weir.handled");
-  await expect(run(inbox, ({ tx }) => tx.query("commit; select 1 / 0"))).rejects.toMatchObject({
-    name: "RejectDelivery",
-    message: expect.stringContaining("delete the event's row"),
+  for (const text of ["commit; select 1 / 0", "commit; begin; select 1 / 0"]) {
+    await shop.owner.query("delete from weir.handled");
+    await expect(run(inbox, ({ tx }) => tx.query(text))).rejects.toMatchObject({
+      name: "RejectDelivery",
+      message: expect.stringContaining("delete the event's row"),
+    });
+  }
+});
+
+it("logs a query that comes after the commit, without ending the process", async () => {
+  const logger = { warn() {}, error: vi.fn<() => void>() };
+  let late!: Parameters<Work<pg.PoolClient>>[0];
+  await run(createInbox(shop.app, { name }), (open) => (late = open), undefined, { logger });
+  void late.tx.query(BILL);
+  void late.record({ source: "/billing", type: "billed" });
+  expect(await new Promise((resolve) => late.tx.query(BILL, resolve))).toMatchObject({
+    reason: "TRANSACTION_ENDED",
   });
+  expect([logger.error.mock.calls.length, await committed()]).toEqual([3, [0, 1, 0]]);
 });
 
 it(

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import pg from "pg";
 import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 
@@ -12,6 +13,7 @@ import {
   RetryDelivery,
   type WeirClient,
 } from "../../sdk/index.ts";
+import { createInbox } from "../../sdk/outbox.ts";
 import { createTestClient } from "../../sdk/testing.ts";
 import {
   type DeliveryFixture,
@@ -19,6 +21,7 @@ import {
   startDeliveryFixture,
   type TestSubscription,
 } from "../deliveries/fixture.ts";
+import { createApplication } from "../outbox/application.ts";
 
 const HOUR_MS = 3_600_000;
 const retry = { delays: [millis(HOUR_MS)] };
@@ -263,6 +266,41 @@ test("a batch that hangs is abandoned, and the next one takes its place", async 
   );
   await expectStates(subscription, { "DELIVERED 1": 10, leased: 150 });
   expect(onError).toHaveBeenCalledTimes(150);
+});
+
+test("with an inbox, a stop ends the wait for a connection, and a handler's own commit rejects its whole run", async () => {
+  await using shop = await createApplication();
+  const pool = new pg.Pool({ connectionString: shop.ownerUrl, max: 1 });
+  const subscription = await fixture.pull({}, { ordered: true });
+  await subscription.publish(...ofKey("a", 3));
+  const options = { inbox: createInbox(pool, { name: "billing" }), maxWaitMs: 0, onError() {} };
+
+  const taken = await pool.connect();
+  const [stop, handler] = [new AbortController(), vi.fn<() => void>()];
+  const waiting = weir.consumeBatch(subscription.name, handler, {
+    ...options,
+    signal: stop.signal,
+    stopTimeoutMs: 9_000,
+  });
+  await expect.poll(() => pool.waitingCount).toBe(1);
+  stop.abort();
+  await waiting;
+  taken.release();
+  await expectStates(subscription, { "PENDING 0": 3 });
+  expect(handler).not.toHaveBeenCalled();
+
+  const other = await fixture.pull({}, { ordered: true });
+  await other.publish(...ofKey("a", 3));
+  const end = new AbortController();
+  const failing = weir.consumeBatch(
+    other.name,
+    (_events, _deliveries, { tx }) => tx.query("commit; select 1 / 0"),
+    { ...options, signal: end.signal },
+  );
+  await expectStates(other, { "FAILED 1": 3 });
+  end.abort();
+  await failing;
+  await pool.end();
 });
 
 test("large payloads fill a batch early", async () => {
