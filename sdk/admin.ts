@@ -1,5 +1,5 @@
 import { fromJsonString, type JsonValue, type Message, type MessageInitShape } from "@bufbuild/protobuf";
-import { type Client, createClient } from "@connectrpc/connect";
+import { type Client } from "@connectrpc/connect";
 import { AccountingService } from "./gen/weir/admin/v1/accounting_pb.ts";
 import { ApiKeyService } from "./gen/weir/admin/v1/api_key_pb.ts";
 import { AuditService } from "./gen/weir/admin/v1/audit_pb.ts";
@@ -11,6 +11,7 @@ import { StatusService } from "./gen/weir/admin/v1/status_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
 import { SourceService } from "./gen/weir/v1/source_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
+import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
@@ -108,16 +109,16 @@ export interface WeirAdminClient {
 export function createWeirAdminClient(options: ClientOptions): WeirAdminClient {
   const transport = createTransport(options);
   return {
-    accounting: createClient(AccountingService, transport),
-    apiKeys: createClient(ApiKeyService, transport),
-    audit: createClient(AuditService, transport),
-    consumers: createClient(ConsumerAdminService, transport),
-    deadLetters: createClient(DeadLetterAdminService, transport),
-    erasures: createClient(ErasureService, transport),
-    outboxes: createClient(OutboxAdminService, transport),
-    overview: createClient(OverviewService, transport),
-    sources: createClient(SourceService, transport),
-    status: createClient(StatusService, transport),
+    accounting: createService(AccountingService, transport, options),
+    apiKeys: createService(ApiKeyService, transport, options),
+    audit: createService(AuditService, transport, options),
+    consumers: createService(ConsumerAdminService, transport, options),
+    deadLetters: createService(DeadLetterAdminService, transport, options),
+    erasures: createService(ErasureService, transport, options),
+    outboxes: createService(OutboxAdminService, transport, options),
+    overview: createService(OverviewService, transport, options),
+    sources: createService(SourceService, transport, options),
+    status: createService(StatusService, transport, options),
   };
 }
 

@@ -1,5 +1,5 @@
 import { type Timestamp, timestampDate } from "@bufbuild/protobuf/wkt";
-import { type CallOptions, type Client, createClient } from "@connectrpc/connect";
+import { type CallOptions, type Client } from "@connectrpc/connect";
 import type { WeirAdminClient } from "./admin.ts";
 import { checkKeys } from "./check-keys.ts";
 import {
@@ -18,10 +18,12 @@ import { type Event } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
+import { CALL_KEYS, createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 import type { TailOptions } from "./tail/follow.ts";
 import type { WeirTenantClient } from "./tenants.ts";
+import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
 import { isWorkerd, isWorkerdGlobalScope } from "./workerd.ts";
 
 export { type WeirClientOptions } from "./rpc/transport.ts";
@@ -48,8 +50,7 @@ export interface ListQuery extends EventQuery {
 }
 
 const PUBLISH_TIMEOUT_MS = 30_000;
-const CALL_KEYS = ["signal", "timeoutMs", "headers", "onHeader", "onTrailer", "contextValues"];
-const LIST_KEYS = ["filter", "orderBy", "pageSize", "withData", "onProgress"];
+const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress"];
 
 /**
  * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions,
@@ -125,10 +126,10 @@ export interface WeirClient<Events = unknown>
    * @example
    * ```ts
    * await using publisher = weir.publisher();
-   * const receipt = await publisher.publish(cloudEvent({ id: "1", source: "/shop", type: "t", time: new Date() }));
+   * const receipt = await publisher.publish({ source: "/shop", type: "com.acme.order.placed", data: { amount: 120 } });
    * ```
    */
-  publisher(options?: PublisherOptions): Publisher;
+  publisher(options?: PublisherOptions): Publisher<Events>;
 }
 
 /**
@@ -152,8 +153,8 @@ export function createWeirClient(options: ClientOptions): WeirClient;
 export function createWeirClient(options: ClientOptions & SchemaOptions): WeirClient {
   checkSchemaOptions(options);
   const transport = createTransport(options);
-  const ingest = createClient(IngestService, transport);
-  const search = createClient(SearchService, transport);
+  const ingest = createService(IngestService, transport, options);
+  const search = createService(SearchService, transport, options);
   const publisher = (publisherOptions?: PublisherOptions, schemaOptions?: SchemaOptions): Publisher => {
     if (isWorkerdGlobalScope())
       throw new TypeError(
@@ -186,7 +187,10 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
   return {
     ingest,
     search,
-    events,
+    events(query, callOptions) {
+      reportUnknownKeys("events", query, QUERY_KEYS, options, { path: "query" });
+      return events(query, callOptions);
+    },
     publisher: (publisherOptions) => publisher(publisherOptions, options),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
@@ -201,7 +205,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       return toParsedEvent((await search.getEvent({ name }, callOptions)).event!, options);
     },
     async *list(query = {}, callOptions = {}) {
-      checkKeys(query, LIST_KEYS);
+      checkKeys(query, [...QUERY_KEYS, "withData"]);
       checkKeys(callOptions, CALL_KEYS);
       for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
         yield toParsedEvent(event, query.withData ? options : undefined);

@@ -19,6 +19,7 @@ import {
 import { withoutTracing } from "./deliveries/tracing.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
+import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 
@@ -142,8 +143,8 @@ export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions)
   const transport = createTransport(options);
   const untraced = createClient(DeliveryService, withoutTracing(transport));
   return {
-    subscriptions: createClient(SubscriptionService, transport),
-    deliveries: createClient(DeliveryService, transport),
+    subscriptions: createService(SubscriptionService, transport, options),
+    deliveries: createService(DeliveryService, transport, options),
     consume: async (name: string, handler: unknown, given?: ConsumeOptions) =>
       await consume(untraced, options, name, toSingleHandler(handler), readConsumeOptions(given)),
     consumeBatch: async (name: string, handler: unknown, given?: ConsumeBatchOptions) =>

@@ -1,7 +1,8 @@
 import { type JsonValue, type Message } from "@bufbuild/protobuf";
-import { type Client, createClient } from "@connectrpc/connect";
+import { type Client } from "@connectrpc/connect";
 import { EventTypeService } from "./gen/weir/v1/event_type_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
+import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { EventTypeService };
@@ -22,7 +23,7 @@ export interface WeirEventTypeClient {
  * Throws a TypeError for an invalid option.
  */
 export function createWeirEventTypeClient(options: ClientOptions): WeirEventTypeClient {
-  return { eventTypes: createClient(EventTypeService, createTransport(options)) };
+  return { eventTypes: createService(EventTypeService, createTransport(options), options) };
 }
 
 /**

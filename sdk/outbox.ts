@@ -1,6 +1,6 @@
 import { utf8Length } from "../lib/core/encoding/utf8.ts";
 import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../lib/core/idempotency-key.ts";
-import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
+import { attributeOf, buildMessage, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { activeTraceContext } from "./ingest/trace-context.ts";
 import { queryText, type Statement, type Transaction } from "./outbox-transaction.ts";
@@ -86,7 +86,7 @@ export function recordEventStatement(event: OutboxEvent, options?: SchemaOptions
   for (const [name, value] of Object.entries({ type, source }))
     if (typeof value !== "string" || value === "") throw new TypeError(`${name} is required`);
   // The message validates the values and gives each its CloudEvents string form.
-  const message = cloudEvent({ ...event, id: id ?? "", time: time ?? new Date(0) }, options);
+  const message = buildMessage({ ...event, id: id ?? "", time: time ?? new Date(0) }, options);
   // The outbox's functions check every other attribute.
   const key = attributeOf(message, IDEMPOTENCY_KEY_EXTENSION);
   if (key !== undefined && (key === "" || utf8Length(key) > MAX_IDEMPOTENCY_KEY_BYTES))

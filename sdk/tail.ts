@@ -1,7 +1,8 @@
-import { type Client, createClient } from "@connectrpc/connect";
 import { TailService } from "./gen/weir/v1/tail_pb.ts";
-import { createTail, type Tail, type TailOptions } from "./tail/follow.ts";
+import { createTail, type Tail, TAIL_KEYS, type TailOptions } from "./tail/follow.ts";
+import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
+import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
 
 export { type Event } from "./gen/weir/v1/event_pb.ts";
 export { type TailGap } from "./gen/weir/v1/tail_pb.ts";
@@ -34,6 +35,11 @@ export interface WeirTailClient {
  * Throws a TypeError for an invalid option.
  */
 export function createWeirTailClient(options: ClientOptions): WeirTailClient {
-  const service: Client<typeof TailService> = createClient(TailService, createTransport(options));
-  return { tail: (tailOptions) => createTail(service, tailOptions, typeof options.token === "function") };
+  const service = createService(TailService, createTransport(options), options);
+  return {
+    tail(tailOptions) {
+      reportUnknownKeys("tail", tailOptions, TAIL_KEYS, options);
+      return createTail(service, tailOptions, typeof options.token === "function");
+    },
+  };
 }

@@ -1,7 +1,8 @@
 import { type JsonValue, type Message } from "@bufbuild/protobuf";
-import { type Client, createClient } from "@connectrpc/connect";
+import { type Client } from "@connectrpc/connect";
 import { TenantService } from "./gen/weir/v1/tenant_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
+import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { TenantService };
@@ -36,7 +37,7 @@ export interface WeirTenantClient {
  * Throws a TypeError for an invalid option.
  */
 export function createWeirTenantClient(options: ClientOptions): WeirTenantClient {
-  const service = createClient(TenantService, createTransport(options));
+  const service = createService(TenantService, createTransport(options), options);
   return {
     tenants: {
       ...service,

@@ -10,6 +10,7 @@ import type { LoggerOptions } from "../logger.ts";
 import { encodeData } from "../schemas/data.ts";
 import { lossOf, stringifyData, warnOfLosses } from "../schemas/json.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
+import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { type ReceivedEvent, withCause } from "./received-event.ts";
 import type { TypedEvent } from "./typed-event.ts";
 
@@ -68,6 +69,21 @@ const STANDARD_ATTRIBUTES = [
   "data",
 ];
 
+/** The keys of {@link CloudEventInit}. */
+export const EVENT_KEYS: readonly string[] = [
+  "id",
+  "source",
+  "type",
+  "time",
+  "subject",
+  "datacontenttype",
+  "dataschema",
+  "data",
+  "idempotencyKey",
+  "causedBy",
+  "extensions",
+];
+
 type Attribute = CloudEvent["attributes"][string]["attr"];
 
 /**
@@ -75,7 +91,7 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  *
  * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
  * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named
- * after a standard CloudEvents attribute. The server validates everything else.
+ * after a standard CloudEvents attribute. It warns of an unknown key. The server validates everything else.
  *
  * @example
  * ```ts
@@ -97,6 +113,13 @@ export function cloudEvent<Events>(
 /** Without `Events`, `type` and `data` are not checked. */
 export function cloudEvent(init: CloudEventInit): CloudEvent;
 export function cloudEvent(init: CloudEventInit, options?: SchemaOptions): CloudEvent {
+  const message = buildMessage(init, options);
+  reportUnknownKeys("cloudEvent", init, EVENT_KEYS, options ?? {}, { path: "event" });
+  return message;
+}
+
+/** Like `cloudEvent`, for callers that check the event's keys themselves. */
+export function buildMessage(init: CloudEventInit, options?: SchemaOptions): CloudEvent {
   // `inits.map(cloudEvent)` passes an index.
   if (typeof options === "object") checkKeys(options, SCHEMA_KEYS);
   checkSchemaOptions(options ?? {});

@@ -6,7 +6,14 @@ import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event, type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { encodeData, parseData } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
-import { attributeOf, cloudEvent, type CloudEventInit, dataOf, type ExtensionValue } from "./cloud-event.ts";
+import {
+  attributeOf,
+  buildMessage,
+  type CloudEventInit,
+  dataOf,
+  EVENT_KEYS,
+  type ExtensionValue,
+} from "./cloud-event.ts";
 import { type PlainPayload, textPayload } from "./plain-payload.ts";
 
 /** An event to publish. `Data` is the type of its JSON payload. */
@@ -57,17 +64,6 @@ export interface PlainEvent<Data = unknown> extends PlainPayload<Data> {
 }
 
 const OPTIONAL_ATTRIBUTES = ["time", "subject", "datacontenttype", "dataschema"];
-/** The keys of {@link NewEvent}. */
-export const EVENT_KEYS: readonly string[] = [
-  "id",
-  "source",
-  "type",
-  ...OPTIONAL_ATTRIBUTES,
-  "data",
-  "idempotencyKey",
-  "causedBy",
-  "extensions",
-];
 
 /** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
 export function fromNewEvent(event: NewEvent, options?: SchemaOptions): CloudEvent {
@@ -83,7 +79,7 @@ export function fromNewEvent(event: NewEvent, options?: SchemaOptions): CloudEve
       (entry): entry is [string, ExtensionValue] => entry[1] !== undefined,
     ),
   );
-  return cloudEvent(
+  return buildMessage(
     encodeData({ ...event, id, time, extensions, data: data as CloudEventInit["data"] }, options),
     { logger: options?.logger },
   );
@@ -146,6 +142,7 @@ function payloadOf<Data>(event: CloudEvent): PlainPayload<Data> {
 
 /** `crypto.randomUUID` is missing on pages served over http. */
 function randomUuid(): string {
+  if (typeof crypto.randomUUID === "function") return crypto.randomUUID();
   return "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx".replace(/[xy]/g, (kind) => {
     const digit = crypto.getRandomValues(new Uint8Array(1))[0]! & 0xf;
     return (kind === "x" ? digit : (digit & 0x3) | 0x8).toString(16);

@@ -1,10 +1,11 @@
-import { type Client, Code, ConnectError, createClient } from "@connectrpc/connect";
+import { type Client, Code, ConnectError } from "@connectrpc/connect";
 // oxlint-disable-next-line no-restricted-imports -- Only node.ts loads this file.
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { IngestService } from "../gen/weir/v1/ingest_pb.ts";
 import { TRUNCATED } from "../rpc/call.ts";
+import { normalizeRequest } from "../rpc/request.ts";
+import { createService } from "../rpc/service.ts";
 import { checkWellFormed, type ClientOptions, createTransport } from "../rpc/transport.ts";
-import { normalizeTimes } from "../rpc/times.ts";
 
 /** A stream has no timeout by default, so only a ping notices a connection that has died silently. */
 const PING_INTERVAL_MS = 30_000;
@@ -33,7 +34,7 @@ export function createStreamEvents(
       nodeOptions: { maxSessionMemory: MAX_SESSION_MEMORY_MB },
     }),
   );
-  const { streamEvents } = createClient(IngestService, transport);
+  const { streamEvents } = createService(IngestService, transport, clientOptions);
 
   return async function* (requests, options) {
     let credit = 0;
@@ -48,7 +49,7 @@ export function createStreamEvents(
           while (credit === 0 && !hasEnded) await new Promise<void>((resolve) => (wake = resolve));
           if (hasEnded) return;
           credit -= 1;
-          yield normalizeTimes(IngestService.method.streamEvents.input, request);
+          yield normalizeRequest(IngestService.method.streamEvents, request, clientOptions);
         }
       } catch (error) {
         failure = { error };

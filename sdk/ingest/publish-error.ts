@@ -29,7 +29,7 @@ export class PublishError extends Error {
    * is safe, because it is stored once.
    */
   readonly outcome: "refused" | "unknown";
-  /** The event that was passed to `publish`. */
+  /** The event as a message, with its id and time. Of a plain event that was invalid, it has only the id, source and type. */
   readonly event: CloudEvent;
   /** The last error received for the event, with every violation, or undefined if there was none. */
   readonly answer: WeirError | undefined;

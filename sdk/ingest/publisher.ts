@@ -3,15 +3,17 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { type Client } from "@connectrpc/connect";
 import { createAbortListeners } from "./abort-listeners.ts";
 import { attributeOf, isWellFormed } from "../cloudevents/cloud-event.ts";
-import { dataErrorOf } from "../cloudevents/plain-event.ts";
+import type { NewEvent } from "../cloudevents/plain-event.ts";
+import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
-import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { BatchCreateEventsRequestSchema, type IngestService } from "../gen/weir/v1/ingest_pb.ts";
-import { normalizeTimes } from "../rpc/times.ts";
+import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { createKeyQueues } from "./key-queues.ts";
 import { createBufferSlots } from "./buffer-slots.ts";
 import { PublishError, type PublishReason } from "./publish-error.ts";
+import { PUBLISHER_KEYS, refusal, toMessage } from "./publisher-input.ts";
 import { createSender } from "./sender.ts";
 import { createTimers } from "../timers.ts";
 import { createPendingEvents, type Entry } from "./pending-events.ts";
@@ -50,10 +52,13 @@ export interface PublisherOptions {
 }
 
 /** Publishes events in batches, and retries transient failures. */
-export interface Publisher extends AsyncDisposable {
+// oxlint-disable-next-line typescript/no-explicit-any -- With unknown, a typed client's publisher would not be a `Publisher`.
+export interface Publisher<Events = any> extends AsyncDisposable {
   /**
    * Resolves with the receipt once the event is on the log. Rejects with a PublishError if the event was rejected, or
    * if the publisher gave up without knowing the outcome. The event joins the trace of the active OpenTelemetry span.
+   *
+   * It takes a plain event as `weir.publish` does, and fills in its id and time, or else the result of `cloudEvent`.
    *
    * Events with the same key (the partitionkey extension, otherwise source and subject) reach the log in call order:
    * while one is being retried, later ones wait. An event that is rejected or times out does not block the others.
@@ -61,7 +66,10 @@ export interface Publisher extends AsyncDisposable {
    * Aborting the signal ends the wait. An event that has not been sent by then never will be; if it was sent, its
    * outcome is unknown.
    */
-  publish(event: CloudEvent, options?: { readonly signal?: AbortSignal | undefined }): Promise<Receipt>;
+  publish<Data = unknown>(
+    event: TypedEvent<Events, NewEvent<Data>> | CloudEvent,
+    options?: { readonly signal?: AbortSignal | undefined },
+  ): Promise<Receipt>;
   /**
    * Resolves when the buffer has room, first come, first served, and reserves a slot for one second. If every producer
    * awaits it before publishing, the buffer stays within its limits, except that the last event may exceed the byte
@@ -84,8 +92,9 @@ export function createPublisher(
   ingest: Client<typeof IngestService>,
   options: PublisherOptions = {},
   hasFreshTokens = false,
-  schemaOptions?: SchemaOptions,
+  clientOptions: SchemaOptions = {},
 ): Publisher {
+  reportUnknownKeys("publisher", options, PUBLISHER_KEYS, clientOptions);
   const { batchEvents = 256, batchBytes = 1_000_000, lingerMs = 5, timeoutMs = 120_000 } = options;
   const { bufferEvents = 10_000, bufferBytes = 2 ** 25, onFull = "wait", onRefused, signal: stop } = options;
   const numeric = { batchEvents, batchBytes, timeoutMs, bufferEvents, bufferBytes, lingerMs };
@@ -158,9 +167,12 @@ export function createPublisher(
   };
 
   return {
-    publish(event, { signal } = {}) {
+    publish(event, publishOptions) {
+      reportUnknownKeys("publish", publishOptions, ["signal"], clientOptions);
+      const signal = publishOptions?.signal;
       const receipt = new Promise<Receipt>((resolve, reject) => {
-        const encoded = encode(event, schemaOptions);
+        const message = toMessage(event, clientOptions);
+        const encoded = message instanceof PublishError ? message : encode(message);
         if (encoded instanceof PublishError) {
           reject(encoded);
           report(encoded);
@@ -205,25 +217,17 @@ export function createPublisher(
   };
 }
 
-function encode(
-  event: CloudEvent,
-  schemaOptions: SchemaOptions | undefined,
-): Pick<Entry, "key" | "request" | "bytes"> | PublishError {
+function encode(event: CloudEvent): Pick<Entry, "key" | "request" | "bytes"> | PublishError {
   try {
-    if (event.attributes === undefined) throw new TypeError("a publisher takes the result of cloudEvent()");
     if (!isWellFormed(event))
       throw new TypeError("it contains a lone surrogate, which is not valid in UTF-8");
-    const dataError = dataErrorOf(event, schemaOptions);
-    if (dataError !== undefined)
-      return new PublishError(event, { reason: "SCHEMA_MISMATCH", outcome: "refused", text: dataError });
     const request = toBinary(
       BatchCreateEventsRequestSchema,
-      create(BatchCreateEventsRequestSchema, { events: [normalizeTimes(CloudEventSchema, event, "event")] }),
+      create(BatchCreateEventsRequestSchema, { events: [event] }),
     );
     return { key: keyOf(event), request, bytes: request.length };
   } catch (error) {
-    const text = `it cannot be encoded: ${String(error)}`;
-    return new PublishError(event, { reason: "INVALID_ATTRIBUTES", outcome: "refused", text });
+    return refusal(event, error);
   }
 }
 

@@ -9,26 +9,23 @@ import { type Violation } from "../../lib/core/reason.ts";
 import { summarizeViolations } from "../../lib/core/violations.ts";
 import { checkKeys } from "../check-keys.ts";
 import { createWeirClient, type WeirClient } from "../client.ts";
-import {
-  dataErrorOf,
-  fromNewEvent,
-  type PlainEvent,
-  toPlainReceipt,
-  typeUrlOf,
-} from "../cloudevents/plain-event.ts";
+import { fromNewEvent, type PlainEvent, toPlainReceipt, typeUrlOf } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { BadRequestSchema, ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Receipt, ReceiptSchema, Stage } from "../gen/weir/v1/event_pb.ts";
-import { CreateEventResponseSchema } from "../gen/weir/v1/ingest_pb.ts";
+import { CreateEventResponseSchema, IngestService } from "../gen/weir/v1/ingest_pb.ts";
+import type { LoggerOptions } from "../logger.ts";
 import { weirErrorOf } from "../rpc/error.ts";
+import { normalizeRequest } from "../rpc/request.ts";
 import { checkWellFormed } from "../rpc/transport.ts";
-import { normalizeTimes } from "../rpc/times.ts";
 import { parseData } from "../schemas/data.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
+import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { plainEventOf } from "../webhook/content.ts";
 import { PublishError } from "./publish-error.ts";
 import type { Publisher, PublisherOptions } from "./publisher.ts";
+import { PUBLISHER_KEYS, toMessage } from "./publisher-input.ts";
 
 /** A client for unit tests. */
 export interface TestClient<Events = unknown> extends WeirClient<Events> {
@@ -37,7 +34,7 @@ export interface TestClient<Events = unknown> extends WeirClient<Events> {
 }
 
 /** Options of {@link createTestClient}. */
-export interface TestClientOptions {
+export interface TestClientOptions extends LoggerOptions {
   /** The limits in which your server differs from the defaults. */
   readonly limits?: Partial<Limits> | undefined;
 }
@@ -82,7 +79,11 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     });
   };
 
-  const client = createWeirClient({ transport: { unary: unsupported, stream: unsupported }, timeoutMs: 0 });
+  const client = createWeirClient({
+    transport: { unary: unsupported, stream: unsupported },
+    timeoutMs: 0,
+    logger: options.logger,
+  });
   return {
     ...client,
     published,
@@ -95,9 +96,10 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     },
     ingest: {
       ...client.ingest,
-      async createEvent({ event, waitFor }) {
+      async createEvent(request) {
+        const { event, waitFor } = normalizeRequest(IngestService.method.createEvent, request, options);
         const receipt = {
-          ...accept(create(CloudEventSchema, normalizeTimes(CloudEventSchema, event, "request.event"))),
+          ...accept(create(CloudEventSchema, event)),
           stage: waitFor || Stage.ACCEPTED,
         };
         return create(CreateEventResponseSchema, { receipt });
@@ -109,20 +111,21 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
 /** The real publisher would wait for a fake timer, or time out when a test advances the clock. */
 function createImmediatePublisher(
   accept: (event: CloudEvent) => Receipt,
-  { onRefused, signal: stop }: PublisherOptions = {},
-  schemaOptions?: SchemaOptions,
+  options: PublisherOptions = {},
+  clientOptions: SchemaOptions = {},
 ): Publisher {
+  reportUnknownKeys("publisher", options, PUBLISHER_KEYS, clientOptions);
+  const { onRefused, signal: stop } = options;
   let isClosed = false;
   const close = async (): Promise<void> => void (isClosed = true);
-  const publish: Publisher["publish"] = async (event, { signal } = {}) => {
+  const publish: Publisher["publish"] = async (given, { signal } = {}) => {
+    const event = toMessage(given, clientOptions);
+    if (event instanceof PublishError) throw event;
     const outcome = "refused";
     if (signal?.aborted || stop?.aborted)
       throw new PublishError(event, { reason: "CANCELLED", outcome, text: "the signal was already aborted" });
     if (isClosed)
       throw new PublishError(event, { reason: "CLOSED", outcome, text: "the publisher is closed" });
-    const dataError = dataErrorOf(event, schemaOptions);
-    if (dataError !== undefined)
-      throw new PublishError(event, { reason: "SCHEMA_MISMATCH", outcome, text: dataError });
     try {
       return accept(event);
     } catch (error) {
@@ -137,8 +140,9 @@ function createImmediatePublisher(
     }
   };
   return {
-    publish(event, options) {
-      const receipt = publish(event, options);
+    publish(event, publishOptions) {
+      reportUnknownKeys("publish", publishOptions, ["signal"], clientOptions);
+      const receipt = publish(event, publishOptions);
       if (onRefused !== undefined) receipt.catch(onRefused);
       return receipt;
     },

@@ -2,8 +2,9 @@ import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../../lib/core/clou
 import { encodedSize } from "../../lib/core/cloudevents/encoded-size.ts";
 import type { CloudEvent } from "../../lib/core/event.ts";
 import { checkKeys } from "../check-keys.ts";
+import { EVENT_KEYS } from "../cloudevents/cloud-event.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
-import { EVENT_KEYS, fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
+import { fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
 import { activeTraceContext } from "../ingest/trace-context.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 

@@ -1,7 +1,7 @@
 import { DEFAULT_LIMITS } from "../../lib/core/cloudevents/admission.ts";
 import { admitRecordedEvent, HIGHEST_LIMITS } from "../../lib/core/outbox/recorded-event.ts";
 import { quote } from "../../lib/core/violations.ts";
-import { EVENT_KEYS } from "../cloudevents/plain-event.ts";
+import { EVENT_KEYS } from "../cloudevents/cloud-event.ts";
 import { type LoggerOptions, warnOnce } from "../logger.ts";
 import type { NewEntry } from "./statements.ts";
 

@@ -1,6 +1,7 @@
 import type { Transport } from "@connectrpc/connect";
-import { checkLogger, type LoggerOptions, warnOnce } from "../logger.ts";
+import { checkLogger, type LoggerOptions } from "../logger.ts";
 import { SCHEMA_KEYS } from "../schemas/schema.ts";
+import { reportUnknownKeys } from "./unknown-keys.ts";
 
 /** Options shared by all Weir clients. */
 export interface WeirClientOptions extends LoggerOptions {
@@ -37,10 +38,7 @@ const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "tran
  */
 export function checkOptions(options: ClientOptions): void {
   checkLogger(options);
-  for (const key of Object.keys(options)) {
-    if (KEYS.includes(key)) continue;
-    warnOnce(options, `the client ignores the unknown option "${key}". Its options are: ${KEYS.join(", ")}.`);
-  }
+  reportUnknownKeys("the client", options, KEYS, options);
   const { baseUrl, token, fetch, transport } = options;
   if (transport !== undefined) {
     if (typeof transport?.unary !== "function")

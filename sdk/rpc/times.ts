@@ -1,4 +1,4 @@
-import { create, type DescField, type DescMessage } from "@bufbuild/protobuf";
+import { create, type DescMessage } from "@bufbuild/protobuf";
 import { timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { classOf } from "../schemas/path.ts";
 
@@ -15,50 +15,13 @@ const EXPECTED = new Map([
   ],
 ]);
 
-/**
- * Returns the message with a Timestamp for each Date, at any depth, and leaves the original unchanged. Throws a TypeError
- * that names the field if any other time or duration is not of the form `{ seconds, nanos }`.
- */
-export function normalizeTimes<T>(schema: DescMessage, message: T, path = "request"): T {
-  if (EXPECTED.has(schema.typeName)) return normalizeTime(schema, message, path) as T;
-  let result = message;
-  for (const field of schema.fields) {
-    if (field.message === undefined || field.message.typeName === "google.protobuf.Struct") continue;
-    const key = (field.oneof ?? field).localName;
-    const value = (message as Members | undefined)?.[key];
-    if (value === undefined || value === null) continue;
-    const normalized = normalizeField(field, value as Members, `${path}.${key}`);
-    if (normalized !== value) result = replace(schema, result, key, normalized);
-  }
-  return result;
+/** Whether a message is a Timestamp or a Duration. */
+export function isTime({ typeName }: DescMessage): boolean {
+  return EXPECTED.has(typeName);
 }
 
-/** Copies by the schema, because a spread would lose the getters of a class. */
-function replace<T>(schema: DescMessage, message: T, key: string, value: unknown): T {
-  const members = schema.members.map(({ localName }) => [localName, (message as Members)[localName]]);
-  return { ...message, ...Object.fromEntries(members), [key]: value } as T;
-}
-
-function normalizeField(field: DescField, value: Members, path: string): unknown {
-  const schema = field.message!;
-  if (field.oneof) {
-    if (value["case"] !== field.localName) return value;
-    const selected = normalizeTimes(schema, value["value"], `${path}.value`);
-    return selected === value["value"] ? value : { case: field.localName, value: selected };
-  }
-  if (field.fieldKind === "message") return normalizeTimes(schema, value, path);
-  if (field.fieldKind === "list" && !Array.isArray(value)) throw new TypeError(`${path} must be an array`);
-  let copy: Members | undefined;
-  for (const key of Object.keys(value)) {
-    const item = normalizeTimes(schema, value[key], `${path}[${key}]`);
-    if (item === value[key]) continue;
-    copy ??= Object.assign(Array.isArray(value) ? [] : {}, value);
-    copy[key] = item;
-  }
-  return copy ?? value;
-}
-
-function normalizeTime(schema: DescMessage, value: unknown, path: string): unknown {
+/** Returns a Timestamp for a Date. Throws a TypeError for anything else that is not of the form `{ seconds, nanos }`. */
+export function normalizeTime(schema: DescMessage, value: unknown, path: string): unknown {
   const { typeName } = schema;
   const kind = classOf(value);
   if (kind === "Object" && isSecondsAndNanos(value as Members, typeName))

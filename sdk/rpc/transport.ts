@@ -1,11 +1,11 @@
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { create, type DescMethod, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { isWellFormed } from "../cloudevents/cloud-event.ts";
 import { MAX_TIMER_MS } from "../timers.ts";
 import { readDuring, startCall } from "./call.ts";
 import { createFetchTransport } from "./fetch-transport.ts";
 import { checkOptions, type ClientOptions, type WeirClientOptions } from "./options.ts";
-import { normalizeTimes } from "./times.ts";
+import { normalizeRequest } from "./request.ts";
 import { markUnsent } from "./unsent.ts";
 
 export { type ClientOptions, type WeirClientOptions };
@@ -25,7 +25,7 @@ export function createTransport(
   return {
     async unary(method, signal, callTimeoutMs = defaultTimeoutMs, callHeader, input, values) {
       const timeoutMs = normalizeTimeout(callTimeoutMs);
-      let message = create(method.input, normalizeTimes(method.input, input));
+      let message = create(method.input, normalizeRequest(method, input, options));
       const call = startCall(signal, timeoutMs);
       try {
         const header = await prepareRequest(token, call.signal, callHeader, message);
@@ -44,13 +44,24 @@ export function createTransport(
       const call = startCall(signal, timeoutMs);
       try {
         const header = await prepareRequest(token, call.signal, callHeader);
-        const response = await transport.stream(method, call.signal, timeoutMs, header, input, values);
+        // `streamEvents` checks its own requests, so that it can first yield the results of the earlier ones.
+        const requests =
+          method.methodKind === "server_streaming" ? normalizeAll(method, input, options) : input;
+        const response = await transport.stream(method, call.signal, timeoutMs, header, requests, values);
         return { ...response, message: readDuring(call, response.message) };
       } catch (error) {
         throw call.fail(error);
       }
     },
   };
+}
+
+async function* normalizeAll<T>(
+  method: DescMethod,
+  requests: AsyncIterable<T>,
+  options: ClientOptions,
+): AsyncIterable<T> {
+  for await (const request of requests) yield normalizeRequest(method, request, options);
 }
 
 /** Returns whole milliseconds that are valid for both a timer and the timeout header, or 0 for no timeout. */

@@ -12,6 +12,9 @@ interface Content extends PlainPayload<unknown> {
   readonly datacontenttype?: string | undefined;
 }
 
+/** Data that is about to be sent does not fit its schema. */
+export class SchemaMismatch extends TypeError {}
+
 /**
  * If the event's type has a schema, returns the event with its data as JSON text that the schema can read back. Throws
  * a TypeError with the path of a mistake.
@@ -32,7 +35,7 @@ export function encodeData<Event extends Content>(event: Event, options: SchemaO
           : writeProtoJson(schema, data, losses, options.registry);
     read(schema, { type, ...(dataJson !== undefined && { dataJson, data: JSON.parse(dataJson) }) }, options);
   } catch (cause) {
-    throw new TypeError(
+    throw new SchemaMismatch(
       `The data of "${type}", as JSON, does not fit its schema. ${(cause as Error).message}`,
       { cause },
     );

@@ -54,6 +54,21 @@ export interface TailOptions {
   readonly heartbeatMs?: number | undefined;
 }
 
+/** The keys of {@link TailOptions}. */
+export const TAIL_KEYS: readonly string[] = [
+  "filter",
+  "cursor",
+  "fromTime",
+  "last",
+  "withData",
+  "withPreview",
+  "signal",
+  "onGap",
+  "onOpen",
+  "onLost",
+  "heartbeatMs",
+];
+
 /** A live stream of events. Read it with one loop at a time; a later loop resumes where the previous one stopped. */
 export interface Tail extends AsyncIterable<Event> {
   /**

@@ -4,26 +4,17 @@ import type { PlainTail } from "../lazy.ts";
 import type { ClientOptions } from "../rpc/transport.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { createWeirTailClient, type TailOptions } from "../tail.ts";
-
-const TAIL_KEYS = [
-  "filter",
-  "cursor",
-  "fromTime",
-  "last",
-  "withData",
-  "signal",
-  "onGap",
-  "onOpen",
-  "onLost",
-  "heartbeatMs",
-];
+import { TAIL_KEYS } from "./follow.ts";
 
 /** Implements `tail` of the main client, which loads this file on first use. */
 export function createPlainTail<Data>(
   client: ClientOptions & SchemaOptions,
   options: TailOptions,
 ): PlainTail<Data> {
-  checkKeys(options, TAIL_KEYS);
+  checkKeys(
+    options,
+    TAIL_KEYS.filter((key) => key !== "withPreview"),
+  );
   const tail = createWeirTailClient(client).tail(options);
   const schemaOptions = options.withData ? client : undefined;
   return {

@@ -81,7 +81,7 @@ test("an unknown option gets one warning, without its value", async () => {
   await createWeirClient(configuration).admin();
   expect(warn.mock.calls).toEqual([
     [
-      `Weir: the client ignores the unknown option "apiKey". Its options are: baseUrl, token, timeoutMs, fetch, transport, schemas, strict, registry, logger.`,
+      `Weir: the client ignores the unknown key options.apiKey. Expected an object with any of: baseUrl, token, timeoutMs, fetch, transport, schemas, strict, registry, logger.`,
     ],
   ]);
 });

@@ -1,0 +1,71 @@
+import type { DescField, DescOneof } from "@bufbuild/protobuf";
+import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
+import { nearest, simplified } from "../../lib/core/filter/suggest.ts";
+import { isTime } from "./times.ts";
+import type { Place } from "./unknown-keys.ts";
+
+type Members = Record<string, unknown> | undefined;
+
+/** A key that the caller may have meant. */
+export interface Candidate {
+  readonly name: string;
+  /** Where it goes, such as `request.subscription.filter`. */
+  readonly path: string;
+  /** Whether it is a field of the request that has no value. */
+  readonly isUnset?: boolean;
+}
+
+/** Finds the known key that an unknown one resembles, in the same object or one level deeper or higher. */
+export function findMeant(place: Place, key: string): Candidate | undefined {
+  const candidates = [
+    ...candidatesIn(place),
+    ...candidatesIn(place, true),
+    ...(place.parent ? candidatesIn(place.parent) : []),
+  ];
+  const names = candidates.map(({ name }) => singular(name));
+  const match = nearest(singular(key), names);
+  if (match !== undefined) return candidates[names.indexOf(match)];
+  // The API has both words for a plan, and a caller who picks the wrong one gets the real thing.
+  const asksForPlan = nearest(key, PLAN_KEYS) !== undefined && (place.value as Members)![key] === true;
+  return asksForPlan ? candidates.find(({ name }) => PLAN_KEYS.includes(name)) : undefined;
+}
+
+const PLAN_KEYS = ["dryRun", "validateOnly"];
+
+/** Ignores case, separators and the plural in -ies. Any other plural is near enough to count as a typo. */
+function singular(name: string): string {
+  return simplified(name).replace(/ies$/, "y");
+}
+
+/** The keys of a place. With `isDeep`, also those of the messages in it. */
+function candidatesIn({ schema, value, path }: Place, isDeep = false): Candidate[] {
+  if (!("kind" in schema)) return schema.map((name) => ({ name, path: `${path}.${name}` }));
+  const members = value as Members;
+  const inside = ({ fieldKind, message }: DescField, key: string): Candidate[] =>
+    isDeep && fieldKind === "message" && !isTime(message!)
+      ? candidatesIn({ schema: message!, value: members?.[key], path: `${path}.${key}` })
+      : [];
+  if (schema.kind === "oneof") {
+    const selected = members?.["case"];
+    return schema.fields.flatMap((field) => [
+      { name: field.localName, path: `${path} = { case: "${field.localName}", value }`, isUnset: !selected },
+      ...(!selected || selected === field.localName ? inside(field, "value") : []),
+    ]);
+  }
+  return schema.members.flatMap((member) => {
+    const name = member.localName;
+    const child = { value: members?.[name], path: `${path}.${name}` };
+    return [
+      { name, path: child.path, isUnset: isUnset(member, child.value) },
+      ...(member.kind === "oneof"
+        ? candidatesIn({ ...child, schema: member }, isDeep)
+        : inside(member, name)),
+    ];
+  });
+}
+
+function isUnset(member: DescField | DescOneof, value: unknown): boolean {
+  if (member.kind === "oneof") return !(value as Members)?.["case"];
+  if (member.presence === FeatureSet_FieldPresence.EXPLICIT) return value === undefined || value === null;
+  return !value || (value as Members)!["length"] === 0;
+}

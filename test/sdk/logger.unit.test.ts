@@ -1,0 +1,77 @@
+import { pino } from "pino";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { cloudEvent, createWeirClient } from "../../sdk/index.ts";
+import { createOutbox, recordEventStatement } from "../../sdk/outbox.ts";
+import { createTestClient, createTestOutbox, signWebhook } from "../../sdk/testing.ts";
+import { verifyWebhook } from "../../sdk/webhook.ts";
+import { compileProtos } from "../schemas/order.ts";
+
+const EVENT = { id: "1", source: "/shop", type: "t", time: new Date() };
+const LOSSY = { ...EVENT, data: { tags: new Set() } };
+const secret = `whsec_${btoa("s".repeat(32))}`;
+const fetch = async (): Promise<Response> => new Response(null, { status: 403 });
+const client = { baseUrl: "http://127.0.0.1", token: "unused", fetch };
+
+function createPino() {
+  const lines: { level: number; msg: string }[] = [];
+  return { lines, logger: pino({}, { write: (line) => void lines.push(JSON.parse(line)) }) };
+}
+
+test("a pino logger fits, and gets a warning once and as it is", () => {
+  const { lines, logger } = createPino();
+  const configuration = { ...client, logger, "%s": 1 };
+  createWeirClient(configuration);
+  createWeirClient(configuration);
+  expect(lines).toMatchObject([
+    { level: 40, msg: expect.stringContaining('Weir: the client ignores the unknown key options."%s".') },
+  ]);
+});
+
+test.each<[string, (options: object) => unknown]>([
+  [
+    "a client",
+    (options) =>
+      createWeirClient({ ...client, ...options })
+        .publish(LOSSY)
+        .catch(() => {}),
+  ],
+  ["a test client", (options) => createTestClient(options).publish(LOSSY)],
+  ["a publisher", (options) => createTestClient(options).publisher().publish(LOSSY)],
+  [
+    "an outbox",
+    (options) =>
+      createOutbox(options)
+        .record({} as never, LOSSY)
+        .catch(() => {}),
+  ],
+  ["a test outbox", (options) => createTestOutbox(options).record(null, LOSSY)],
+  [
+    "a schema",
+    (options) => createTestClient({ ...options, schemas: { t: z.any() } }).publish({ ...LOSSY, type: "t" }),
+  ],
+  ["cloudEvent", (options) => cloudEvent(LOSSY, options)],
+  ["recordEvent", (options) => recordEventStatement(LOSSY, options)],
+])("%s checks the logger, and sends it what JSON loses", async (_, use) => {
+  expect(() => use({ logger: { warn() {} } })).toThrow("logger must have the methods warn and error");
+  const { lines, logger } = createPino();
+  await use({ logger });
+  expect(lines).toMatchObject([{ msg: expect.stringContaining("data.tags is a Set") }]);
+});
+
+test("recordEvent sends the logger its own warnings", () => {
+  const { lines, logger } = createPino();
+  const event = { ...EVENT, tenant: "a", extensions: { customerId: "7" } };
+  recordEventStatement(event, { logger });
+  expect(lines.map(({ msg }) => /drops|poisoned/.exec(msg)?.[0])).toEqual(["drops", "poisoned"]);
+});
+
+test("verifyWebhook sends the logger what it may misread", async () => {
+  const { lines, logger } = createPino();
+  const Bill = compileProtos({
+    "bill.proto": 'syntax = "proto3"; message Bill { int32 cents = 1; }',
+  }).getMessage("Bill")!;
+  const request = await signWebhook({ ...EVENT, data: { amount: 1 } }, { secret });
+  await verifyWebhook(request, { secret, schemas: { t: Bill }, logger });
+  expect(lines).toMatchObject([{ msg: expect.stringContaining("may be misread. data.cents") }]);
+});

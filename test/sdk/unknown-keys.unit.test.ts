@@ -1,0 +1,338 @@
+import { globSync } from "node:fs";
+import { create, type DescMessage, type DescMethod, type DescService } from "@bufbuild/protobuf";
+import { MethodOptions_IdempotencyLevel } from "@bufbuild/protobuf/wkt";
+import { Code, ConnectError, createRouterTransport } from "@connectrpc/connect";
+import { beforeEach, describe, expect, test } from "vitest";
+import { SubscriptionSchema, SubscriptionService } from "../../sdk/gen/weir/v1/subscription_pb.ts";
+import { cloudEvent, createWeirClient, IngestService } from "../../sdk/node.ts";
+import { createTransport } from "../../sdk/rpc/transport.ts";
+import { createWeirTailClient } from "../../sdk/tail.ts";
+import { createTestClient } from "../../sdk/testing.ts";
+
+const EVENT = { id: "1", source: "/shop", type: "t", time: new Date() };
+
+let warnings: string[];
+let sent: string[];
+let options: Parameters<typeof createWeirClient>[0];
+/** It has no types, as in a JavaScript program. */
+let weir: any;
+
+beforeEach(() => {
+  [warnings, sent] = [[], []];
+  const refuse = ({ localName }: DescMethod): Promise<never> => {
+    sent.push(localName);
+    return Promise.reject(new ConnectError("sent", Code.PermissionDenied));
+  };
+  options = {
+    logger: { warn: (message) => warnings.push(message), error: (message) => warnings.push(message) },
+    transport: {
+      unary: refuse,
+      async stream(method, _signal, _timeoutMs, _header, input) {
+        if (method.methodKind === "server_streaming") await input[Symbol.asyncIterator]().next();
+        return await refuse(method);
+      },
+    },
+  };
+  weir = createWeirClient(options);
+});
+
+const first = (events: AsyncIterable<unknown>): Promise<unknown> => events[Symbol.asyncIterator]().next();
+const subscribe = (subscription: unknown): Promise<unknown> =>
+  weir.subscriptions.createSubscription({ subscription });
+const pull = (value: object): object => ({ case: "pull", value });
+
+describe("a call is sent, with one warning", () => {
+  test.each<[string, () => Promise<unknown>]>([
+    [
+      "events ignores query. Expected an object with any of: filter, orderBy, pageSize, onProgress.",
+      () => first(weir.events('type = "a"')),
+    ],
+    [
+      "events ignores the unknown key query.filters. Did you mean query.filter?",
+      () => first(weir.events({ filters: "a" })),
+    ],
+    [
+      "tail ignores the unknown key options.filters. Did you mean options.filter?",
+      () => first(createWeirTailClient(options).tail({ filters: "a" } as never)),
+    ],
+    [
+      "request.filter. Did you mean request.subscription.filter?",
+      () => weir.subscriptions.createSubscription({ filter: "a", subscription: {} }),
+    ],
+    [
+      "request.subscription.subscriptionId. Did you mean request.subscriptionId?",
+      () => subscribe({ subscriptionId: "a" }),
+    ],
+    [
+      "value.max_per_second. Did you mean request.subscription.destination.value.maxPerSecond?",
+      () => subscribe({ destination: pull({ max_per_second: 5 }) }),
+    ],
+    [
+      "subscription.max_per_second. Did you mean request.subscription.destination.value.maxPerSecond?",
+      () => subscribe({ destination: pull({}), max_per_second: 5 }),
+    ],
+    [
+      "destination.lease. Did you mean request.subscription.destination.value.lease?",
+      () => subscribe({ destination: { ...pull({}), lease: {} } }),
+    ],
+    [
+      "value.ordered. Did you mean request.subscription.ordered?",
+      () => subscribe({ destination: pull({ ordered: true }) }),
+    ],
+    [
+      'subscription.pull. Did you mean request.subscription.destination = { case: "pull", value }?',
+      () => subscribe({ pull: {} }),
+    ],
+    [
+      'destination.pull. Did you mean request.subscription.destination = { case: "pull", value }?',
+      () => subscribe({ destination: { pull: {} } }),
+    ],
+    [
+      "destination. Expected { case, value }, where case is webhook or pull or sqs.",
+      () => subscribe({ destination: { case: "poll", value: {} } }),
+    ],
+    ["destination. Expected { case, value }", () => subscribe({ destination: { value: {} } })],
+    ["destination. Expected { case, value }", () => subscribe({ destination: "pull" })],
+    ["subscription.retries. Did you mean request.subscription.retry?", () => subscribe({ retries: {} })],
+    [
+      "subscription.fitler. Did you mean request.subscription.filter?",
+      () => subscribe({ ...create(SubscriptionSchema), fitler: "a" }),
+    ],
+    [
+      "request.events[0].tpye. Did you mean request.events[0].type?",
+      () => weir.ingest.batchCreateEvents({ events: [{ tpye: "a" }, { tpye: "b" }] }),
+    ],
+    [
+      "request.event.attributes[time].atr. Did you mean request.event.attributes[time].attr?",
+      () => weir.ingest.createEvent({ event: { attributes: { time: { atr: {} } } } }),
+    ],
+    [
+      "exportEvents ignores the unknown key request.filters.",
+      () => first(weir.search.exportEvents({ filters: "a" })),
+    ],
+    [
+      "searchEvents ignores request. Expected an object with any of: filter, ",
+      () => weir.search.searchEvents('type = "a"'),
+    ],
+    [
+      "getEvent ignores the unknown key options.timeout. Did you mean options.timeoutMs?",
+      () => weir.search.getEvent({}, { timeout: 5 }),
+    ],
+    [
+      "getEvent ignores options. Expected an object with any of: signal, ",
+      () => weir.search.getEvent({}, new AbortController().signal),
+    ],
+    [
+      "listTenants ignores the unknown key options.timeout.",
+      () => weir.tenants.listTenants({}, { timeout: 5 }),
+    ],
+    [
+      "listEventTypes ignores the unknown key options.timeout.",
+      () => weir.eventTypes.listEventTypes({}, { timeout: 5 }),
+    ],
+    [
+      "getStatus ignores the unknown key options.timeout.",
+      async () => (await weir.admin()).status.getStatus({}, { timeout: 5 }),
+    ],
+    [
+      "streamEvents ignores the unknown key options.timeout.",
+      () => first(weir.ingest.streamEvents((async function* () {})(), { timeout: 5 })),
+    ],
+    [
+      "publisher ignores the unknown key options.linger. Did you mean options.lingerMs?",
+      () => weir.publisher({ linger: 0 }).publish(EVENT),
+    ],
+    [
+      "publish ignores the unknown key options.timeoutMs.",
+      () => weir.publisher().publish(EVENT, { timeoutMs: 5 }),
+    ],
+    [
+      "publish ignores the unknown key event.subject.",
+      () => weir.publisher().publish({ ...cloudEvent(EVENT), subject: "a" }),
+    ],
+    [
+      "cloudEvent ignores the unknown key event.idempotency_key. Did you mean event.idempotencyKey?",
+      () =>
+        weir.ingest.createEvent({
+          event: cloudEvent({ ...EVENT, idempotency_key: "a" } as never, { logger: options.logger }),
+        }),
+    ],
+    // These calls cannot be undone, but the key is harmless.
+    [
+      "request.comment. Expected an object with any of: subscription, ",
+      () => weir.deliveries.cancelDeliveries({ comment: "a" }),
+    ],
+    [
+      "request.filters. Did you mean request.filter?",
+      () => weir.deliveries.cancelDeliveries({ filter: "a", filters: "a" }),
+    ],
+    [
+      "request.dry_run. Did you mean request.dryRun?",
+      () => weir.deliveries.cancelDeliveries({ dryRun: false, dry_run: false }),
+    ],
+    ["request.dryRun. Expected", () => weir.subscriptions.deleteSubscription({ name: "a", dryRun: false })],
+    [
+      "options.timeout. Did you mean options.timeoutMs?",
+      () => weir.deliveries.cancelDeliveries({}, { timeout: 5 }),
+    ],
+  ])("%s", async (warning, call) => {
+    await expect(call()).rejects.toThrow("sent");
+    await expect(call()).rejects.toThrow("sent");
+    expect(warnings).toEqual([expect.stringContaining(warning)]);
+  });
+
+  test("for the requests of a stream", async () => {
+    const transport = createRouterTransport(({ rpc }) =>
+      rpc(IngestService.method.streamEvents, async function* (requests) {
+        yield { credit: 2 };
+        for await (const { event } of requests) sent.push(event!.id);
+      }),
+    );
+    const requests = (async function* () {
+      for (const id of ["1", "2"]) yield { event: cloudEvent({ ...EVENT, id }), sequense: 1n };
+    })();
+    await Array.fromAsync(createWeirClient({ ...options, transport }).ingest.streamEvents(requests));
+    expect(sent).toEqual(["1", "2"]);
+    expect(warnings).toEqual([
+      "Weir: streamEvents ignores the unknown key request.sequense. Did you mean request.sequence?",
+    ]);
+  });
+
+  test("by the test client too", async () => {
+    const client: any = createTestClient({ logger: options.logger });
+    await client.publisher({ linger: 0 }).publish(EVENT, { timeoutMs: 5 });
+    await client.ingest.createEvent({ event: cloudEvent(EVENT), wait_for: 1 });
+    await expect(client.search.getEvent({ names: "a" })).rejects.toThrow("supports only");
+    expect(warnings.map((text) => /key (\S+)\./.exec(text)![1])).toEqual([
+      "options.linger",
+      "options.timeoutMs",
+      "request.wait_for",
+      "request.names",
+    ]);
+  });
+});
+
+test.each<[string, () => Promise<unknown>]>([
+  [
+    "a key without a value",
+    () => weir.deliveries.cancelDeliveries({ filters: undefined, names: null }, { timeout: undefined }),
+  ],
+  ["a message", () => subscribe({ ...create(SubscriptionSchema), $unknown: [] })],
+  [
+    "a message of another type",
+    () => weir.subscriptions.deleteSubscription(create(SubscriptionSchema, { name: "a" })),
+  ],
+  [
+    "the keys of a map",
+    () => subscribe({ destination: { case: "webhook", value: { headers: { filters: "a" } } } }),
+  ],
+  ["a list with data", () => first(weir.list({ withData: false }))],
+  [
+    "a tail with every option",
+    () => first(createWeirTailClient(options).tail({ withPreview: true, last: 1 })),
+  ],
+  ["a plain event", () => weir.publish(EVENT)],
+])("there is no warning for %s", async (_, call) => {
+  await expect(call()).rejects.toThrow("sent");
+  expect(warnings).toEqual([]);
+});
+
+test("a warning never has the key's value", async () => {
+  await expect(weir.subscriptions.rotateSecret({ secrets: "whsec_1" })).rejects.toThrow("sent");
+  expect(warnings).toEqual([
+    "Weir: rotateSecret ignores the unknown key request.secrets. Did you mean request.secret?",
+  ]);
+});
+
+describe("a call that cannot be undone is not sent", () => {
+  const restart = async (request: object): Promise<unknown> =>
+    (await weir.admin()).consumers.restartConsumer(request);
+
+  test.each<[string, () => Promise<unknown>]>([
+    [
+      "cancelDeliveries was not sent, because it would ignore the unknown key request.filters. Did you mean request.filter?",
+      () => weir.deliveries.cancelDeliveries({ filters: "a" }),
+    ],
+    ["Did you mean request.filter?", () => weir.deliveries.cancelDeliveries({ filter: "", filters: "a" })],
+    [
+      "options.filter. Did you mean request.filter?",
+      () => weir.deliveries.cancelDeliveries({}, { filter: "a" }),
+    ],
+    [
+      "request.dryRun. Did you mean request.validateOnly?",
+      () => weir.subscriptions.deleteSubscription({ name: "a", dryRun: true }),
+    ],
+    [
+      "Did you mean request.names?",
+      async () => (await weir.admin()).deadLetters.replayDeadLetters({ names: [], name: "a" }),
+    ],
+    [
+      "would ignore request. Expected an object",
+      async () => (await weir.admin()).deadLetters.startRedrive("a"),
+    ],
+    ['Did you mean request.target = { case: "earliest", value }?', () => restart({ earliest: true })],
+    ["would ignore request.target. Expected { case, value }", () => restart({ target: { case: "oldest" } })],
+  ])("%s", async (message, call) => {
+    for (const _ of [1, 2])
+      await expect(call()).rejects.toMatchObject({
+        name: "TypeError",
+        message: expect.stringContaining(message),
+      });
+    expect(sent).toEqual([]);
+  });
+});
+
+describe("every method of the API", async () => {
+  const files = globSync(`${import.meta.dirname}/../../sdk/gen/weir/**/*_pb.ts`);
+  const exported = (await Promise.all(files.map((file) => import(file)))).flatMap((module) =>
+    Object.values(module),
+  );
+  const methods = (exported as DescService[])
+    .filter(({ kind }) => kind === "service")
+    .flatMap((service) => service.methods);
+  const call = (method: DescMethod, request: unknown): Promise<unknown> =>
+    createTransport(options).unary(
+      method as typeof SubscriptionService.method.getSubscription,
+      undefined,
+      0,
+      undefined,
+      request as never,
+    );
+
+  // If a new method cancels, erases or sends again, add it to IRREVERSIBLE in sdk/rpc/unknown-keys.ts. Otherwise add it here.
+  const ONLY_WARN = `
+    ackDeliveries batchCreateEvents createApiKey createEvent createSource createSubscription createTenantToken createViewerToken
+    extendLeases nackDeliveries pauseConsumer pauseRedrive pauseSubscription pullDeliveries rejectDeliveries releaseDeliveries
+    reportConsumer resumeConsumer resumeSubscription rotateSecret rotateSourceSecret startConsumer stopConsumer streamEvents
+    tailEvents testSubscription updateEventType updateSource updateSubscription updateTenant validateEvent`
+    .trim()
+    .split(/\s+/);
+
+  test("refuses a misspelt key, unless it only reads or is listed as harmless", async () => {
+    const refusing: DescMethod[] = [];
+    const withFields = methods.filter(({ input }) => input.fields.length > 0);
+    for (const method of withFields) {
+      const error = await call(method, { [`${method.input.fields[0]!.localName}_`]: "a" }).catch(
+        (error: unknown) => error,
+      );
+      if (error instanceof TypeError) refusing.push(method);
+    }
+    const expected = withFields.filter(
+      ({ idempotency, localName }) =>
+        idempotency !== MethodOptions_IdempotencyLevel.NO_SIDE_EFFECTS && !ONLY_WARN.includes(localName),
+    );
+    expect(refusing.map(({ name }) => name)).toEqual(expected.map(({ name }) => name));
+    expect(new Set(refusing.map(({ methodKind }) => methodKind))).toEqual(new Set(["unary"]));
+  });
+
+  test("knows each field of its request by its name in the API's definition", async () => {
+    const schemas = new Set<DescMessage>(methods.map(({ input }) => input));
+    for (const { fields } of schemas)
+      for (const { message } of fields) if (message?.typeName.startsWith("weir.")) schemas.add(message);
+    for (const input of schemas)
+      for (const { name, localName } of input.fields.filter((field) => field.name !== field.localName)) {
+        await call({ ...methods[0]!, localName: `get${input.name}`, input }, { [name]: "a" }).catch(() => {});
+        expect(warnings.pop()).toMatch(new RegExp(`request.${name}. Did you mean .*\\b${localName}\\b`));
+      }
+  });
+});
