@@ -1,19 +1,21 @@
 import { type AddressInfo } from "node:net";
-import { createWeirClient, RejectDelivery, type WeirClient } from "@weir/sdk";
+import { createWeirClient, RejectDelivery } from "@weir/sdk";
+import { createInbox } from "@weir/sdk/outbox";
 import pg from "pg";
 import { z } from "zod";
 
-import { billOrder } from "./billing.ts";
+import { billing } from "./billing.ts";
 import { createTables, reportLostConnection } from "./database.ts";
 import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
 import { withKey } from "./keys.ts";
-import { mailInvoice, type SendMail } from "./mail.ts";
+import { mailWith, type SendMail } from "./mail.ts";
 import { orderPage, orderToken } from "./order-page.ts";
-import { newOrderSchema, ORDER_PLACED, ORDER_SHIPPED, placeOrder, shipOrder } from "./orders.ts";
+import { newOrderSchema, ORDER_PLACED, ORDER_SHIPPED, placeOrder } from "./orders.ts";
 import { partnerWebhook } from "./partner.ts";
 import { publishEventType, settingsPage } from "./portal.ts";
-import { type Schemas, schemas } from "./schemas.ts";
+import { type Handlers, schemas } from "./schemas.ts";
+import { shipping } from "./shipping.ts";
 import { applySubscriptions } from "./subscriptions.ts";
 
 const env = z
@@ -35,15 +37,6 @@ const website = createWeirClient<Events>(
 const portal = createWeirClient<Events>(
   await withKey(setup, "shop-portal", ["tenants.write", "events.read"]),
 );
-
-/** With `strict`, an event with a renamed field fails its attempt, instead of being read with "" or 0. */
-async function consumerOf(subscription: string, keyId: string): Promise<WeirClient<Schemas>> {
-  const access = await withKey(setup, keyId, [`deliveries.pull:${subscription}`]);
-  return createWeirClient({ ...access, schemas, strict: true });
-}
-const warehouse = await consumerOf("shop-shipping", "shop-warehouse");
-const billing = await consumerOf("shop-billing", "shop-billing");
-const mail = await consumerOf("shop-mail", "shop-mail");
 
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL });
 pool.on("error", reportLostConnection);
@@ -112,28 +105,7 @@ for (const order of [
     body: JSON.stringify(order),
   });
 
-// 4. The warehouse: it pulls each order as a job. Returning acknowledges the job, and throwing retries it.
-const options = { concurrency: 5, prefetch: true, signal: stopping.signal };
-const shipping = warehouse.consume(
-  "shop-shipping",
-  async (event) => {
-    if (event.type === ORDER_PLACED && (await shipOrder(pool, event.data.id, event)))
-      console.log(`job      order ${event.data.id} shipped`);
-  },
-  options,
-);
-
-// 5. Billing: each order gets exactly one invoice.
-const invoicing = billing.consume(
-  "shop-billing",
-  async (event) => {
-    if (event.type === ORDER_PLACED && (await billOrder(pool, event)))
-      console.log(`billing  order ${event.data.id} billed`);
-  },
-  options,
-);
-
-// 6. Mail: it sends each invoice. This stand-in for a mail server refuses one address once, so a retry succeeds.
+// 4. The warehouse, billing and mail each pull their events. This stand-in for a mail server refuses one address once, so a retry succeeds.
 let hasRefused = false;
 const send: SendMail = ({ orderId, email }) => {
   const refuses = email === BAD_ADDRESS && !hasRefused;
@@ -143,14 +115,25 @@ const send: SendMail = ({ orderId, email }) => {
   );
   return refuses ? 550 : 250;
 };
-const mailing = mail.consume("shop-mail", (event) => mailInvoice(pool, send, event), {
-  ...options,
-  onError(error) {
-    if (!(error instanceof RejectDelivery)) console.error(error);
-  },
-});
 
-await Promise.all([shipping, invoicing, mailing]);
+/** Runs a service until the shop stops. A handler that returns commits its work, and one that throws is rolled back. */
+async function consume(subscription: string, keyId: string, handlers: Handlers): Promise<void> {
+  const access = await withKey(setup, keyId, [`deliveries.pull:${subscription}`]);
+  // With `strict`, an event with a renamed field fails its attempt, instead of being read with "" or 0.
+  await createWeirClient({ ...access, schemas, strict: true }).consume(subscription, handlers, {
+    inbox: createInbox(pool, { name: subscription }),
+    signal: stopping.signal,
+    onError(error) {
+      if (!(error instanceof RejectDelivery)) console.error(error);
+    },
+  });
+}
+
+await Promise.all([
+  consume("shop-shipping", "shop-warehouse", shipping),
+  consume("shop-billing", "shop-billing", billing),
+  consume("shop-mail", "shop-mail", mailWith(send)),
+]);
 
 // An open order page would keep the server from closing.
 server.closeAllConnections();

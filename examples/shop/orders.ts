@@ -1,11 +1,11 @@
 import { randomUUID } from "node:crypto";
-import type { ReceivedEvent } from "@weir/sdk";
+import { createOutbox } from "@weir/sdk/outbox";
 import type pg from "pg";
 import { z } from "zod";
 
 import { inTransaction } from "./database.ts";
 import type { Events } from "./events.ts";
-import { outbox } from "./outbox.ts";
+import { schemas } from "./schemas.ts";
 
 export const ORDER_PLACED = "com.example.shop.order.placed";
 export const ORDER_SHIPPED = "com.example.shop.order.shipped";
@@ -18,6 +18,9 @@ export const newOrderSchema: z.ZodType<NewOrder> = z.object({
   quantity: z.int().min(1).max(1_000),
   email: z.email().max(254).exactOptional(),
 });
+
+/** Rejects an invalid event before its transaction commits. */
+const outbox = createOutbox({ schemas });
 
 /** Inserts the order and records its event. Both commit, or neither does. Weir need not be running. */
 export function placeOrder(
@@ -37,26 +40,5 @@ export function placeOrder(
       data: order,
     });
     return { order, event };
-  });
-}
-
-/** Returns false if the order was shipped before. Delivery is at least once, so a job must be safe to repeat. */
-export function shipOrder(pool: pg.Pool, id: string, placed: ReceivedEvent): Promise<boolean> {
-  return inTransaction(pool, async (tx) => {
-    const { rowCount } = await tx.query(
-      "update shop.orders set shipped_at = now() where id = $1 and shipped_at is null",
-      [id],
-    );
-    if (rowCount === 0) return false;
-    const customer = String(placed.extensions["tenant"]);
-    await outbox.record(tx, {
-      type: ORDER_SHIPPED,
-      source: "/shop",
-      subject: `orders/${id}`,
-      extensions: { customer, tenant: customer },
-      data: { id },
-      causedBy: placed,
-    });
-    return true;
   });
 }

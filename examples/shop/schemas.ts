@@ -1,3 +1,6 @@
+import type { InboxHandlers } from "@weir/sdk";
+import type pg from "pg";
+
 import {
   InvoiceCreatedSchema,
   MailSentSchema,
@@ -6,7 +9,7 @@ import {
 } from "./gen/shop_pb.ts";
 
 /** A project without the compiler option `isolatedDeclarations` can write `typeof schemas` instead. */
-export type Schemas = {
+type Schemas = {
   "com.example.shop.order.placed": typeof OrderPlacedSchema;
   "com.example.shop.order.shipped": typeof OrderShippedSchema;
   "com.example.shop.invoice.created": typeof InvoiceCreatedSchema;
@@ -20,3 +23,6 @@ export const schemas: Schemas = {
   "com.example.shop.invoice.created": InvoiceCreatedSchema,
   "com.example.shop.mail.sent": MailSentSchema,
 };
+
+/** A service's handlers by event type. Its inbox runs each in a transaction, and skips an event that comes again. */
+export type Handlers = InboxHandlers<pg.PoolClient, Schemas>;

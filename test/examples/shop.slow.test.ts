@@ -11,7 +11,7 @@ import { read, ROOT } from "../docs/markdown.ts";
 
 test("the shop's own tests pass without a Weir", async () => {
   const { stdout } = await promisify(execFile)("npm", ["run", "shop:test"], { cwd: ROOT });
-  expect(stdout).toContain("pass 2");
+  expect(stdout).toContain("pass 3");
 });
 
 test("the shop's messages are generated from shop.proto", async () => {

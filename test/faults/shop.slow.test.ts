@@ -3,7 +3,7 @@ import { expect, onTestFailed, test } from "vitest";
 import { findPgDump } from "../deploy/programs.ts";
 import { tortureShop } from "./shop.ts";
 
-test("each order has one invoice and a whole chain after kills of the shop's services and of two `weir serve`, and a restore", async () => {
+test("each order has one invoice and a whole chain after handlers that hang, kills of the shop's services and of two `weir serve`, and a restore", async () => {
   const parts = ["server", "second server"] as const;
   const result = await tortureShop({
     eventLog: "postgres",
@@ -19,6 +19,7 @@ test("each order has one invoice and a whole chain after kills of the shop's ser
     isWell: true,
     killed: { billing: 1, mail: 1, orders: 1, server: 1, "second server": 1 },
   });
+  expect(result.hangs).toBeGreaterThan(0);
   expect(result.handovers).toBeGreaterThan(0);
   expect((result.lostInRestore ?? 0) > 0).toBe(findPgDump() !== undefined);
 }, 300_000);

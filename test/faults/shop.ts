@@ -32,8 +32,8 @@ export interface ShopResult {
   readonly lostInRestore: number | undefined;
   /** How many deliveries storing handed to a waiting service during the kills. It needs `serve`. */
   readonly handovers: number;
-  /** How often billing got an order that it had billed. */
-  readonly repeats: number;
+  /** How many of billing's handlers hung in their transactions, and were abandoned. */
+  readonly hangs: number;
   /** How many orders have each shape of chain. */
   readonly chains: Readonly<Record<string, number>>;
 }
@@ -43,7 +43,10 @@ const WHOLE = "0 order.placed; 1 invoice.created; 2 mail.sent";
 const STOPPED = "0 order.placed; 1 invoice.created; Stopped at invoice.created, to mail: failed, SMTP 550";
 const READERS = 4;
 
-/** Runs orders through the example shop's services while they and Weir are killed and Weir is restored, and then checks every order. */
+/**
+ * Runs orders through the example shop's services, and then checks every order. Meanwhile, some handlers hang, the services and
+ * Weir are killed, and Weir is restored.
+ */
 export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   const { events: orders, eventLog, serve = false } = options;
   const hasRestore = eventLog === "postgres" && findPgDump() !== undefined;
@@ -51,7 +54,7 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   await using platform = await startPlatform({ eventLog, serve, outbox: true });
   await using pool = openPool(platform.applicationUrl, 2);
   await createTables(pool);
-  await pool.query("create table run as select 0 as admitted, 0 as repeats");
+  await pool.query(`create table run as select ${orders} as total, 0 as admitted, 0 as hangs`);
   const weir = createWeirClient({ baseUrl: platform.baseUrl, token: platform.token });
   await subscribe(weir);
   await using services = await startServices(platform);
@@ -93,9 +96,9 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   await untilRelayed(platform);
 
   const { rows } =
-    await query(`select (select repeats from run), (select count(*)::int from shop.orders) as orders,
+    await query(`select (select hangs from run), (select count(*)::int from shop.orders) as orders,
     count(*)::int as invoices, count(distinct order_id)::int as "billedOrders" from shop.invoices`);
-  const { repeats, ...rowCounts } = rows[0];
+  const { hangs, ...rowCounts } = rows[0];
   const counts = {
     ...rowCounts,
     invoiceEvents: (await namesOf(platform, "invoice.created")).length,
@@ -106,7 +109,7 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
     Object.values(counts).every((count) => count === orders) &&
     chains[WHOLE] === orders - 1 &&
     chains[STOPPED] === 1;
-  return { isWell, killed, counts, lostInRestore, handovers, repeats, chains };
+  return { isWell, killed, counts, lostInRestore, handovers, hangs, chains };
 }
 
 function isService(part: string): part is Service {
