@@ -7,6 +7,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     "test/sdk/package.slow.test.ts",
     "weir start",
     "remindLater",
+    "runHandler",
     "signWebhook",
     "AbortSignal.any",
   ),

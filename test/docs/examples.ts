@@ -243,12 +243,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/guides/inbox.md": [
     {
-      has: "markHandled",
+      has: "createInbox",
       before: `psql "$DATABASE_URL" -c "create table invoices (order_id text)"
-        weir subscriptions create invoicing --pull --filter 'subject = order-71'
-        weir publish --source /till --type com.acme.sale.made --subject order-71 --wait`,
+        weir subscriptions create invoicing --pull --filter 'source = "/till" AND subject = order-71'
+        weir publish --source /till --type com.acme.order.placed --subject order-71 --wait
+        ${stored("type = com.acme.invoice.created AND subject = order-71")} &`,
       isEndless: true,
-      prints: /^billed order-71/m,
+      prints: /"causationid"/,
     },
     { has: "grant usage", replace: { billing_app: "current_user" }, prints: /GRANT\nGRANT/ },
     { has: "select weir.mark_handled", prints: /^ t$/m },

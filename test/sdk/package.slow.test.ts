@@ -209,7 +209,7 @@ test("the testing guide's tests pass, and its script leaves nothing behind and k
     .run("bash", ["with-weir.sh", "sh", "-c", command], { WEIR_DATABASE_URL: "must not be used" })
     .catch((error: unknown) => error);
   const { code, stdout, stderr } = ended as { code: number; stdout: string; stderr: string };
-  expect(stdout + stderr).toContain("pass 4");
+  expect(stdout + stderr).toContain("pass 5");
   expect(code).toBe(7);
   expect(existsSync(stdout.split("\n")[0]!)).toBe(false);
 }, 120_000);
