@@ -1,6 +1,7 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
 import { type DeliveryService, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
+import { noteInboxUse } from "../inbox/shared-names.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { isRetryable } from "../rpc/retry.ts";
 import { type WeirClientOptions } from "../rpc/transport.ts";
@@ -147,6 +148,7 @@ export async function consume(
     scheduler.add(tasks, isMoreDue);
   }
 
+  const endInboxUse = inbox && noteInboxUse(inbox.name, subscription, client);
   signal?.addEventListener("abort", stop);
   try {
     await loop.run();
@@ -157,6 +159,7 @@ export async function consume(
     stop();
     while (!isDone()) await nextChange();
     ended.abort();
+    endInboxUse?.();
     timers.clearAll();
     eventLoop.close();
     leases.close();

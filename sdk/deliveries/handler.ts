@@ -102,7 +102,8 @@ export interface Handler {
 
 /** Adapts the handler of `consumeBatch`. Throws a TypeError for anything but a function. */
 export function toBatchHandler(handler: unknown): Handler {
-  if (typeof handler !== "function") throw new TypeError("handler must be a function");
+  if (typeof handler !== "function")
+    throw new TypeError("handler must be a function. Only consume takes one for each event type.");
   return { takesBatches: true, check() {}, call: (...args) => (handler as Handler["call"])(...args) };
 }
 

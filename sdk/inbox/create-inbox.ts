@@ -9,7 +9,7 @@ import { createTransactionRunner } from "./transaction.ts";
 
 /** Options of {@link createInbox}. */
 export interface InboxOptions extends Pick<OutboxOptions, "limits"> {
-  /** Names the consumer, such as "billing". Each name handles an event once, so all instances of a service use the same. */
+  /** Names the consumer, such as "billing". Each name handles an event once, so give each subscription its own, in all instances. */
   readonly name: string;
 }
 
@@ -72,7 +72,7 @@ export function createInbox<Tx>(
 export function createInbox(database: unknown, options: InboxOptions): Inbox {
   if (typeof options?.name !== "string" || options.name === "")
     throw new TypeError(
-      'createInbox needs the name of the consumer as an option, as in { name: "billing" }.',
+      'createInbox takes the database, and then the name of the consumer: createInbox(pool, { name: "billing" }).',
     );
   checkKeys(options, ["name", "limits"]);
   const { name, limits } = options;

@@ -89,7 +89,8 @@ export function createTransactionRunner(
         "The handler used tx or record after its call had ended. Await every query and every record before you return.",
       );
       // Some of its work is missing, and it may not be too late to roll the rest back.
-      if (progress.isComplete) log(call.options, "error", describeErrorForLog(error));
+      if (progress.isComplete)
+        log(call.options, "error", `${describeLoss(call.events)} ${describeErrorForLog(error)}`);
       else progress.fail(error);
       throw error;
     }
@@ -97,10 +98,9 @@ export function createTransactionRunner(
       const { schemas, strict, registry, logger } = call.options;
       const recording = (async () => {
         check();
-        return await createOutbox({ schemas, strict, registry, logger, limits }).record(
-          connection.own,
-          event,
-        );
+        return await createOutbox({ schemas, strict, registry, logger, limits })
+          .record(connection.own, event)
+          .catch(explainFailedRecord);
       })();
       // Its error fails the call or is logged, so it need not end the process if the handler has not awaited it.
       recording.catch(() => {});
@@ -208,6 +208,23 @@ const OWN_COMMIT =
   "a handler committed the inbox's transaction itself, so what it did afterwards is not part of it. Remove its BEGIN and COMMIT.";
 const FAILED_AFTER_COMMIT =
   "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT.";
+
+function describeLoss(events: InboxCall["events"]): string {
+  const { source, id } = events[0]!;
+  const others =
+    events.length > 1 ? `, or for one of the ${events.length - 1} other events of its batch,` : "";
+  return (
+    `some work for the event ${JSON.stringify(id)} from ${JSON.stringify(source)}${others} came after the commit, and was not done. ` +
+    "To handle the event again, delete its row from weir.handled, and then recover it."
+  );
+}
+
+function explainFailedRecord(cause: unknown): never {
+  if (!hasSqlState(cause, "42501")) throw cause;
+  throw new Error("record needs a grant: give its role execute on the function weir.record_event_bytes.", {
+    cause,
+  });
+}
 
 function explainFailedBegin(cause: unknown): InboxError {
   if (hasSqlState(cause, "55P03"))
