@@ -30,6 +30,8 @@ const RELAYED = ["SIGINT", "SIGTERM", "SIGHUP"];
 const SAME_SIGNAL_MS = 500;
 /** How often the lock's owner touches it. */
 const TOUCH_MS = 1_000;
+/** How often a long installation says that it is still going. */
+const NOTICE_MS = 60_000;
 /** Generous, because a suspended npm may resume. */
 const ABANDONED_LOCK_MS = 60_000;
 
@@ -123,12 +125,17 @@ async function install() {
     );
   process.stderr.write("installing the locked dependencies (npm ci)\n");
   const started = Date.now();
+  // npm itself prints nothing until it has finished.
+  const notice = setInterval(() => {
+    process.stderr.write(`still waiting for npm (${Math.round((Date.now() - started) / 1000)} s)\n`);
+  }, NOTICE_MS);
   const hash = lockHash();
   // On some systems npm runs only on the system's Node.js.
   const code = await npm(process.env.npm_node_execpath ?? "node", "ci");
   if (code !== 0) fail(`The dependencies could not be installed: npm ci exited with code ${code}.`);
   // npm skips packages that need a newer Node.js than it runs on. The pinned one is installed now, so try again.
   if (missingPackages().length > 0) await npm("node", "install", "--no-save");
+  clearInterval(notice);
   const missing = missingPackages();
   const { optionalDependencies = {} } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const needed = missing.filter((path) => path.replace("node_modules/", "") in optionalDependencies);
