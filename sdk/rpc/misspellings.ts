@@ -1,10 +1,18 @@
-import type { DescField, DescOneof } from "@bufbuild/protobuf";
+import type { DescField, DescMessage, DescOneof } from "@bufbuild/protobuf";
 import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
 import { nearest, simplified } from "../../lib/core/filter/suggest.ts";
 import { isTime } from "./times.ts";
-import type { Place } from "./unknown-keys.ts";
 
 type Members = Record<string, unknown> | undefined;
+
+/** An object in an argument: a message, the `{ case, value }` of a oneof, or options with a list of keys. */
+export interface Place<Schema = DescMessage | DescOneof | readonly string[]> {
+  readonly schema: Schema;
+  readonly value: unknown;
+  readonly path: string;
+  /** The message that contains it. For a call's options, it is the request. */
+  readonly parent?: Place<DescMessage> | undefined;
+}
 
 /** A key that the caller may have meant. */
 export interface Candidate {

@@ -1,6 +1,7 @@
 import type { DescField, DescMessage, DescMethod, DescOneof } from "@bufbuild/protobuf";
 import type { LoggerOptions } from "../logger.ts";
-import { findUnknownKeys, type Ignored, type Place, reportIgnored } from "./unknown-keys.ts";
+import { findUnknownKeys, type Ignored, reportIgnored } from "./unknown-keys.ts";
+import type { Place } from "./misspellings.ts";
 import { isTime, normalizeTime } from "./times.ts";
 
 type Members = Record<string, unknown>;

@@ -1,18 +1,8 @@
-import type { DescMessage, DescOneof } from "@bufbuild/protobuf";
 import { type LoggerOptions, warnOnce } from "../logger.ts";
 import { childPath, classOf } from "../schemas/path.ts";
-import { findMeant } from "./misspellings.ts";
+import { findMeant, type Place } from "./misspellings.ts";
 
 // Plain JavaScript has no compiler to find a misspelt key. Most get only a warning, because programs pass harmless ones too.
-
-/** An object in an argument: a message, the `{ case, value }` of a oneof, or options with a list of keys. */
-export interface Place<Schema = DescMessage | DescOneof | readonly string[]> {
-  readonly schema: Schema;
-  readonly value: unknown;
-  readonly path: string;
-  /** The message that contains it. For a call's options, it is the request. */
-  readonly parent?: Place<DescMessage> | undefined;
-}
 
 /** A key that has no effect. Without `key`, the whole value has none, because it has the wrong form. */
 export interface Ignored {

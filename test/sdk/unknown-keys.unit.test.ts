@@ -3,7 +3,7 @@ import { create, type DescMessage, type DescMethod, type DescService } from "@bu
 import { MethodOptions_IdempotencyLevel } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError, createRouterTransport } from "@connectrpc/connect";
 import { beforeEach, describe, expect, test } from "vitest";
-import { SubscriptionSchema, SubscriptionService } from "../../sdk/gen/weir/v1/subscription_pb.ts";
+import { SubscriptionSchema, type SubscriptionService } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import { cloudEvent, createWeirClient, IngestService } from "../../sdk/node.ts";
 import { createTransport } from "../../sdk/rpc/transport.ts";
 import { createWeirTailClient } from "../../sdk/tail.ts";
@@ -11,11 +11,13 @@ import { createTestClient } from "../../sdk/testing.ts";
 
 const EVENT = { id: "1", source: "/shop", type: "t", time: new Date() };
 
+// oxlint-disable-next-line typescript/no-explicit-any -- The tests call the clients as a JavaScript program does.
+type Untyped = any;
+
 let warnings: string[];
 let sent: string[];
 let options: Parameters<typeof createWeirClient>[0];
-/** It has no types, as in a JavaScript program. */
-let weir: any;
+let weir: Untyped;
 
 beforeEach(() => {
   [warnings, sent] = [[], []];
@@ -199,7 +201,7 @@ describe("a call is sent, with one warning", () => {
   });
 
   test("by the test client too", async () => {
-    const client: any = createTestClient({ logger: options.logger });
+    const client: Untyped = createTestClient({ logger: options.logger });
     await client.publisher({ linger: 0 }).publish(EVENT, { timeoutMs: 5 });
     await client.ingest.createEvent({ event: cloudEvent(EVENT), wait_for: 1 });
     await expect(client.search.getEvent({ names: "a" })).rejects.toThrow("supports only");
