@@ -88,19 +88,6 @@ test("fills a batch from several pulls, and gives a partial one back when it sto
   await expectStates(subscription, { "DELIVERED 1": 600, "PENDING 0": 10 });
 });
 
-test("waits for longer than the lease, without giving anything back", async () => {
-  const subscription = await fixture.pull({ lease: millis(2_000) });
-  using fetched = vi.spyOn(globalThis, "fetch");
-  const count = (method: string) =>
-    fetched.mock.calls.filter(([url]) => (url as string).endsWith(method)).length;
-  await subscription.publish("a");
-  const { calls } = start(subscription, { maxSize: 2, maxWaitMs: HOUR_MS });
-  await expect.poll(() => count("ExtendLeases")).toBeGreaterThan(3);
-  await subscription.publish("b");
-  await expectStates(subscription, { "DELIVERED 1": 2 });
-  expect([calls, count("ReleaseDeliveries")]).toEqual([[["a", "b"]], 0]);
-});
-
 test.each([
   ["fetches the next batch while one is handled", false, { leased: 20, "PENDING 0": 10 }],
   ["holds only one batch of a subscription that coalesces", true, { leased: 10, "PENDING 0": 20 }],
@@ -132,21 +119,6 @@ test("an error or outcome applies only to the events that cause it", async () =>
   expect(calls.length).toBeLessThan(70);
   expect(onError).toHaveBeenCalledTimes(5);
   expect(warn).toHaveBeenCalledOnce();
-});
-
-test("an outage takes about one call for each attempt, and full batches return after it", async () => {
-  const subscription = await fixture.pull({}, { retry });
-  await subscription.publish(...idsUpTo(48));
-  let isDown = true;
-  const { calls } = start(subscription, { maxSize: 16 }, () => {
-    if (isDown) throw new Error("down");
-  });
-  await expectStates(subscription, { "RETRYING 1": 48 });
-  expect(calls.splice(0).length).toBeLessThan(55);
-  isDown = false;
-  await weir.deliveries.retryWaitingDeliveries({ subscription: subscription.name });
-  await expectStates(subscription, { "DELIVERED 2": 48 });
-  expect(calls.map(({ length }) => length)).toContain(16);
 });
 
 test.each([1, 3])(
@@ -256,16 +228,6 @@ test("an isolated delivery comes alone", async () => {
   const { calls } = start(subscription, { maxWaitMs: HOUR_MS });
   await subscription.until("crashes", "DELIVERED");
   expect(calls).toContainEqual(["crashes"]);
-});
-
-test("a batch that hangs is abandoned, and the next one takes its place", async () => {
-  const subscription = await fixture.pull();
-  await subscription.publish(...idsUpTo(160));
-  const { onError } = start(subscription, { maxSize: 150, maxLeaseMs: 200 }, ([first]) =>
-    first!.id === "e0" ? new Promise(() => {}) : undefined,
-  );
-  await expectStates(subscription, { "DELIVERED 1": 10, leased: 150 });
-  expect(onError).toHaveBeenCalledTimes(150);
 });
 
 test("with an inbox, a stop ends the wait for a connection, and a handler's own commit rejects its whole run", async () => {

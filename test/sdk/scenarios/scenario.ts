@@ -1,0 +1,173 @@
+// The columns of the table of scenarios. A scenario is only data, so that it means the same for every SDK.
+
+/** A handler that both drivers have. `handlers.ts` says what each does. */
+export type HandlerName =
+  | "one"
+  | "oneReturningError"
+  | "oneObeyingSignal"
+  | "byType"
+  | "byTypeOrAny"
+  | "loop"
+  | "loopObeyingSignal"
+  | "bulk"
+  | "bulkReturningError"
+  | "bulkBehindRateLimit"
+  | "map"
+  | "nestedMap"
+  | "all"
+  | "allSettled"
+  | "listOfErrors"
+  | "batchItemFailures"
+  | "rowsWithStatus"
+  | "failByName"
+  | "failByNameAndThrow"
+  | "markAndReturnError"
+  | "markAndRollBack";
+
+/** What goes wrong in the work on an event. In a transaction, it happens after the work has written its rows. */
+export type Fault =
+  | "throw"
+  | "reject"
+  | "retryAtOnce"
+  | "postponeForAnHour"
+  | "postponeForASecond"
+  | "postponeWholeBatch"
+  | "beSlow"
+  /** Lasts until the step "endHangs". */
+  | "hang"
+  | "hangInSql"
+  | "runBadSql"
+  | "catchSqlError"
+  | "commit"
+  | "commitAndThrow"
+  | "rollBack"
+  | "queryPool"
+  /** Leaves a task behind, which uses `tx` and `record` after the step "endHangs". */
+  | "writeLater"
+  | "hangAndWriteLater";
+
+/** An event. With an ordered subscription or turns, its subject is its key or group. */
+export interface TestEvent {
+  readonly id: string;
+  readonly subject?: string;
+  readonly type?: string;
+}
+
+/** What a driver needs to run a consumer. */
+export interface Consumer {
+  readonly handler: HandlerName;
+  readonly options?: {
+    readonly concurrency?: number;
+    readonly maxLeaseMs?: number;
+    readonly maxSize?: number;
+    /** Default 0. */
+    readonly maxWaitMs?: number;
+  };
+  /** Whether it has the option `inbox`. */
+  readonly inbox?: boolean;
+  /** Default 10. */
+  readonly poolSize?: number;
+  /** The faults that happen in all work on an event, by its id. */
+  readonly always?: Readonly<Record<string, Fault>>;
+  /** The faults that happen only the first time. */
+  readonly once?: Readonly<Record<string, Fault>>;
+}
+
+/** What a scenario waits for, or expects at its end. */
+export interface Outcome {
+  /** All deliveries by state and attempts, such as `{ "DELIVERED 1": 5, leased: 2 }`. Without a number, any attempts match. */
+  readonly states?: Readonly<Record<string, number>>;
+  /** The size of each call of the handler. */
+  readonly calls?: readonly number[];
+  readonly maxCalls?: number;
+  /** The most calls without an event that always fails. */
+  readonly maxGoodCalls?: number;
+  /** The size of the largest call since the step "repair". */
+  readonly largestCall?: number;
+  /** How many calls had an event, by its id. */
+  readonly callsWith?: Readonly<Record<string, number>>;
+  /** How often `onError` was called. */
+  readonly errors?: number;
+  /** Matches one of the errors that `onError` got. */
+  readonly error?: RegExp;
+  /** Matches the error that Weir has recorded for an event's latest attempt, by its id. */
+  readonly attemptErrors?: Readonly<Record<string, RegExp>>;
+  /** Matches what the driver's process has logged. */
+  readonly log?: RegExp;
+  /** How many hangs have begun. */
+  readonly hangs?: number;
+  /** How many uses of `tx` or `record` by the fault "writeLater" have thrown. */
+  readonly refusedWrites?: number;
+  /** The fewest requests, by the name of the method. */
+  readonly minRequests?: Readonly<Record<string, number>>;
+  readonly maxRequests?: Readonly<Record<string, number>>;
+  /** How many deliveries Weir counts as late. */
+  readonly late?: number;
+  /** How many consumers Weir lists. One that is listed and never comes back is reported as crashed. */
+  readonly consumers?: number;
+}
+
+/** Something that the test does. */
+export type Step =
+  | { readonly until: Outcome }
+  | { readonly publish: readonly TestEvent[] }
+  /** Starts another consumer, after the step "stop". */
+  | { readonly start: Consumer }
+  /** Another transaction marks an event as handled, and stays open. */
+  | { readonly lockMark: string }
+  | "unlockMark"
+  | "endHangs"
+  /** No more faults happen. */
+  | "repair"
+  | "pause"
+  | "resume"
+  | "retryNow"
+  /** Queues every delivery again. */
+  | "sendAgain"
+  /** Makes it seem that the deliveries were queued an hour ago. */
+  | "backdate"
+  | "killConnections"
+  | "stop"
+  /** Weir cannot be reached until 300 ms after the consumer has first tried to report its stop. */
+  | "stopDuringOutage";
+
+/** A row of the table. The runner publishes its events, starts its consumer, takes its steps and waits for its outcome. */
+export interface Scenario extends Consumer {
+  readonly title: string;
+  readonly subscription?: {
+    readonly ordered?: boolean;
+    readonly hasTurns?: boolean;
+    readonly coalesce?: boolean;
+    /** Default: an hour. */
+    readonly leaseMs?: number;
+    /** Whether it makes five retries at once. Default: one after an hour. */
+    readonly retriesAtOnce?: boolean;
+  };
+  readonly events: readonly TestEvent[];
+  readonly steps?: readonly Step[];
+  readonly outcome: Outcome;
+  /** The rules of the ledger that its handler breaks in a way that no SDK can prevent. */
+  readonly exceptions?: {
+    /** Work on an event goes on after the call has ended. */
+    readonly overlaps?: boolean;
+    /** Events whose attempt fails although no handler is called. */
+    readonly withoutHandler?: readonly string[];
+    /** Events whose work is committed, although they are not delivered. */
+    readonly committed?: readonly string[];
+  };
+}
+
+export const HOUR_MS = 3_600_000;
+/** For scenarios that wait for a lease to expire. A busy machine still extends it in time. */
+export const SHORT_LEASE_MS = 3_000;
+
+/** Events with the ids e0, e1 and so on. */
+export const events = (length: number): TestEvent[] => Array.from({ length }, (_, at) => ({ id: `e${at}` }));
+
+/** Events of several subjects in rotation, such as a0, b0, a1, b1. */
+export const eventsOf = (subjects: readonly string[], each: number): TestEvent[] =>
+  events(each).flatMap((_, at) => subjects.map((subject) => ({ id: `${subject}${at}`, subject })));
+
+/** Gives all these events the same fault. */
+export const allWith = (fault: Fault, list: readonly TestEvent[]): Record<string, Fault> =>
+  Object.fromEntries(list.map(({ id }) => [id, fault]));

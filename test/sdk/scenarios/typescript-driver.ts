@@ -1,0 +1,72 @@
+import { createInterface } from "node:readline";
+import pg from "pg";
+
+import { createWeirClient, type PlainEvent } from "../../../sdk/index.ts";
+import { createInbox } from "../../../sdk/outbox.ts";
+import { type Line, type Request, type Start } from "./driver.ts";
+import { createHandlers, type Handler, type Item, type One } from "./handlers.ts";
+import { type Database, Work } from "./work.ts";
+
+// The driver of the TypeScript SDK. driver.ts describes its input and output.
+
+/** What the SDK passes to a handler. Some of it is there only in a batch, or only with the inbox. */
+type Delivery = Item["delivery"] & Partial<Database> & { readonly attempt: number };
+
+const consumers = new Map<string, { readonly work: Work; stop(): Promise<void> }>();
+const print = (line: Line): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
+
+function start(subscription: string, consumer: Start): void {
+  const { baseUrl, token, databaseUrl, inbox = false, poolSize = 10 } = consumer;
+  const weir = createWeirClient({ baseUrl, token });
+  // It has no listener for errors, which the inbox must not need.
+  const pool = new pg.Pool({ connectionString: databaseUrl, max: poolSize });
+  const work = new Work(consumer, pool, (entry) => print({ ...entry, subscription }));
+  const stopping = new AbortController();
+  const options = {
+    ...consumer.options,
+    ...(inbox && { inbox: createInbox(pool, { name: subscription }) }),
+    signal: stopping.signal,
+    onError(error: unknown, { signal }: { signal: AbortSignal }) {
+      // Reading the signal here must not count as the handler's reading it.
+      work.write({ kind: "error", text: `${String(error)} (aborted: ${signal.aborted})` });
+    },
+  };
+
+  function noteCall(events: PlainEvent[], deliveries: Delivery[], tx: Database["tx"] | undefined): Item[] {
+    work.write({ kind: "call", events: events.map(({ id }, at) => [id, deliveries[at]!.attempt]) });
+    return events.map((event, at) => {
+      const delivery = deliveries[at]!;
+      return { event, delivery, database: tx && { tx, record: delivery.record! } };
+    });
+  }
+  const adapt = (handle: One) => (event: PlainEvent, delivery: Delivery) =>
+    handle(noteCall([event], [delivery], delivery.tx)[0]!);
+
+  function consume(handler: Handler): Promise<void> {
+    if ("batch" in handler) {
+      const handle = (events: PlainEvent[], deliveries: Delivery[], call?: Pick<Database, "tx">): unknown =>
+        handler.batch(noteCall(events, deliveries, call?.tx));
+      return weir.consumeBatch(subscription, handle, { maxWaitMs: 0, ...options });
+    }
+    if ("one" in handler) return weir.consume(subscription, adapt(handler.one), options);
+    const byType = Object.entries(handler.byType).map(([type, each]) => [type, adapt(each)] as const);
+    return weir.consume(subscription, Object.fromEntries(byType), options);
+  }
+
+  const ended = consume(createHandlers(work, subscription)[consumer.handler]);
+  consumers.set(subscription, { work, stop: () => (stopping.abort(), ended) });
+}
+
+async function obey(request: Request): Promise<void> {
+  const { command, subscription } = request;
+  const consumer = consumers.get(subscription)!;
+  if (command === "start") start(subscription, request);
+  else if (command === "stop") await consumer.stop();
+  else if (command === "close") await consumer.work.pool.end();
+  else if (command !== "flush") consumer.work[command]();
+  print({ kind: "reply", subscription });
+}
+
+createInterface(process.stdin)
+  .on("line", (line) => void obey(JSON.parse(line) as Request))
+  .on("close", () => process.exit());

@@ -1,0 +1,130 @@
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import type pg from "pg";
+
+import { type PlainEvent, PostponeDelivery, RejectDelivery, RetryDelivery } from "../../../sdk/index.ts";
+import { type Entry } from "./ledger.ts";
+import { type Consumer, type Fault, HOUR_MS } from "./scenario.ts";
+
+/** A transaction, and the way to record an event's effect in it. */
+export interface Database {
+  readonly tx: { query(text: string, values?: unknown[]): Promise<unknown> };
+  readonly record: (event: { source: string; type: string }) => Promise<unknown>;
+}
+
+/** An event, and the database if its work is to be done there. */
+export interface Job {
+  readonly event: PlainEvent;
+  readonly database?: Database | undefined;
+}
+
+/** The application behind a scenario's handler. It does the work, suffers the faults, and writes the ledger. */
+export class Work {
+  readonly pool: pg.Pool;
+  readonly write: (entry: Entry) => void;
+  readonly #always: Map<string, Fault>;
+  readonly #once: Map<string, Fault>;
+  readonly #hangs = Promise.withResolvers<void>();
+
+  constructor({ always = {}, once = {} }: Consumer, pool: pg.Pool, write: (entry: Entry) => void) {
+    this.pool = pool;
+    this.write = write;
+    this.#always = new Map(Object.entries(always));
+    this.#once = new Map(Object.entries(once));
+  }
+
+  endHangs(): void {
+    this.#hangs.resolve();
+  }
+
+  repair(): void {
+    this.#always.clear();
+    this.write({ kind: "repair" });
+  }
+
+  /** Does all these jobs, or none. */
+  async do(...jobs: readonly Job[]): Promise<void> {
+    const ids = jobs.map(({ event }) => event.id);
+    this.write({ kind: "began", ids });
+    try {
+      await setImmediate();
+      for (const job of jobs) {
+        if (job.database !== undefined) for (const write of writesOf(job)) await write();
+        await this.sufferFault(job);
+      }
+    } catch (error) {
+      this.write({ kind: "failed", ids });
+      throw error;
+    }
+    this.write({ kind: "done", ids });
+  }
+
+  /** Lets the event's fault happen, if it has one. */
+  async sufferFault(job: Job): Promise<void> {
+    const { id } = job.event;
+    const fault = this.#once.get(id) ?? this.#always.get(id);
+    this.#once.delete(id);
+    if (fault !== undefined) await this.#suffer(fault, job);
+  }
+
+  async #suffer(fault: Fault, job: Job): Promise<unknown> {
+    const { id } = job.event;
+    const query = (text: string): Promise<unknown> => job.database!.tx.query(text);
+    switch (fault) {
+      case "throw":
+        throw new Error(`${id} is bad`);
+      case "reject":
+        throw new RejectDelivery(`${id} is rejected`);
+      case "retryAtOnce":
+        throw new RetryDelivery(`${id} is early`, { delayMs: 0 });
+      case "postponeForAnHour":
+        throw new PostponeDelivery({ delayMs: HOUR_MS });
+      case "postponeForASecond":
+        throw new PostponeDelivery({ delayMs: 1_000 });
+      case "postponeWholeBatch":
+        throw new PostponeDelivery({ delayMs: HOUR_MS, wholeBatch: true });
+      case "beSlow":
+        return sleep(300);
+      case "hang":
+        this.write({ kind: "hang" });
+        return this.#hangs.promise;
+      case "hangInSql":
+        this.write({ kind: "hang" });
+        return query("select pg_sleep(3600)");
+      case "runBadSql":
+        return query("select 1 / 0");
+      case "catchSqlError":
+        return query("select 1 / 0").catch(() => {});
+      case "commit":
+        return query("commit");
+      case "commitAndThrow":
+        await query("commit");
+        return this.#suffer("throw", job);
+      case "rollBack":
+        return query("rollback");
+      case "queryPool":
+        return this.pool.query("select 1");
+      case "writeLater":
+        return void this.#writeLater(job);
+      case "hangAndWriteLater":
+        void this.#writeLater(job);
+        return this.#suffer("hang", job);
+    }
+  }
+
+  async #writeLater(job: Job): Promise<void> {
+    await this.#hangs.promise;
+    for (const write of writesOf(job))
+      try {
+        await write();
+      } catch {
+        this.write({ kind: "refusedWrite" });
+      }
+  }
+}
+
+function writesOf({ event: { source, id }, database }: Job): (() => Promise<unknown>)[] {
+  return [
+    () => database!.tx.query("insert into work (source, id) values ($1, $2)", [source, id]),
+    () => database!.record({ source, type: "worked" }),
+  ];
+}
