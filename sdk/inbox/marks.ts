@@ -13,7 +13,7 @@ export interface EventIdentity {
  * and so is `events`, which has a JSON array of identities.
  *
  * PostgreSQL calls a volatile function of the select list in the order of `order by`. So all batches take their locks in the
- * same order, and cannot deadlock. sdk/python/src/weir/_inbox.py must sort in the same way.
+ * same order, and cannot deadlock. sdk/python/src/weir/_inbox/statements.py must sort in the same way.
  */
 export function markAllSql(consumer: string, events: string): string {
   return `(

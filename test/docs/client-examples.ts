@@ -48,7 +48,6 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "test/sdk/python.release.test.ts",
       "# publish_async",
       "# test_shop",
-      "# outbox_handler",
       "# outbox_batch",
       "# outbox_psycopg",
       "# outbox_sqlalchemy",

@@ -90,9 +90,9 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
       expect(await bash(`pytest -q -m release "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
     });
 
-    test("the README's unit test passes", async () => {
+    test("the README's unit tests pass", async () => {
       const secret = `whsec_${randomBytes(32).toString("base64")}`;
-      expect(await bash(`WEBHOOK_SECRET=${secret} pytest -q test_shop.py`)).toMatch(/^1 passed/m);
+      expect(await bash(`WEBHOOK_SECRET=${secret} pytest -q test_shop.py`)).toMatch(/^2 passed/m);
     });
 
     test("the README publishes a pydantic model with the asynchronous client", async () => {
@@ -101,20 +101,6 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
       await expect
         .poll(() => search(`id = "${id}"`))
         .toMatch(/ \{"orderId":"[\da-f-]{36}","amount":"19\.90"\}/);
-    });
-
-    test("the README's handler bills an order once, and names it as the cause", async () => {
-      await shop.owner
-        .query(`create table invoices (order_id text); grant insert on invoices to ${shop.appRole};
-        grant execute on function weir.mark_handled to ${shop.appRole};
-        select weir.record_event('order.placed', '/shop', subject => 'order-30', id => 'billed')`);
-      await expect.poll(() => bash("weir search 'id = billed'")).toContain("order-30");
-      await bash(`DATABASE_URL='${shop.appUrl}' python -c '
-import os, weir, outbox_handler
-[event] = weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"]).search("id = billed")
-for _ in range(2): outbox_handler.handle(event, None)'`);
-      expect((await shop.owner.query("table invoices")).rows).toEqual([{ order_id: "order-30" }]);
-      await expect.poll(() => bash("weir where /shop billed")).toContain("com.acme.invoice.created");
     });
 
     test("the README's batch handler loads each event once", async () => {

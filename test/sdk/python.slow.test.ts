@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { createApplication, type Application } from "../outbox/application.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import {
   bash,
@@ -21,6 +22,12 @@ import {
 } from "./python.ts";
 
 let weir: Weir;
+let shop: Application;
+
+const LOAD = `
+import os, batch, psycopg_pool, weir
+with psycopg_pool.ConnectionPool(os.environ["DATABASE_URL"]) as pool:
+    batch.run(weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"]), weir.create_inbox(pool, name="warehouse"))`;
 
 /** Starts a program of the virtual environment, which is killed when the test ends. */
 function start(command: string) {
@@ -37,15 +44,20 @@ function start(command: string) {
 describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS }, () => {
   beforeAll(installPackage, TIMEOUT_MS);
   beforeAll(async () => {
-    weir = await startWeir({
-      serve: true,
-      env: {
-        WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
-        WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
-      },
-    });
-    Object.assign(env, { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() });
-    return () => weir[Symbol.asyncDispose]();
+    await using stack = new AsyncDisposableStack();
+    shop = stack.use(await createApplication());
+    await shop.owner.query(`grant execute on function weir.mark_handled to ${shop.appRole};
+      grant create on schema public to ${shop.appRole}`);
+    await shop.app.query("create table invoices (amount int); create table sales (id text)");
+    const settings = {
+      WEIR_OUTBOXES: `shop=${shop.relayUrl}`,
+      WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+      WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
+    };
+    weir = stack.use(await startWeir({ serve: true, env: settings }));
+    Object.assign(env, { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token(), DATABASE_URL: shop.appUrl });
+    const started = stack.move();
+    return () => started.disposeAsync();
   }, TIMEOUT_MS);
 
   test("its README leads to a verified webhook, a search, a consumer and a tail", async () => {
@@ -72,10 +84,19 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     const [, id] = /:(\S+)\n$/.exec(await bash(subscribeToPull!))!;
     await expect.poll(tail.output).toContain(id);
     const consumer = start("python consume.py");
-    await expect.poll(consumer.output).toContain("billing 120 attempt 1\n");
+    await expect.poll(() => bash(`weir where /shop ${id}`)).toContain("com.acme.invoice.created");
+    expect((await shop.app.query("table invoices")).rows).toEqual([{ amount: 120 }]);
     consumer.child.kill("SIGTERM");
     expect(await once(consumer.child, "exit")).toEqual([0, null]);
     expect(await bash("weir deliveries list billing")).toMatch(/delivered/i);
+  });
+
+  test("its README loads a batch without the event that it rejects", async () => {
+    await bash(`weir subscriptions create warehouse --pull --filter 'type = sold'
+      weir publish --source /shop --type sold --id bad --data '{}'
+      weir publish --source /shop --type sold --id good --data '{"amount": 1}'`);
+    start(`python -c '${LOAD}'`);
+    await expect.poll(async () => (await shop.app.query("table sales")).rows).toEqual([{ id: "good" }]);
   });
 
   describe("with its development tools", () => {

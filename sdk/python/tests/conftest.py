@@ -1,4 +1,7 @@
-"""Fixtures for a real Weir, named by WEIR_URL and WEIR_TOKEN. test/sdk/python.slow.test.ts starts one."""
+"""Fixtures for a real Weir, named by WEIR_URL and WEIR_TOKEN. test/sdk/python.slow.test.ts starts one.
+
+The tests of the inbox also need DATABASE_URL, with an outbox that this Weir relays.
+"""
 
 import asyncio
 import os

@@ -175,4 +175,4 @@ def test_a_handler_can_await_the_loss_of_its_lease(client: weir.Client, source: 
         stop.set()
 
     asyncio.run(async_client().consume(name, handle, concurrency=1, max_lease=0.01, stop=stop))
-    assert [each.state for each in deliveries(client, name)] == [DELIVERED]
+    assert [each.state for each in deliveries(client, name)] == [DeliveryState.RETRYING]

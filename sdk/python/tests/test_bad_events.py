@@ -122,7 +122,7 @@ def test_bad_options_are_refused(client: weir.Client) -> None:
     with pytest.raises(ValueError, match="stop_timeout must be"):
         client.consume("unknown", print, stop_timeout=-1)
     with pytest.raises(TypeError, match="prefetch must be"):
-        client.consume("unknown", print, prefetch=100)  # type: ignore[arg-type]
+        client.consume("unknown", print, prefetch=100)  # type: ignore[call-overload]
     with pytest.raises(TypeError, match="on_error must be"):
         client.consume("unknown", print, on_error=lambda _error: None)  # type: ignore[arg-type, misc]
 
@@ -155,9 +155,9 @@ def test_a_hung_handler_is_reported_and_never_doubled_and_the_others_go_on(
             threading.Event().wait()
 
     with consuming(name, handle, concurrency=1, max_lease=0.5):
-        until(lambda: count(client, name, DELIVERED, FAILED) == 11)
+        until(lambda: count(client, name, DELIVERED) == 10 and "given back without an attempt" in caplog.text)
     assert sorted(seen) == list("0123456789x")
-    assert "earlier attempt is still running" in last_error(by_id(client, name)["x"])
+    assert by_id(client, name)["x"].attempt_count == 1
     assert "did not finish within max_lease" in caplog.text
 
 
@@ -213,7 +213,7 @@ def test_only_the_event_that_crashes_the_process_fails(client: weir.Client, sour
 def test_an_isolated_delivery_runs_alone(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("weir._consume.ISOLATION_WAIT", LIMIT)
+    monkeypatch.setattr("weir._deliveries.next_step.ISOLATION_WAIT", LIMIT)
     name, seen = subscribe(client, source, "abc"), {}
 
     def pull_one(body: bytes, forward: Forward) -> Answer:
@@ -243,7 +243,7 @@ def test_a_lease_ends_by_the_local_clock_and_the_late_ack_is_sent(
         has_ended.wait(2 * LIMIT)
 
     proxy.faults["ExtendLeases"] = [hang] * 10
-    with consuming(name, lambda _, delivery: until(delivery.lease_lost.is_set), concurrency=1):
+    with consuming(name, lambda *_: until(lambda: "Lost the lease" in caplog.text), concurrency=1):
         until(proxy.acks)
     has_ended.set()
     assert caplog.text.count("Weir could not be reached in time") == 1

@@ -9,7 +9,7 @@ from conftest import LIMIT, Proxy, lose_response, respond, stored, until
 from protobuf.wkt import Duration
 
 import weir
-from weir._consume import Consumer
+from weir._deliveries.consume import Consumer
 from weir._new_event import oneof
 from weir.gen.weir.v1 import delivery_pb as pb
 from weir.gen.weir.v1.delivery_connect import DeliveryServiceClientSync
@@ -98,7 +98,7 @@ def test_leases_no_more_than_its_concurrency_and_drains_on_ctrl_c(
 def test_gives_its_name_while_busy_and_says_when_it_stops(
     client: weir.Client, proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("weir._presence.HEARTBEAT", 0.05)
+    monkeypatch.setattr("weir._deliveries.presence.HEARTBEAT", 0.05)
     stop = threading.Event()
 
     def handle(event: weir.Event, delivery: weir.Delivery) -> None:

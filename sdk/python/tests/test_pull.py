@@ -10,7 +10,7 @@ from test_bad_events import by_id, count, last_error
 from test_consume import DELIVERED, deliveries, subscribe
 
 import weir
-from weir._results import describe
+from weir._deliveries.results import describe
 from weir.gen.weir.v1 import delivery_pb as pb
 from weir.gen.weir.v1.delivery_connect import DeliveryServiceClientSync
 
@@ -21,10 +21,10 @@ IDS = [str(n) for n in range(20)]
 @pytest.fixture(autouse=True)
 def no_time_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """On a busy machine, these would change which calls are made."""
-    for name in ("PREFETCH_TIME", "RELEASE_AFTER", "CATCH_UP"):
-        monkeypatch.setattr(f"weir._consume.{name}", 2 * LIMIT)
-    for name in ("_results.LINGER", "_results.MAX_CARRY", "_event_loop.MIN_BLOCK", "_pull.LAST_PULL", "_pull.TIMEOUT"):
-        monkeypatch.setattr(f"weir.{name}", 2 * LIMIT)
+    for name in ("scheduler.PREFETCH_TIME", "scheduler.CATCH_UP", "next_step.MAX_WAIT", "event_loop.MIN_BLOCK"):
+        monkeypatch.setattr(f"weir._deliveries.{name}", 2 * LIMIT)
+    for name in ("results.LINGER", "results.MAX_CARRY", "pull.LAST_PULL", "pull.TIMEOUT"):
+        monkeypatch.setattr(f"weir._deliveries.{name}", 2 * LIMIT)
 
 
 def unchanged(body: bytes, forward: Forward) -> Answer:
@@ -34,7 +34,7 @@ def unchanged(body: bytes, forward: Forward) -> Answer:
 def test_each_pull_of_an_ordered_key_carries_the_last_ack(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("weir._consume.QUICK_HANDLER", LIMIT)
+    monkeypatch.setattr("weir._deliveries.scheduler.QUICK_HANDLER", LIMIT)
     name = subscribe(client, source, "abc", ordered=True)
     with consuming(name, print):
         until(lambda: count(client, name, DELIVERED) == 3)
@@ -122,7 +122,7 @@ def test_acks_that_an_older_server_ignores_are_sent_again(
 def test_an_ack_never_overtakes_one_in_a_pull_that_hangs(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("weir._results.MAX_CARRY", 0.2)
+    monkeypatch.setattr("weir._deliveries.results.MAX_CARRY", 0.2)
     name = subscribe(client, source, "ab")
     proxy.faults[PULL] = [unchanged, lambda *_: until(lambda: count(client, name, DELIVERED) == 2)]
     with consuming(name, lambda event, _: until(lambda: event.id == "a" or proxy.acks()), concurrency=2):
@@ -134,7 +134,7 @@ def test_an_ack_never_overtakes_one_in_a_pull_that_hangs(
 def test_it_waits_less_after_a_proxy_has_cut_a_wait(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("weir._pull.MIN_WAIT", 0)
+    monkeypatch.setattr("weir._deliveries.pull.MIN_WAIT", 0)
     proxy.faults[PULL] = [unchanged, respond(504)]
     with consuming(subscribe(client, source, ""), print):
         until(lambda: len(proxy.pulls()) >= 4)
@@ -183,7 +183,7 @@ def test_it_still_fetches_ahead_after_an_isolated_delivery(
 def test_work_that_blocked_the_event_loop_is_acknowledged_before_more_begins(
     client: weir.Client, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("weir._event_loop.MIN_BLOCK", 0.1)
+    monkeypatch.setattr("weir._deliveries.event_loop.MIN_BLOCK", 0.1)
     name, stop, delivered = subscribe(client, source, "abc"), asyncio.Event(), []
 
     async def handle(event: weir.Event, delivery: weir.AsyncDelivery) -> None:
@@ -200,7 +200,7 @@ def test_work_that_blocked_the_event_loop_is_acknowledged_before_more_begins(
 def test_leases_lost_to_a_blocked_event_loop_share_a_line_and_are_given_back(
     client: weir.Client, source: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("weir._event_loop.MIN_BLOCK", 1)
+    monkeypatch.setattr("weir._deliveries.event_loop.MIN_BLOCK", 1)
     name, stop = subscribe(client, source, "abc", lease=1), asyncio.Event()
 
     async def handle(event: weir.Event, delivery: weir.AsyncDelivery) -> None:

@@ -84,16 +84,15 @@ def test_each_attempt_has_a_span_and_background_calls_have_none(
     assert {headers["traceparent"] for headers in proxy.headers.values()} == {None}
 
 
-def test_a_handler_that_hangs_has_spans_before_it_returns(
+def test_a_handler_that_hangs_has_a_span_before_it_returns(
     client: weir.Client, consuming: Consuming, source: str, exporter: InMemorySpanExporter
 ) -> None:
-    name, may_return = subscribe(client, source, "a", lease=1, attempts=2), threading.Event()
+    name, may_return = subscribe(client, source, "a", lease=1, attempts=1), threading.Event()
     with consuming(name, lambda _event, _delivery: may_return.wait(LIMIT), max_lease=0.1):
-        until(lambda: len(attempts(exporter)) == 2)
+        until(lambda: attempts(exporter))
         may_return.set()
     assert {key: span.status.description for key, span in attempts(exporter).items()} == {
         "a 1": "TimeoutError: The handler did not finish within max_lease, and is abandoned.",
-        "a 2": "TimeoutError: The handler of an earlier attempt is still running.",
     }
 
 

@@ -3,10 +3,20 @@
 from ._async_client import AsyncClient
 from ._causes import cause_extensions
 from ._client import Client
+from ._deliveries.handler import (
+    AsyncDelivery,
+    AsyncInboxDelivery,
+    Delivery,
+    InboxDelivery,
+    PostponeDelivery,
+    RejectDelivery,
+    RetryDelivery,
+)
 from ._errors import Violation, WeirError
 from ._event import Event
-from ._handler import AsyncDelivery, Delivery, PostponeDelivery, RejectDelivery, RetryDelivery
-from ._inbox import mark_all_handled, mark_all_handled_async
+from ._inbox.errors import InboxError
+from ._inbox.inbox import AsyncInbox, Inbox, create_inbox
+from ._inbox.mark import mark_all_handled, mark_all_handled_async
 from ._new_event import NewEvent
 from ._publish import BatchError, PublishError
 from .gen.weir.v1.event_pb import Receipt
@@ -14,10 +24,15 @@ from .gen.weir.v1.event_pb import Receipt
 __all__ = [
     "AsyncClient",
     "AsyncDelivery",
+    "AsyncInbox",
+    "AsyncInboxDelivery",
     "BatchError",
     "Client",
     "Delivery",
     "Event",
+    "Inbox",
+    "InboxDelivery",
+    "InboxError",
     "NewEvent",
     "PostponeDelivery",
     "PublishError",
@@ -27,6 +42,7 @@ __all__ = [
     "Violation",
     "WeirError",
     "cause_extensions",
+    "create_inbox",
     "mark_all_handled",
     "mark_all_handled_async",
 ]

@@ -4,12 +4,16 @@ import re
 import time
 from base64 import b64encode
 from collections.abc import Iterator
+from dataclasses import replace
+from urllib.parse import quote
 
 from connectrpc.code import Code
 from protobuf.wkt import Timestamp
 
 from ._errors import Violation, WeirError
+from ._event import Event, to_event
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
+from .gen.weir.v1 import event_pb as pb
 
 DAY = 86400
 MAX_BYTES = {"id": 512, "source": 1024, "subject": 1024, "type": 256, "weiridempotencykey": 256}
@@ -78,3 +82,10 @@ def problem_of(name: str, value: str) -> str | None:
     if name in FORMATS and not re.fullmatch(FORMATS[name][0], value, re.ASCII):
         return f"must be {FORMATS[name][1]}"
     return None
+
+
+def as_received(message: CloudEvent) -> Event:
+    """Returns the event as a handler would get it."""
+    name = f"events/{quote(message.source, safe='')}:{quote(message.id, safe='')}"
+    event, texts = to_event(pb.Event(name=name, cloud_event=message)), attributes_of(message)
+    return replace(event, extensions={name: texts[name] for name in event.extensions})

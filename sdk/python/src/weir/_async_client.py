@@ -4,20 +4,20 @@ import asyncio
 import math
 from collections.abc import AsyncGenerator, Callable, Iterable
 from functools import cached_property
-from typing import Literal
+from typing import Any, Literal, Unpack, overload
 
 from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
-from ._consume import Consumer
-from ._consume_batch import BatchConsumer
+from ._deliveries.consume import BatchOptions, ConsumeOptions, Consumer
+from ._deliveries.handler import AsyncDelivery, AsyncInboxDelivery, Handlers, Tx
+from ._deliveries.tracing import UntracedDeliveryClient
 from ._errors import WeirError, decoded_errors, raise_if_cancelled
 from ._event import Event, to_event
-from ._handler import AsyncDelivery
+from ._inbox.inbox import AsyncInbox
 from ._new_event import NewEvent
 from ._publish import Publication
 from ._publish_queue import PublishQueue
-from ._tracing import UntracedDeliveryClient
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_connect import IngestServiceClient
 from .gen.weir.v1.search_connect import SearchServiceClient
@@ -78,15 +78,34 @@ class AsyncClient(BaseClient):
                 return
             request.page_token = page.next_page_token
 
+    @overload
     async def consume(
         self,
         subscription: str,
-        handler: Callable[[Event, AsyncDelivery], object],
+        handler: Handlers[AsyncDelivery],
         *,
+        inbox: None = None,
+        **options: Unpack[ConsumeOptions[asyncio.Event, AsyncDelivery]],
+    ) -> None: ...
+    @overload
+    async def consume(
+        self,
+        subscription: str,
+        handler: Handlers[AsyncInboxDelivery[Tx]],
+        *,
+        inbox: AsyncInbox[Tx],
+        **options: Unpack[ConsumeOptions[asyncio.Event, AsyncDelivery]],
+    ) -> None: ...
+    async def consume(
+        self,
+        subscription: str,
+        handler: Handlers[Any],
+        *,
+        inbox: AsyncInbox[Any] | None = None,
         name: str | None = None,
         concurrency: int | None = None,
         prefetch: bool | None = None,
-        max_lease: float = 3600,
+        max_lease: float | None = None,
         stop: asyncio.Event | None = None,
         stop_timeout: float | None = None,
         on_error: Callable[[BaseException, AsyncDelivery], object] | None = None,
@@ -96,55 +115,60 @@ class AsyncClient(BaseClient):
         Cancelling it is like setting `stop`: the running handlers finish, and their results are reported. Cancelling
         it again cancels them, as `stop_timeout` does, and Weir hands their deliveries out again when the leases end.
         """
+        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
-        consumer = Consumer(
-            service,
-            subscription,
-            handler,
-            concurrency,
-            prefetch,
-            max_lease,
-            stop,
-            stop_timeout,
-            on_error,
-            name,
-            is_async=True,
-        )
-        await self._run(consumer)
+        await self._run(Consumer(service, self._log, subscription, handler, *options, is_async=True))
 
+    @overload
     async def consume_batch(
         self,
         subscription: str,
         handler: Callable[[list[Event], list[AsyncDelivery]], object],
         *,
+        inbox: None = None,
+        **options: Unpack[BatchOptions[asyncio.Event, AsyncDelivery]],
+    ) -> None: ...
+    @overload
+    async def consume_batch(
+        self,
+        subscription: str,
+        handler: Callable[[list[Event], list[AsyncInboxDelivery[Tx]], Tx], object],
+        *,
+        inbox: AsyncInbox[Tx],
+        **options: Unpack[BatchOptions[asyncio.Event, AsyncDelivery]],
+    ) -> None: ...
+    async def consume_batch(
+        self,
+        subscription: str,
+        handler: Callable[..., object],
+        *,
+        inbox: AsyncInbox[Any] | None = None,
         max_size: int = 100,
         max_wait: float = 1,
         name: str | None = None,
         concurrency: int = 1,
         prefetch: bool = True,
-        max_lease: float = 3600,
+        max_lease: float | None = None,
         stop: asyncio.Event | None = None,
         stop_timeout: float | None = None,
         on_error: Callable[[BaseException, AsyncDelivery], object] | None = None,
     ) -> None:
         """Like `Client.consume_batch`. It runs its handler and is cancelled as `consume` is."""
+        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
-        consumer = BatchConsumer(
-            service,
-            subscription,
-            handler,
-            concurrency,
-            prefetch,
-            max_lease,
-            stop,
-            stop_timeout,
-            on_error,
-            name,
-            is_async=True,
-            max_size=max_size,
-            max_wait=max_wait,
+        await self._run(
+            Consumer(
+                service,
+                self._log,
+                subscription,
+                handler,
+                *options,
+                is_async=True,
+                takes_batches=True,
+                max_size=max_size,
+                max_wait=max_wait,
+            )
         )
-        await self._run(consumer)
 
     async def _run(self, consumer: Consumer) -> None:
         running = asyncio.create_task(consumer.run())

@@ -9,6 +9,7 @@ import pyqwest
 from connectrpc.client import ConnectClient, ConnectClientSync
 from connectrpc.request import RequestContext
 
+from ._log import Log, Logger
 from ._transport import Transport
 from .gen.weir.v1.search_pb import ExportEventsRequest, SearchEventsRequest, Summary
 
@@ -16,7 +17,7 @@ Service = TypeVar("Service", bound=ConnectClientSync | ConnectClient)
 
 
 class BaseClient:
-    def __init__(self, url: str, key: str, *, timeout: float = 10) -> None:
+    def __init__(self, url: str, key: str, *, timeout: float = 10, logger: Logger | None = None) -> None:
         # Neither message quotes its argument, because the two may have been swapped.
         if not isinstance(url, str) or not re.fullmatch(r"https?://[^\s/?#@]+(/[^\s?#]*)?", url):
             raise ValueError('url must be such as "http://127.0.0.1:8080", without credentials or a query.')
@@ -25,6 +26,7 @@ class BaseClient:
         self._url = url.rstrip("/")
         self._interceptor = Interceptor(key.strip())
         self._timeout_ms = to_timeout_ms(timeout)
+        self._log = Log(logger)
         self._transport = Transport(self._url)
 
     def __repr__(self) -> str:

@@ -6,19 +6,19 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
-from typing import Literal
+from typing import Any, Literal, Unpack, overload
 
 from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
-from ._consume import STOP_POLL, Consumer
-from ._consume_batch import BatchConsumer
+from ._deliveries.consume import STOP_POLL, BatchOptions, ConsumeOptions, Consumer
+from ._deliveries.handler import Delivery, Handlers, InboxDelivery, Tx
+from ._deliveries.tracing import UntracedDeliveryClient
 from ._errors import WeirError, decoded_errors
 from ._event import Event, to_event
-from ._handler import Delivery
+from ._inbox.inbox import Inbox
 from ._new_event import NewEvent
 from ._publish import Publication
-from ._tracing import UntracedDeliveryClient
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_connect import IngestServiceClientSync
 from .gen.weir.v1.search_connect import SearchServiceClientSync
@@ -28,7 +28,7 @@ class Client(BaseClient):
     """A client of Weir. Threads can share it, it survives a fork, and it needs no closing.
 
     `url` is such as "http://127.0.0.1:8080", and may have a path. `key` is an API key, or any other token that Weir
-    accepts. `timeout` limits each call, in seconds.
+    accepts. `timeout` limits each call, in seconds. `logger` gets warnings and errors instead of the logger "weir".
     """
 
     @cached_property
@@ -86,15 +86,34 @@ class Client(BaseClient):
                 return
             request.page_token = page.next_page_token
 
+    @overload
     def consume(
         self,
         subscription: str,
-        handler: Callable[[Event, Delivery], object],
+        handler: Handlers[Delivery],
         *,
+        inbox: None = None,
+        **options: Unpack[ConsumeOptions[threading.Event, Delivery]],
+    ) -> None: ...
+    @overload
+    def consume(
+        self,
+        subscription: str,
+        handler: Handlers[InboxDelivery[Tx]],
+        *,
+        inbox: Inbox[Tx],
+        **options: Unpack[ConsumeOptions[threading.Event, Delivery]],
+    ) -> None: ...
+    def consume(
+        self,
+        subscription: str,
+        handler: Handlers[Any],
+        *,
+        inbox: Inbox[Any] | None = None,
         name: str | None = None,
         concurrency: int | None = None,
         prefetch: bool | None = None,
-        max_lease: float = 3600,
+        max_lease: float | None = None,
         stop: threading.Event | None = None,
         stop_timeout: float | None = None,
         on_error: Callable[[BaseException, Delivery], object] | None = None,
@@ -105,47 +124,60 @@ class Client(BaseClient):
         RejectDelivery, RetryDelivery and PostponeDelivery. Errors and lost leases go to `on_error`, or else to the log.
         Outages are waited out. Weir lists the consumer as `name`, which by default is the host and process id.
 
-        `concurrency` handlers run at once, 10 by default; add `prefetch=True` to keep quick ones busy. Without that, it
-        also limits the deliveries that are held, so each handler waits for Weir between two events.
+        Returning an exception is the same as raising it. The consumer also waits for returned futures, reads lazy
+        results such as `map`, and looks into lists and sets of those. `handler` can be a dictionary with a handler
+        for each event type, and under "*" one for the others.
+
+        With an `inbox` from `create_inbox`, the handler runs in the transaction `delivery.tx`, and repeats are skipped.
+
+        `concurrency` handlers run at once, 10 by default, or up to 9 with an inbox. Add `prefetch=True` to keep quick
+        ones busy. Without that, it also limits the deliveries that are held, so each handler waits for Weir in between.
 
         `prefetch` fetches ahead at any `concurrency`. It is on by default unless `concurrency` is set, and does nothing
         with a maximum age, a limit or coalescing. If you set it to True, consecutive events of an ordered key
         also come together, and run one after another. A crash can then repeat several of them.
 
         A lease is extended while its handler runs. After `max_lease` seconds, the handler is abandoned: that is
-        reported as a TimeoutError, and another delivery takes its place.
+        reported as a TimeoutError, and another delivery takes its place. The default is 3600, or 300 with an inbox.
 
         It stops pulling when `stop` is set, on KeyboardInterrupt, or on a WeirError that a retry would not help. It
         returns or raises once the running handlers have finished and their results are reported, or abandons them
         after `stop_timeout` seconds. An abandoned handler does not keep Python from exiting.
         """
+        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
-        consumer = Consumer(
-            service,
-            subscription,
-            handler,
-            concurrency,
-            prefetch,
-            max_lease,
-            stop,
-            stop_timeout,
-            on_error,
-            name,
-            is_async=False,
-        )
-        self._run(consumer)
+        self._run(Consumer(service, self._log, subscription, handler, *options, is_async=False))
 
+    @overload
     def consume_batch(
         self,
         subscription: str,
         handler: Callable[[list[Event], list[Delivery]], object],
         *,
+        inbox: None = None,
+        **options: Unpack[BatchOptions[threading.Event, Delivery]],
+    ) -> None: ...
+    @overload
+    def consume_batch(
+        self,
+        subscription: str,
+        handler: Callable[[list[Event], list[InboxDelivery[Tx]], Tx], object],
+        *,
+        inbox: Inbox[Tx],
+        **options: Unpack[BatchOptions[threading.Event, Delivery]],
+    ) -> None: ...
+    def consume_batch(
+        self,
+        subscription: str,
+        handler: Callable[..., object],
+        *,
+        inbox: Inbox[Any] | None = None,
         max_size: int = 100,
         max_wait: float = 1,
         name: str | None = None,
         concurrency: int = 1,
         prefetch: bool = True,
-        max_lease: float = 3600,
+        max_lease: float | None = None,
         stop: threading.Event | None = None,
         stop_timeout: float | None = None,
         on_error: Callable[[BaseException, Delivery], object] | None = None,
@@ -157,27 +189,29 @@ class Client(BaseClient):
 
         Returning acknowledges them all. If the handler raises, it is called again with each half, so it must be atomic
         or idempotent. An error, even a RejectDelivery, applies to an event only if that event was alone in the call.
+        To fail one event without a split, call `fail` on its delivery.
+
+        With an `inbox`, the handler gets only the new events, and `tx` as a third argument. They commit or roll back
+        together, so after `fail`, it is called again with the others.
 
         `concurrency` batches are handled at once. `prefetch` fetches the next batch while a quick handler runs, and
         lets a batch have several events of an ordered key.
         """
+        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
-        consumer = BatchConsumer(
-            service,
-            subscription,
-            handler,
-            concurrency,
-            prefetch,
-            max_lease,
-            stop,
-            stop_timeout,
-            on_error,
-            name,
-            is_async=False,
-            max_size=max_size,
-            max_wait=max_wait,
+        self._run(
+            Consumer(
+                service,
+                self._log,
+                subscription,
+                handler,
+                *options,
+                is_async=False,
+                takes_batches=True,
+                max_size=max_size,
+                max_wait=max_wait,
+            )
         )
-        self._run(consumer)
 
     def _run(self, consumer: Consumer) -> None:
         running = None

@@ -6,19 +6,18 @@ import re
 import time
 from base64 import b64decode, b64encode
 from contextlib import suppress
-from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
-from urllib.parse import quote
 from uuid import uuid4
 
 from protobuf.wkt import Timestamp
 
-from ._admission import attributes_of, rejection_of
+from ._admission import as_received, attributes_of, rejection_of
 from ._async_client import AsyncClient
 from ._base_client import BaseClient, Service
 from ._client import Client
-from ._event import Event, to_event
+from ._event import Event
+from ._inbox.run_handler import HandlerRun, run_batch_handler, run_batch_handler_async, run_handler, run_handler_async
 from ._new_event import NewEvent, is_json, to_message, with_id_and_time
 from ._publish import Publication
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
@@ -26,10 +25,15 @@ from .gen.weir.v1 import event_pb as pb
 
 __all__ = [
     "AsyncTestClient",
+    "HandlerRun",
     "SignedWebhook",
     "TestClient",
     "create_async_test_client",
     "create_test_client",
+    "run_batch_handler",
+    "run_batch_handler_async",
+    "run_handler",
+    "run_handler_async",
     "sign_webhook",
 ]
 
@@ -48,7 +52,7 @@ class _Recorder(BaseClient):
 
     def _record(self, publication: Publication) -> Publication:
         for entry in publication.entries:
-            entry.last = rejection_of(entry.message) or self._accept(_as_received(entry.message))
+            entry.last = rejection_of(entry.message) or self._accept(as_received(entry.message))
         return publication
 
     def _accept(self, event: Event) -> pb.Receipt:
@@ -100,7 +104,7 @@ def sign_webhook(
     """
     if not re.fullmatch(r"whsec_[A-Za-z0-9+/]{2,}={0,2}", secret):
         raise ValueError('secret must be "whsec_" followed by base64, like the secret of a subscription.')
-    body = _to_json(event if isinstance(event, Event) else _as_received(to_message(with_id_and_time(event)))).encode()
+    body = _to_json(event if isinstance(event, Event) else as_received(to_message(with_id_and_time(event)))).encode()
     id, seconds = id or f"msg_{uuid4().hex}", int(timestamp.timestamp() if timestamp else time.time())
     signature = hmac.digest(
         b64decode(secret.removeprefix("whsec_") + "=="), f"{id}.{seconds}.".encode() + body, "sha256"
@@ -112,12 +116,6 @@ def sign_webhook(
         "webhook-signature": f"v1,{b64encode(signature).decode()}",
     }
     return SignedWebhook(body, headers)
-
-
-def _as_received(message: CloudEvent) -> Event:
-    name = f"events/{quote(message.source, safe='')}:{quote(message.id, safe='')}"
-    event, texts = to_event(pb.Event(name=name, cloud_event=message)), attributes_of(message)
-    return replace(event, extensions={name: texts[name] for name in event.extensions})
 
 
 def _to_json(event: Event) -> str:

@@ -11,11 +11,11 @@ from collections.abc import Callable
 
 from protobuf.wkt import Duration
 
-from ._errors import WeirError, backoff, decoded_errors
-from ._leases import Calls, Lease, Leases
-from ._presence import Presence
-from ._results import Results, may_delay
-from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
+from .._errors import WeirError, backoff, decoded_errors
+from ..gen.weir.v1.delivery_pb import PullDeliveriesRequest
+from .leases import Calls, Lease, Leases
+from .presence import Presence
+from .results import Results, may_delay
 
 # Shorter than the idle timeout of common proxies.
 WAIT = 20.0
@@ -90,7 +90,7 @@ class Puller:
             self.call = None
         # The stop itself is reported only once the handlers have finished, which can take long.
         if self.call is None and self.wait_id:
-            self.calls.tasks.create_task(self.presence.report(stopped=False, abandoned_wait_id=self.wait_id))
+            self.calls.tasks.create_task(self.presence.insist(abandoned_wait_id=self.wait_id))
             self.wait_id = 0
 
     async def send(self, request: PullDeliveriesRequest, acks: list[Lease]) -> None:

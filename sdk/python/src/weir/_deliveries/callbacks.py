@@ -2,16 +2,15 @@
 
 import asyncio
 import inspect
-import logging
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._handler import DaemonThreads
-from ._leases import Lease
-from ._tracing import ProcessSpans, within
-
-log = logging.getLogger("weir")
+from .._log import Log
+from .handler import AsyncDelivery, Delivery
+from .leases import Lease
+from .threads import DaemonThreads
+from .tracing import ProcessSpans, within
 
 # Further errors are logged instead.
 MAX_ERROR_CALLS = 100
@@ -24,6 +23,7 @@ class Callbacks:
     slots: int
     threads: DaemonThreads
     spans: ProcessSpans
+    log: Log
     fail: Callable[[BaseException], None]
     """Stops the consumer with an error."""
     error_tasks: set[asyncio.Task[None]] = field(default_factory=set)
@@ -32,13 +32,13 @@ class Callbacks:
     def notify(self, error: BaseException, lease: Lease) -> None:
         if not self.start_on_error(error, lease):
             with within(self.spans.context_of(lease)):
-                log.error("The handler failed on %s", lease.pulled.name, exc_info=error)
+                self.log.error("The handler failed on %s", lease.pulled.name, error=error)
 
     def notify_loss(self, lease: Lease, message: str) -> None:
         # Hundreds can be lost at once, so those with the same message share a line.
         def log_all() -> None:
             first, *others = self.unlogged_losses.pop(message)
-            log.error("Lost the lease of %s. %s", f"{first} and {len(others)} more" if others else first, message)
+            self.log.error("Lost the lease of %s. %s", f"{first} and {len(others)} more" if others else first, message)
 
         if not self.start_on_error(RuntimeError(message), lease):
             if message not in self.unlogged_losses:
@@ -48,27 +48,32 @@ class Callbacks:
     def start_on_error(self, error: BaseException, lease: Lease) -> bool:
         async def call(on_error: Callable[..., object]) -> None:
             try:
-                await self.call(on_error, error, lease.delivery)
-            except Exception:
-                log.exception("on_error failed on %r of %s", error, lease.pulled.name)
+                returned = (
+                    on_error(error, delivery)
+                    if inspect.iscoroutinefunction(on_error)
+                    else await self.in_thread(on_error, error, delivery)
+                )
+                if self.is_async and inspect.isawaitable(returned):
+                    await returned
+            except Exception as failure:  # noqa: BLE001
+                self.log.error("on_error failed on %r of %s", error, lease.pulled.name, error=failure)
 
         if self.on_error is None or len(self.error_tasks) >= self.slots + MAX_ERROR_CALLS:
             return False
+        # It is not the handler's own object, so that reading `lease_lost` here does not count as the handler's doing.
+        kind: Any = AsyncDelivery if self.is_async else Delivery
+        delivery = kind(lease.pulled.name, lease.pulled.attempt, lease.lost)
         with within(self.spans.context_of(lease)):
             start(call(self.on_error), self.error_tasks)
         return True
 
-    async def call(self, function: Callable[..., object], *arguments: object) -> object:
-        if inspect.iscoroutinefunction(function):
-            return await function(*arguments)
+    def in_thread(self, function: Callable[..., object], *arguments: object) -> Awaitable[object]:
         try:
-            running = self.threads.run(function, *arguments)
+            return self.threads.run(function, *arguments)
         except RuntimeError as error:
             # No thread can be started, as when Python is exiting, so every other delivery would fail too.
             self.fail(error)
             raise
-        returned = await running
-        return await returned if self.is_async and inspect.isawaitable(returned) else returned
 
 
 def start(coroutine: Coroutine[None, None, None], unfinished: set[asyncio.Task[None]]) -> None:

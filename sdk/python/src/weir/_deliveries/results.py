@@ -13,12 +13,11 @@ from typing import Literal, NamedTuple
 from connectrpc.code import Code
 from protobuf.wkt import Duration, Timestamp
 
-from ._errors import WeirError, backoff, decoded_errors
-from ._handler import PostponeDelivery, RejectDelivery, RetryDelivery
-from ._leases import Calls, Lease, Leases
-from .gen.weir.v1 import delivery_pb as pb
+from .._errors import WeirError, backoff, decoded_errors
+from ..gen.weir.v1 import delivery_pb as pb
+from .handler import PostponeDelivery, RejectDelivery, RetryDelivery
+from .leases import MAX_BATCH, Calls, Lease, Leases
 
-MAX_BATCH = 500
 # How long acknowledgements wait for a pull that can carry them, or for more of them.
 LINGER = 0.1
 # If that pull has not returned after this long, they are sent again by themselves.
@@ -26,6 +25,8 @@ MAX_CARRY = 1
 # What Weir keeps of an error.
 MAX_ERROR_BYTES = 4096
 MAX_ERRORS = 10
+# Failures with different errors need a call each, and a batch can have thousands.
+MAX_CALLS = 16
 
 
 class Result(NamedTuple):
@@ -36,9 +37,11 @@ class Result(NamedTuple):
     delay: float | None = None
     until: datetime | None = None
     """Makes a release a postponement."""
+    backoff: float | None = None
+    """Lets other deliveries go first after a release."""
 
 
-ACK, RELEASE = Result("ack"), Result("release")
+ACK, RELEASE, BACK_OFF = Result("ack"), Result("release"), Result("release", backoff=5)
 
 
 def result_of(error: BaseException) -> Result:
@@ -95,7 +98,7 @@ class Results:
     def add(self, lease: Lease, result: Result) -> None:
         """Also for a lost lease, because Weir accepts a result until it has recorded the expiry."""
         lease.stop_extending()
-        if result.until is not None and not lease.pull.may_postpone:
+        if result.until is not None and not lease.pull.can_release:
             result = self.refuse(lease, "It needs Weir 0.7 or newer.")
         self.unreported[lease], self.queues[result][lease] = time.monotonic(), 0
 
@@ -123,6 +126,8 @@ class Results:
         """Sends all results but the acknowledgements that a pull carries, or that may wait a little longer."""
         now = time.monotonic()
         for result, queue in self.queues.items():
+            if len(self.sending) >= MAX_CALLS and result != ACK:
+                continue
             added = next((self.unreported[lease] for lease in queue if lease in self.unreported), None)
             if added is None or result in self.sending:
                 continue
@@ -192,6 +197,7 @@ class Results:
                     # Weir 0.7 ignores the delay, so the time is always sent too.
                     due = None if result.until is None else Timestamp.from_datetime(result.until)
                     release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, due_time=due, delay=delay)
+                    release.backoff = None if result.backoff is None else Duration.from_seconds(result.backoff)
                     return (await service.release_deliveries(release)).expired_ack_ids
                 if result.kind == "reject":
                     rejection = pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text)

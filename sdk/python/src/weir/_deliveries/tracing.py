@@ -7,10 +7,10 @@ from typing import Any
 from opentelemetry import context, trace
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from ._handler import PostponeDelivery
-from ._leases import Lease
-from ._results import describe
-from .gen.weir.v1.delivery_connect import DeliveryServiceClient
+from ..gen.weir.v1.delivery_connect import DeliveryServiceClient
+from .handler import PostponeDelivery
+from .leases import Lease
+from .results import describe
 
 # The key that `suppress_instrumentation` sets. It is in opentelemetry-instrumentation, which an application may lack.
 SUPPRESSED = context.Context({"suppress_instrumentation": True})

@@ -1,6 +1,8 @@
 """Extends the leases of a consumer, and explains those that it loses. Times are those of time.monotonic."""
 
 import asyncio
+import math
+import threading
 import time
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
@@ -9,14 +11,15 @@ from typing import NamedTuple
 from opentelemetry import trace
 from protobuf.wkt import Duration
 
-from ._errors import WeirError, backoff, decoded_errors
-from ._event_loop import EventLoopWatch
-from ._handler import AsyncDelivery, Delivery
-from .gen.weir.v1 import delivery_pb as pb
-from .gen.weir.v1.delivery_connect import DeliveryServiceClient
+from .._errors import WeirError, backoff, decoded_errors
+from ..gen.weir.v1 import delivery_pb as pb
+from ..gen.weir.v1.delivery_connect import DeliveryServiceClient
+from .event_loop import EventLoopWatch
 
 # A lease is extended this many times within its duration, so that it survives a failed call.
 EXTENSIONS_PER_LEASE = 3
+# The most deliveries in one request.
+MAX_BATCH = 500
 
 
 class Calls(NamedTuple):
@@ -49,9 +52,9 @@ class Pull:
 
     seconds: float
     received: float
-    """When they arrived, or last waited for Weir to confirm them."""
-    may_release: bool
-    may_postpone: bool
+    may_prefetch: bool
+    """Whether the subscription lets a consumer hold more than it can begin, and give back what has waited."""
+    can_release: bool
     """False for a server of Weir 0.6, which would hand a postponed delivery out again at once."""
     may_delay_acks: bool
     extended: dict[str, "Lease"] = field(default_factory=dict)
@@ -61,18 +64,17 @@ class Pull:
 @dataclass(eq=False)
 class Lease:
     pulled: pb.PulledDelivery
-    delivery: Delivery | AsyncDelivery
+    lost: threading.Event | asyncio.Event
+    """The handler's `lease_lost`, which is set with `end_reason`."""
     pull: Pull
     term: Term
-    previous: "Lease | None"
-    """The one before it in its run, which must succeed before it begins."""
-    began: float | None = None
-    has_succeeded: bool = False
+    end_reason: BaseException | None = None
+    """Why it has ended without a result: it was abandoned, or has ended by Weir's word or by the local clock."""
+    on_end: Callable[[BaseException], None] | None = None
+    is_unwanted: bool = False
+    """Whether Weir has asked not to begin the delivery, because it is being cancelled or the subscription is paused."""
+    reconfirmed: float = -math.inf
     span: trace.Span = trace.INVALID_SPAN
-
-    def run_time(self) -> float:
-        """The seconds since its handler began."""
-        return 0 if self.began is None else time.monotonic() - self.began
 
     def is_held(self) -> bool:
         """Whether it neither is lost nor has a result."""
@@ -82,13 +84,22 @@ class Lease:
         """Whether Weir granted or extended it so recently that its time cannot be up."""
         return time.monotonic() < self.term.sent + self.pull.seconds
 
+    def confirmed_since(self) -> float:
+        """Infinite if its time may be up. An extension is then under way."""
+        return self.reconfirmed if self.is_confirmed() else math.inf
+
     def stop_extending(self) -> None:
         if self.pull.extended.pop(self.pulled.ack_id, None) and not self.pull.extended:
             self.pull.extending.cancel()
 
-    def lose(self) -> None:
+    def lose(self, reason: BaseException | None = None) -> None:
+        """Lets it expire. A result can still be sent."""
         self.stop_extending()
-        self.delivery.lease_lost.set()
+        if self.end_reason is None:
+            self.end_reason = reason or RuntimeError("The lease has ended.")
+            self.lost.set()
+            if self.on_end is not None:
+                self.on_end(self.end_reason)
 
 
 @dataclass
@@ -105,10 +116,11 @@ class Leases:
         # lease for the response to arrive, plus any time that the event loop was blocked. The time of a slow call may
         # instead have gone into its response, so only an extension shows whether those leases still hold.
         term = Term(sent, now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
-        pull, last = Pull(seconds, now, response.may_prefetch, response.accepts_acks, response.may_delay_acks), None
+        pull = Pull(seconds, now, response.may_prefetch, response.accepts_acks, response.may_delay_acks)
         for each in response.deliveries:
-            delivery = (AsyncDelivery if self.is_async else Delivery)(each.name, each.attempt)
-            last = pull.extended[each.ack_id] = Lease(each, delivery, pull, term, last if each.continues_run else None)
+            pull.extended[each.ack_id] = Lease(
+                each, asyncio.Event() if self.is_async else threading.Event(), pull, term
+            )
         pull.extending = self.calls.tasks.create_task(self.keep(pull, term))
         return list(pull.extended.values())
 
@@ -125,8 +137,17 @@ class Leases:
         for lease in list(pull.extended.values()):
             lease.lose()
 
+    async def recheck(self, leases: list[Lease]) -> None:
+        """Asks Weir whether leases still hold, and are still wanted."""
+        # A batch can come from thousands of pulls, so this does not use their own extensions, which take a call each.
+        for start in range(0, len(leases), MAX_BATCH):
+            part = leases[start : start + MAX_BATCH]
+            if await self.extend(max(each.pull.seconds for each in part), part, is_recheck=True) is None:
+                for lease in part:
+                    lease.lose()
+
     async def extend(self, seconds: float, leases: Collection[Lease], *, is_recheck: bool = False) -> Term | None:
-        """Retries until it succeeds. Returns None if that would not help. A recheck gives cancelled ones up."""
+        """Retries until it succeeds. Returns None if that would not help."""
         duration, failures = Duration.from_seconds(seconds), 0
         request = pb.ExtendLeasesRequest(subscription=self.calls.subscription, lease=duration)
         while True:
@@ -144,17 +165,16 @@ class Leases:
                 await asyncio.sleep(min(seconds / EXTENSIONS_PER_LEASE, backoff(failures, error.retry_after)))
                 failures += 1
         for lease in [each for each in leases if each.is_held()]:
+            lease.is_unwanted = response.paused or lease.pulled.ack_id in response.cancelling_ack_ids
             if lease.pulled.ack_id in response.expired_ack_ids:
                 self.report_loss(lease)
             elif not is_recheck:
-                lease.term = term
-            elif lease.pulled.ack_id in response.cancelling_ack_ids:
-                lease.lose()
+                lease.reconfirmed, lease.term = min(lease.confirmed_since(), time.monotonic()), term
         return term
 
     def report_loss(self, lease: Lease, *, has_run_out: bool = False) -> None:
         """Names the likely cause and the remedy, unless the lease is already known to be lost."""
-        if lease.delivery.lease_lost.is_set():
+        if lease.end_reason is not None:
             return
         lease.lose()
         expired = f"The lease of {lease.pull.seconds:g} s expired, so the event may be handled again."

@@ -1,0 +1,1 @@
+"""The consumer of a pull subscription. It has the design of sdk/deliveries/. All durations are in seconds."""

@@ -1,0 +1,231 @@
+"""One call of the application's handler, in the inbox's transaction if there is one."""
+
+import asyncio
+import inspect
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, NamedTuple
+
+from opentelemetry.trace import INVALID_SPAN
+
+from .._event import Event, to_event
+from .._inbox.errors import IN_FAILED_TRANSACTION, INVALID_DATA, MarkedWithoutWork, sqlstate_of
+from .._inbox.own_marks import OwnMarks
+from .._inbox.transaction import BaseTransaction
+from .callbacks import Callbacks
+from .handler import (
+    OUTCOMES,
+    AsyncDelivery,
+    AsyncInboxDelivery,
+    BaseDelivery,
+    Delivery,
+    InboxDelivery,
+    PostponeDelivery,
+    handler_of,
+    postpones_whole_batch,
+)
+from .returned import Returned, is_fatal
+from .task import Task
+from .tracing import within
+from .verdicts import CallResult, Verdicts
+
+# The error for rolling back, when there is nothing to report but the events that have failed by name.
+ROLL_BACK = RuntimeError("Some events of the batch have failed.")
+NOT_WANTED = "The consumer was stopped, or the delivery withdrawn, while the inbox waited for the database."
+EARLIER_MISTAKE = (
+    "an earlier attempt committed its mark, and then returned a failure or called fail. "
+    "Raise inside a transaction, or use the option inbox."
+)
+MARKED_AND_RETURNED = (
+    "A handler of %s returned an error or a postponement after it called mark_all_handled. If its transaction has "
+    "committed, the next attempt will skip the work. Raise instead, so that it rolls back, or use the option inbox."
+)
+SPLIT_WARNING = (
+    "A batch from %s failed, and is split, so some of its work may be repeated. "
+    "To fail one event of a batch, call fail(error) on its delivery, or handle each event with consume."
+)
+
+
+class Handling(NamedTuple):
+    """What the calls of a consumer share."""
+
+    subscription: str
+    handlers: Mapping[str, Callable[..., object]]
+    takes_batches: bool
+    create_transaction: Callable[[], BaseTransaction] | None
+    callbacks: Callbacks
+
+
+class Call:
+    def __init__(self, handling: Handling, tasks: list[Task]) -> None:
+        self.handling, self.callbacks, self.tasks = handling, handling.callbacks, tasks
+        self.leases, self.began, self.has_ended = [task.lease for task in tasks], time.monotonic(), False
+        self.deliveries: dict[Task, BaseDelivery[Any]] = {}
+        self.failed: dict[Task, BaseException] = {}
+        self.transaction = handling.create_transaction() if handling.create_transaction else None
+
+    async def run(self) -> CallResult:
+        """It raises only if it is cancelled."""
+        spans, error = self.callbacks.spans, None
+        spans.start(*self.leases)
+        try:
+            with within(spans.context_of(*self.leases)):
+                result = await self.call()
+            error = result.error or (result.failed.get(self.tasks[0]) if len(self.tasks) == 1 else None)
+            return result
+        finally:
+            self.has_ended = True
+            spans.end(self.leases[0], error)
+
+    async def call(self) -> CallResult:
+        try:
+            events = [to_event(lease.pulled.event) for lease in self.leases]
+            handler = handler_of(self.handling.handlers, events[0])
+        except (ValueError, TypeError) as unreadable:
+            return CallResult({}, "raised", unreadable)
+        if (transaction := self.transaction) is None:
+            return self.interpret(await self.handle(handler, self.tasks, events))
+
+        async def work(positions: list[int]) -> BaseException | None:
+            return await self.handle(handler, [self.tasks[at] for at in positions], [events[at] for at in positions])
+
+        # Another consumer may get the event of a lease that has ended, and would wait for this transaction's mark.
+        for lease in self.leases:
+            lease.on_end = transaction.fail
+            if lease.end_reason is not None:
+                transaction.fail(lease.end_reason)
+        error = await transaction.run(events, work)
+        if error is not None and transaction.id is None and sqlstate_of(error.__cause__) not in INVALID_DATA:
+            return CallResult({}, "not_called", error)
+        return self.interpret(error)
+
+    def end_unwanted_wait(self, *, is_stopping: bool) -> None:
+        """The wait for a connection can be long, and a stop or a pause also holds for a call that is still in it."""
+        if self.transaction is None or self.transaction.id is not None:
+            return
+        if is_stopping or any(lease.is_unwanted for lease in self.leases):
+            self.transaction.fail(RuntimeError(NOT_WANTED))
+
+    async def handle(
+        self, handler: Callable[..., object], tasks: list[Task], events: list[Event]
+    ) -> BaseException | None:
+        """Returns what the handler raises, or what counts as that."""
+        deliveries = [self.delivery_of(task, event) for task, event in zip(tasks, events, strict=True)]
+        arguments: list[object] = [events[0], deliveries[0]]
+        if self.handling.takes_batches:
+            # The handler may change its lists.
+            arguments = [[*events], [*deliveries], *([self.transaction.tx] if self.transaction else [])]
+        returned = Returned(self.callbacks.threads, is_async=self.callbacks.is_async)
+        marks, error = OwnMarks(events, self.transaction.name if self.transaction else None), None
+        try:
+            with marks.watching():
+                if inspect.iscoroutinefunction(handler):
+                    returned.add(await handler(*arguments))
+                else:
+                    await self.callbacks.in_thread(lambda: returned.add(handler(*arguments)))
+                await returned.wait()
+        except BaseException as raised:
+            # A handler also raises CancelledError if something that it awaits is cancelled, which is only a failure.
+            if isinstance(raised, asyncio.CancelledError) and (task := asyncio.current_task()) and task.cancelling():
+                raise
+            error = raised
+        else:
+            error = returned.error()
+            if error is not None and marks.doubt_returned(error, was_raised=returned.has_raised):
+                self.callbacks.log.warn_once(MARKED_AND_RETURNED, self.handling.subscription)
+        self.collect_failures()
+        if marks.marks:
+            self.judge_own_marks(marks, tasks)
+        return self.implied_error() if error is None else error
+
+    def implied_error(self) -> BaseException | None:
+        """Why a call must not succeed, although its handler has returned."""
+        for task, delivery in self.deliveries.items():
+            # The handler may have stopped early.
+            if delivery._is_watched and task.lease.end_reason is not None:
+                return task.lease.end_reason
+        return ROLL_BACK if self.transaction and self.failed else None
+
+    def collect_failures(self) -> None:
+        """After this, `fail` has no effect, because the inbox may commit."""
+        for task, delivery in self.deliveries.items():
+            if delivery._on_late_failure is None:
+                # First, so that a `fail` in another thread is either seen here or logged.
+                delivery._on_late_failure = self.log_late_failure
+                if delivery.failure is not None:
+                    self.failed[task] = delivery.failure
+
+    def delivery_of(self, task: Task, event: Event) -> BaseDelivery[Any]:
+        is_async, transaction = self.callbacks.is_async, self.transaction
+        kinds: Any = (InboxDelivery, AsyncInboxDelivery) if transaction else (Delivery, AsyncDelivery)
+        delivery = self.deliveries[task] = kinds[is_async](task.name, task.lease.pulled.attempt, task.lease.lost)
+        if transaction:
+            delivery.tx = transaction.tx
+            delivery._record = partial(transaction.record_async if is_async else transaction.record, event)
+        return delivery  # type: ignore[no-any-return]
+
+    def judge_own_marks(self, marks: OwnMarks, tasks: Sequence[Task]) -> None:
+        """Keeps a handler with a transaction of its own from skipping work, because of marks that came too early."""
+        failed = {task: at for at, task in enumerate(tasks) if task in self.failed}
+        unacknowledged = dict(failed)
+        for at, task in enumerate(tasks):
+            if task.previous in unacknowledged:
+                unacknowledged[task] = at
+        marks.doubt_failed([*failed.values()], [*unacknowledged.values()])
+        self.failed |= {tasks[at]: MarkedWithoutWork(EARLIER_MISTAKE) for at in marks.skipped}
+
+    def interpret(self, error: BaseException | None) -> CallResult:
+        """Ends the call, and handles the errors that say something about other events than their own."""
+        self.collect_failures()
+        if error is not None and is_fatal(error):
+            self.callbacks.fail(error)
+        if isinstance(error, MarkedWithoutWork):
+            return CallResult(dict.fromkeys(self.deliveries, error), "rolled_back")
+        failed = dict[Task, BaseException]()
+        for task, failure in self.failed.items():
+            # After one statement has failed, PostgreSQL refuses those of the later events too.
+            is_echo = self.transaction and len(self.tasks) > 1 and sqlstate_of(failure) == IN_FAILED_TRANSACTION
+            if not (is_echo or postpones_whole_batch(failure)):
+                failed[task] = failure
+            elif not postpones_whole_batch(error):
+                error = failure
+        if error is None or error is ROLL_BACK:
+            return CallResult(failed, "succeeded" if error is None else "rolled_back")
+        return CallResult(failed, "raised", error)
+
+    def log_late_failure(self, name: str, error: BaseException) -> None:
+        self.callbacks.log.error(
+            "fail was called for %s after its handler had ended, and has no effect.", name, error=error
+        )
+
+    def abandon(self, reason: BaseException) -> None:
+        """Reports that the consumer no longer waits for the handler."""
+        self.callbacks.spans.end(self.leases[0], reason)
+        for lease in self.leases:
+            lease.lose(reason)
+            self.callbacks.notify(reason, lease)
+
+    def after_handler(self, callback: Callable[[], None]) -> None:
+        """With the inbox, a call can end while its handler still hangs."""
+        if self.transaction is None or (handling := self.transaction.handling) is None or handling.done():
+            callback()
+        else:
+            handling.add_done_callback(lambda _: callback())
+
+    def report(self, result: CallResult, verdicts: Verdicts) -> None:
+        """Passes the errors behind the verdicts to the application."""
+        # The end of a lease has been reported already.
+        known = {id(lease.end_reason) for lease in self.leases}
+        for task, error in verdicts.fail.items():
+            if not isinstance(error, PostponeDelivery) and id(error) not in known:
+                self.callbacks.notify(error, task.lease)
+        if result.error is not None and id(result.error) not in known:
+            if verdicts.back_off:
+                self.callbacks.notify(result.error, self.leases[0])
+            # No delivery has failed yet, so this is not for `on_error`. But only large batches may cause the error.
+            elif verdicts.retry and not isinstance(result.error, OUTCOMES):
+                self.callbacks.log.warn_once(SPLIT_WARNING, self.handling.subscription, error=result.error, per=60)
+        for part in verdicts.retry:
+            for task in part:
+                task.lease.span, task.lease.on_end = INVALID_SPAN, None

@@ -1,0 +1,76 @@
+"""The option `inbox` of `consume` and `consume_batch`."""
+
+from collections.abc import Awaitable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any, Generic, Protocol, overload
+
+from .._deliveries.handler import Tx
+from .._log import Log
+from .pools import Lender, lender_of
+
+SHARED_NAME = (
+    "Two subscriptions share the inbox name %s. Of an event that matches both, only one will do its work. "
+    "Give each subscription an inbox with a name of its own."
+)
+
+# The inbox name and the subscription of each consumer that this process is running.
+in_use: list[tuple[str, str]] = []
+
+
+@dataclass(frozen=True)
+class BaseInbox:
+    name: str
+    """The consumer's name in its marks."""
+    lender: Lender = field(repr=False)
+
+    @contextmanager
+    def used_by(self, subscription: str, log: Log) -> Iterator[None]:
+        """Warns if another subscription has the same name. That is right only if no event matches both."""
+        in_use.append((self.name, subscription))
+        try:
+            if any(name == self.name and other != subscription for name, other in [*in_use]):
+                log.warn_once(SHARED_NAME, self.name)
+            yield
+        finally:
+            in_use.remove((self.name, subscription))
+
+
+class Inbox(BaseInbox, Generic[Tx]):
+    """What `create_inbox` makes for a `Client`. `Tx` is the type of a handler's `tx`."""
+
+
+class AsyncInbox(BaseInbox, Generic[Tx]):
+    """What `create_inbox` makes for an `AsyncClient`."""
+
+
+class AsyncpgPool(Protocol[Tx]):
+    def acquire(self) -> Awaitable[Tx]: ...
+
+
+class AsyncPsycopgPool(Protocol[Tx]):
+    async def getconn(self) -> Tx: ...
+
+
+class PsycopgPool(Protocol[Tx]):
+    def getconn(self) -> Tx: ...
+
+
+@overload
+def create_inbox(pool: AsyncpgPool[Tx] | AsyncPsycopgPool[Tx], *, name: str) -> AsyncInbox[Tx]: ...  # type: ignore[overload-overlap]
+@overload
+def create_inbox(pool: PsycopgPool[Tx], *, name: str) -> Inbox[Tx]: ...
+def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
+    """Creates the option `inbox`, with which each call of a handler runs in a transaction that also marks its events.
+
+    Repeats are skipped, and a delivery is acknowledged only once the transaction has committed. `name` is the
+    consumer's, such as "billing". Each name handles an event once, so give each subscription its own. The marks are
+    those of `mark_all_handled`.
+
+    For a `Client`, `pool` is a ConnectionPool of psycopg_pool. For an `AsyncClient`, it is an AsyncConnectionPool, or a
+    pool of asyncpg. The inbox leaves one of its connections free for other queries.
+    """
+    if not (isinstance(name, str) and name):
+        raise TypeError('create_inbox needs the name of the consumer, as in name="billing".')
+    lender = lender_of(pool)
+    return AsyncInbox(name, lender) if lender.kind.is_async else Inbox(name, lender)

@@ -1,0 +1,40 @@
+"""Writes a client's warnings and errors."""
+
+import logging
+import math
+import time
+from contextlib import suppress
+from typing import Any, Protocol
+
+
+class Logger(Protocol):
+    """A `logging.Logger`, or anything else whose two methods take the same arguments."""
+
+    def warning(self, msg: str, /, *args: object, exc_info: Any) -> object: ...  # noqa: ANN401
+    def error(self, msg: str, /, *args: object, exc_info: Any) -> object: ...  # noqa: ANN401
+
+
+class Log:
+    """It never raises, because a broken logger must not decide what becomes of an event."""
+
+    def __init__(self, logger: Logger | None) -> None:
+        self.logger = logging.getLogger("weir") if logger is None else logger
+        if not all(callable(getattr(self.logger, name, None)) for name in ("warning", "error")):
+            raise TypeError("logger must have the methods warning and error, as a logging.Logger does.")
+        self.quiet_until: dict[str, float] = {}
+
+    def warn(self, message: str, *arguments: object, error: BaseException | None = None) -> None:
+        with suppress(Exception):
+            self.logger.warning(message, *arguments, exc_info=error)
+
+    def warn_once(
+        self, message: str, subject: str, *, error: BaseException | None = None, per: float = math.inf
+    ) -> None:
+        """Skips a warning that it has written for the same subject within `per` seconds."""
+        if (now := time.monotonic()) >= self.quiet_until.get(message % subject, now):
+            self.quiet_until[message % subject] = now + per
+            self.warn(message, subject, error=error)
+
+    def error(self, message: str, *arguments: object, error: BaseException | None = None) -> None:
+        with suppress(Exception):
+            self.logger.error(message, *arguments, exc_info=error)

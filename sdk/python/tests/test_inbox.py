@@ -1,0 +1,289 @@
+"""What the inbox does with each of Python's drivers. test/sdk/scenarios/ has the cases that both SDKs share."""
+
+import asyncio
+import inspect
+import os
+import threading
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any, assert_type
+
+import asyncpg
+import psycopg
+import pytest
+from conftest import LIMIT, async_client, stored, until
+from opentelemetry import trace
+from psycopg.rows import DictRow, TupleRow, dict_row
+from psycopg_pool import AsyncConnectionPool, ConnectionPool
+from test_consume import DELIVERED, deliveries, subscribe
+
+import weir
+
+Connection = psycopg.Connection[TupleRow]
+URL = os.environ.get("DATABASE_URL", "")
+ASYNC_DRIVERS = ["psycopg", "asyncpg"]
+
+
+@pytest.fixture
+def pool() -> Iterator[ConnectionPool[Connection]]:
+    with ConnectionPool[Connection](URL, min_size=2) as opened:
+        yield opened
+
+
+@pytest.fixture
+def table(source: str) -> str:
+    name = source[1:].replace("-", "_")
+    with psycopg.connect(URL) as connection:
+        connection.execute(f"create table {name} (id text primary key)")
+    return name
+
+
+def rows(table: str) -> list[str]:
+    """The lock shows that no transaction which wrote to the table is still open."""
+    with psycopg.connect(URL) as connection:
+        connection.execute(f"set local lock_timeout = '{LIMIT}s'; lock {table}")
+        return [id for (id,) in connection.execute(f"select id from {table} order by id")]
+
+
+def consume_once(client: weir.Client, name: str, pool: Any, handler: Callable[..., object], **options: Any) -> str:  # noqa: ANN401
+    """Stops after the first call, and returns the errors."""
+    stop, errors = threading.Event(), list[BaseException]()
+
+    def handle(event: weir.Event, delivery: weir.InboxDelivery[Any]) -> object:
+        stop.set()
+        return handler(event, delivery)
+
+    inbox: Any = weir.create_inbox(pool, name="billing")
+    client.consume(name, handle, inbox=inbox, stop=stop, on_error=lambda error, _: errors.append(error), **options)
+    return "".join(map(repr, errors))
+
+
+def with_async_pool(driver: str, use: Callable[[Any], Awaitable[object]]) -> None:
+    async def main() -> None:
+        pool = AsyncConnectionPool(URL, min_size=1, open=False) if driver == "psycopg" else None
+        async with pool or asyncpg.create_pool(URL, min_size=1, max_size=1) as opened:
+            await use(weir.create_inbox(opened, name="billing"))
+
+    asyncio.run(main())
+
+
+def consume_once_async(driver: str, name: str, handler: Callable[..., Awaitable[object]]) -> str:
+    stop, errors = asyncio.Event(), list[BaseException]()
+
+    async def handle(event: weir.Event, delivery: weir.AsyncInboxDelivery[Any]) -> None:
+        stop.set()
+        await handler(event, delivery)
+
+    options: Any = {"stop": stop, "on_error": lambda error, _: errors.append(error)}
+    with_async_pool(driver, lambda inbox: async_client().consume(name, handle, inbox=inbox, **options))
+    return "".join(map(repr, errors))
+
+
+async def tx_has_the_type_of_the_pools_connections(
+    blocking: ConnectionPool[psycopg.Connection[DictRow]],
+    psycopg_async: AsyncConnectionPool[psycopg.AsyncConnection[TupleRow]],
+    other: "asyncpg.Pool[asyncpg.Record]",
+    client: weir.Client,
+) -> None:
+    """Only mypy reads this."""
+
+    def handle(event: weir.Event, delivery: weir.InboxDelivery[Connection]) -> None:
+        assert_type(delivery.tx, Connection)
+
+    inbox = assert_type(weir.create_inbox(blocking, name="a"), weir.Inbox[psycopg.Connection[DictRow]])
+    client.consume("a", handle, inbox=inbox)  # type: ignore[arg-type]
+    client.consume("a", {"t": handle}, inbox=weir.create_inbox(ConnectionPool[Connection](), name="a"))
+    client.consume("a", handle)  # type: ignore[arg-type]
+    assert_type(weir.create_inbox(psycopg_async, name="a"), weir.AsyncInbox[psycopg.AsyncConnection[TupleRow]])
+    proxies = weir.create_inbox(other, name="a")
+    assert_type(proxies, "weir.AsyncInbox[asyncpg.pool.PoolConnectionProxy[asyncpg.Record]]")
+    client.consume("a", print, inbox=proxies)  # type: ignore[call-overload]
+
+
+def test_a_recorded_event_is_what_publish_would_send(client: weir.Client, source: str, pool: ConnectionPool) -> None:
+    event: weir.NewEvent = {
+        "source": f"{source}/out",
+        "type": "t",
+        "subject": "é",
+        "data": {"b": Decimal("19.90"), "a": 2**70},
+        "extensions": {"count": 1, "flag": True},
+    }
+
+    def handle(cause: weir.Event, delivery: weir.InboxDelivery[Connection]) -> None:
+        with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(1, 1, is_remote=False))):
+            names.append(delivery.record(event))
+        client.publish({**event, "caused_by": cause})
+
+    names: list[str] = []
+    assert consume_once(client, subscribe(client, source, "a"), pool, handle) == ""
+    recorded, published = stored(client, event["source"], 2)
+    assert ([recorded.name], recorded.subject, recorded.data_bytes) == (names, "é", published.data_bytes)
+    assert recorded.extensions.items() >= published.extensions.items() >= {("causationid", "a")}
+    assert recorded.extensions["traceparent"] == f"00-{1:032}-{1:016}-00"
+
+
+def test_the_pools_own_settings_apply_and_survive(client: weir.Client, source: str, table: str) -> None:
+    def configure(connection: Connection) -> None:
+        connection.isolation_level = psycopg.IsolationLevel.SERIALIZABLE
+
+    def handle(event: weir.Event, delivery: weir.InboxDelivery[Any]) -> None:
+        assert isinstance(delivery.tx, psycopg.Connection)
+        with suppress(psycopg.DataError), delivery.tx.transaction():
+            delivery.tx.execute("select 1 / 0")
+        with delivery.tx.cursor() as cursor, cursor.copy(f"copy {table} from stdin") as copy:
+            copy.write_row(["a"])
+        assert delivery.tx.execute("show transaction_isolation").fetchone() == {"transaction_isolation": "serializable"}
+        if delivery.attempt == 1:
+            raise LookupError
+
+    name = subscribe(client, source, "a")
+    settings = {"autocommit": True, "row_factory": dict_row, "cursor_factory": psycopg.ClientCursor}
+    with ConnectionPool(URL, min_size=1, kwargs=settings, configure=configure) as pool:
+        assert (consume_once(client, name, pool, handle), rows(table)) == ("LookupError()", [])
+        assert (consume_once(client, name, pool, handle), rows(table)) == ("", ["a"])
+        with pool.connection() as connection:
+            assert connection.autocommit
+
+
+def test_a_cursor_that_a_handler_keeps_stops_working(
+    client: weir.Client, source: str, pool: ConnectionPool, table: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    kept: list[psycopg.Cursor] = []
+    consume_once(client, subscribe(client, source, "a"), pool, lambda _, it: kept.append(it.tx.execute("select")))
+    with pytest.raises(weir.InboxError, match="after its call had ended"):
+        kept[0].execute(f"insert into {table} values ('late')")
+    assert "came after the commit" in caplog.text
+    assert rows(table) == []
+
+
+def test_a_thread_that_hangs_in_a_copy_does_not_keep_its_connection(
+    client: weir.Client, source: str, table: str
+) -> None:
+    def hang(event: weir.Event, delivery: weir.InboxDelivery[Connection]) -> None:
+        with delivery.tx.cursor().copy(f"copy {table} from stdin") as copy:
+            copy.write_row(["a"])
+            may_end.wait(LIMIT)
+
+    name, may_end = subscribe(client, source, "a"), threading.Event()
+    with ConnectionPool(URL, min_size=1) as pool:
+        assert "within stop_timeout" in consume_once(client, name, pool, hang, stop_timeout=0.3)
+        with pool.connection() as connection:
+            connection.execute(f"insert into {table} values ('next')")
+    assert rows(table) == ["next"]
+    may_end.set()
+
+
+def test_it_warns_while_two_subscriptions_share_a_name(
+    client: weir.Client, source: str, pool: ConnectionPool, caplog: pytest.LogCaptureFixture
+) -> None:
+    first, second, third = (subscribe(client, source + each, "a") for each in "123")
+    consume_once(client, first, pool, print)
+    assert caplog.text == ""
+    with ConnectionPool(URL, min_size=1) as other:
+        consume_once(client, second, pool, lambda *_: consume_once(client, third, other, print))
+    assert caplog.text.count("share the inbox name billing") == 1
+
+
+def test_a_stop_ends_the_wait_for_a_connection_and_loses_none(client: weir.Client, source: str) -> None:
+    def stop_while_it_waits() -> None:
+        until(lambda: pool.get_stats()["requests_waiting"])
+        stop.set()
+
+    name, stop, errors = subscribe(client, source, "a"), threading.Event(), list[BaseException]()
+    with ConnectionPool(URL, min_size=1) as pool:
+        inbox = weir.create_inbox(pool, name="billing")
+        with pool.connection():
+            threading.Thread(target=stop_while_it_waits).start()
+            client.consume(name, print, inbox=inbox, stop=stop, on_error=lambda error, _: errors.append(error))
+        with pool.connection():
+            assert "was stopped" in str(errors)
+    assert [(each.leased, each.attempt_count) for each in deliveries(client, name)] == [(False, 0)]
+
+
+@pytest.mark.parametrize(
+    ("mistake", "error"),
+    [
+        (lambda event, it: weir.mark_all_handled(it.tx, "billing", [event]), "already marked"),
+        (lambda _, it: it.tx.execute("select weir.mark_handled(%s, '/', 'a', null)", ["billing"]), "already marked"),
+        (lambda _, it: it.record({"source": "/a", "type": "t", "extensions": {"Bad": "a"}}), "not a valid name"),
+    ],
+)
+def test_a_mistake_that_would_lose_work_fails_the_attempt(
+    client: weir.Client, source: str, pool: ConnectionPool, mistake: Callable[..., object], error: str
+) -> None:
+    def handle(*arguments: object) -> None:
+        with suppress(ValueError):
+            mistake(*arguments)
+
+    assert error in consume_once(client, subscribe(client, source, "a"), pool, handle)
+
+
+def test_a_batch_that_commits_and_fails_leaves_no_event_of_a_key_delivered(
+    client: weir.Client, source: str, pool: ConnectionPool
+) -> None:
+    def handle(events: list[weir.Event], _: object, tx: Connection) -> None:
+        stop.set()
+        tx.commit()
+        tx.execute("select 1 / 0")
+
+    name, stop = subscribe(client, source, "abc", ordered=True), threading.Event()
+    client.consume_batch(name, handle, inbox=weir.create_inbox(pool, name="billing"), max_size=3, stop=stop)
+    assert [each.failure_reason for each in deliveries(client, name)] == ["REJECTED"] * 3
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+@pytest.mark.parametrize("driver", ASYNC_DRIVERS)
+def test_a_call_that_is_not_awaited_fails_the_attempt(
+    client: weir.Client, source: str, table: str, driver: str
+) -> None:
+    async def handle(event: weir.Event, delivery: weir.AsyncInboxDelivery[Any]) -> None:
+        async with delivery.tx.transaction():
+            await delivery.tx.execute(f"insert into {table} values ('{delivery.attempt}')")
+        if delivery.attempt == 1:
+            delivery.tx.execute("select")
+        if delivery.attempt == 2:
+            assert inspect.iscoroutine(delivery.record({"source": source, "type": "t"}))
+
+    name = subscribe(client, source, "a")
+    assert ["Await each" in consume_once_async(driver, name, handle) for _ in range(3)] == [True, True, False]
+    assert (rows(table), [each.state for each in deliveries(client, name)]) == (["3"], [DELIVERED])
+
+
+@pytest.mark.parametrize("driver", ASYNC_DRIVERS)
+def test_cancelling_twice_cancels_the_statement_and_frees_the_connection(
+    client: weir.Client, source: str, table: str, driver: str
+) -> None:
+    name, has_begun, stop = subscribe(client, source, "a", lease=1), asyncio.Event(), asyncio.Event()
+
+    async def handle(event: weir.Event, delivery: weir.AsyncInboxDelivery[Any]) -> None:
+        await delivery.tx.execute(f"insert into {table} values ('{delivery.attempt}')")
+        if delivery.attempt == 1:
+            has_begun.set()
+            await delivery.tx.execute("select pg_sleep(3600)")
+        stop.set()
+
+    async def use(inbox: weir.AsyncInbox[Any]) -> None:
+        consuming = asyncio.create_task(async_client().consume(name, handle, inbox=inbox))
+        await has_begun.wait()
+        for _ in range(2):
+            await asyncio.to_thread(deliveries, client, name)
+            consuming.cancel()
+        await asyncio.wait([consuming])
+        assert await asyncio.to_thread(rows, table) == []
+        await async_client().consume(name, handle, inbox=inbox, stop=stop)
+
+    with_async_pool(driver, use)
+    assert rows(table) == ["2"]
+
+
+def test_what_cannot_work_is_refused_before_pulling(client: weir.Client, pool: ConnectionPool) -> None:
+    inbox: Any = weir.create_inbox(pool, name="billing")
+    with pool.connection() as connection, pytest.raises(TypeError, match="needs a pool"):
+        weir.create_inbox(connection, name="billing")  # type: ignore[call-overload]
+    with pytest.raises(TypeError, match="name of the consumer"):
+        weir.create_inbox(pool, name="")
+    with pytest.raises(TypeError, match="AsyncConnectionPool"):
+        asyncio.run(async_client().consume("unknown", print, inbox=inbox))
+    with pytest.raises(TypeError, match="three arguments"):
+        client.consume_batch("unknown", lambda _events, _deliveries: None, inbox=inbox)
