@@ -163,7 +163,7 @@ def test_a_thread_that_hangs_in_a_copy_does_not_keep_its_connection(
     def hang(event: weir.Event, delivery: weir.InboxDelivery[Connection]) -> None:
         with delivery.tx.cursor().copy(f"copy {table} from stdin") as copy:
             copy.write_row(["a"])
-            may_end.wait(LIMIT)
+            may_end.wait()
 
     name, may_end = subscribe(client, source, "a"), threading.Event()
     with ConnectionPool(URL, min_size=1) as pool:
