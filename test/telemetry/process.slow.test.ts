@@ -26,6 +26,8 @@ const PROGRAM = `
   if (process.env.LOAD_LAYERS)
     for (const file of ["lib/event-log/tracing.ts", "lib/postgres/db/tx.ts", "server/rpc/rpc.ts", "server/http/http-routes.ts"])
       await import("./" + file);
+  // The exporter loads this for its first export. On a busy machine, that can take longer than a shutdown waits.
+  if (process.env.OTEL_EXPORTER_OTLP_PROTOCOL === "grpc") await import("@grpc/grpc-js");
   // Keeps the process alive, as a listening socket would.
   setInterval(() => {}, 1000);
   await runProcess({
