@@ -65,7 +65,7 @@ const shared = {
 const slow = {
   ...common,
   isolate: false,
-  maxWorkers: 6,
+  maxWorkers: 5,
   sequence: { groupOrder: 4 },
   // Each poll takes CPU from the other files.
   expect: { poll: { ...common.expect.poll, interval: 150 } },

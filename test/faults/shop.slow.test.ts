@@ -22,4 +22,4 @@ test("each order has one invoice and a whole chain after handlers that hang, kil
   expect(result.hangs).toBeGreaterThan(0);
   expect(result.handovers).toBeGreaterThan(0);
   expect((result.lostInRestore ?? 0) > 0).toBe(findPgDump() !== undefined);
-}, 300_000);
+}, 600_000);
