@@ -1,18 +1,22 @@
-import { allWith, events, eventsOf, type Scenario, SHORT_LEASE_MS } from "./scenario.ts";
+import { allWith, events, eventsOf, HOUR_MS, type Scenario, SHORT_LEASE_MS } from "./scenario.ts";
 
 // The table's rows with the option `inbox`. For each, the ledger also checks that an event's rows and its recorded event
 // are there exactly once if it was delivered, and otherwise not at all, and that no transaction is left open.
 
-const HANGING = {
-  subscription: { leaseMs: SHORT_LEASE_MS, retriesAtOnce: true },
-  options: { maxLeaseMs: 1_500 },
-} as const;
-
 const ROWS: readonly Scenario[] = [
+  {
+    title: "a repeat does not reach the handler",
+    events: events(3),
+    handler: "one",
+    steps: [{ until: { states: { DELIVERED: 3 } } }, "sendAgain"],
+    outcome: { states: { DELIVERED: 3 }, calls: [1, 1, 1] },
+  },
   ...(["hang", "hangInSql"] as const).flatMap((fault) =>
     (["one", "loop"] as const).map((handler): Scenario => ({
       title: `a handler that hangs is rolled back, and its retry does the work (${fault}, ${handler})`,
-      ...HANGING,
+      // An abandoned batch comes again only once its leases have expired.
+      subscription: { leaseMs: handler === "loop" ? SHORT_LEASE_MS : HOUR_MS, retriesAtOnce: true },
+      options: { maxLeaseMs: 1_500 },
       events: events(3),
       handler,
       once: { e1: fault },
@@ -21,7 +25,8 @@ const ROWS: readonly Scenario[] = [
   ),
   {
     title: "an abandoned handler can no longer write",
-    ...HANGING,
+    subscription: { retriesAtOnce: true },
+    options: { maxLeaseMs: 1_500 },
     events: events(1),
     handler: "one",
     once: { e0: "hangAndWriteLater" },
@@ -50,6 +55,14 @@ const ROWS: readonly Scenario[] = [
     outcome: { states: { "DELIVERED 1": 2 }, calls: [1, 1] },
   },
   {
+    title: "a call that reaches maxLeaseMs before its handler begins uses no attempt",
+    events: [],
+    handler: "one",
+    options: { maxLeaseMs: 200 },
+    steps: [{ lockMark: "e0" }, { publish: events(1) }, { until: { error: /maxLeaseMs|max_lease/ } }],
+    outcome: { states: { "PENDING 0": 1 }, calls: [] },
+  },
+  {
     title: "a killed connection fails its attempt, and the consumer goes on",
     subscription: { retriesAtOnce: true },
     events: events(3),
@@ -57,13 +70,6 @@ const ROWS: readonly Scenario[] = [
     once: { e1: "hang" },
     steps: [{ until: { states: { "DELIVERED 1": 2, leased: 1 }, hangs: 1 } }, "killConnections", "endHangs"],
     outcome: { states: { "DELIVERED 1": 2, "DELIVERED 2": 1 } },
-  },
-  {
-    title: "a repeat does not reach the handler",
-    events: events(3),
-    handler: "one",
-    steps: [{ until: { states: { DELIVERED: 3 } } }, "sendAgain"],
-    outcome: { states: { DELIVERED: 3 }, calls: [1, 1, 1] },
   },
   {
     title: "it skips what markAllHandled has marked, and a batch gets only the new events",

@@ -62,12 +62,13 @@ export function testScenarios(variants: readonly Variant[]): void {
     return () => owned.disposeAsync();
   });
 
-  // The table begins with the scenarios that wait longest, so the variants take turns.
+  // The scenarios that wait longest come early, so the variants take turns. The first of each runs alone, because
+  // processes that have just started are too slow for a crowd with short leases.
   const tests = variants.flatMap(({ name, scenarios }, index) =>
     scenarios.map((scenario, row) => ({ name, index, scenario, row })),
   );
-  for (const { name, index, scenario } of tests.toSorted((a, b) => a.row - b.row))
-    test.concurrent(`${name}: ${scenario.title}`, { timeout: TIMEOUT_MS }, () =>
+  for (const { name, index, scenario, row } of tests.toSorted((a, b) => a.row - b.row))
+    test(`${name}: ${scenario.title}`, { timeout: TIMEOUT_MS, concurrent: row > 0 }, () =>
       expectToPass(scenario, drivers[index]!, stage),
     );
 }

@@ -159,7 +159,7 @@ export interface Scenario extends Consumer {
 
 export const HOUR_MS = 3_600_000;
 /** For scenarios that wait for a lease to expire. A busy machine still extends it in time. */
-export const SHORT_LEASE_MS = 3_000;
+export const SHORT_LEASE_MS = 6_000;
 
 /** Events with the ids e0, e1 and so on. */
 export const events = (length: number): TestEvent[] => Array.from({ length }, (_, at) => ({ id: `e${at}` }));

@@ -44,7 +44,7 @@ const RESULTS: readonly Scenario[] = [
   },
   {
     title: "an event whose handler stops at its signal is not acknowledged",
-    subscription: { leaseMs: SHORT_LEASE_MS, retriesAtOnce: true },
+    subscription: { retriesAtOnce: true },
     events: events(1),
     handler: "oneObeyingSignal",
     options: { maxLeaseMs: 1_500 },
