@@ -16,6 +16,7 @@ import {
   TIMEOUT_MS,
   withoutNode,
 } from "./python.ts";
+import { testPythonScenarios } from "./scenarios/python.ts";
 
 /** Prints the id and the data of each event that matches the filter in its argument. */
 const SEARCH = `
@@ -85,6 +86,10 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     }, TIMEOUT_MS);
 
     const search = (filter: string): Promise<string> => bash(`python -c '${SEARCH}' '${filter}'`);
+
+    describe("passes the scenarios", () => {
+      testPythonScenarios(join(project, ".venv/bin/python"), "release");
+    });
 
     test("the rest of its own tests pass", async () => {
       expect(await bash(`pytest -q -m release "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);

@@ -20,6 +20,7 @@ import {
   sources,
   TIMEOUT_MS,
 } from "./python.ts";
+import { testPythonScenarios } from "./scenarios/python.ts";
 
 let weir: Weir;
 let shop: Application;
@@ -101,6 +102,10 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
 
   describe("with its development tools", () => {
     beforeAll(installTools, TIMEOUT_MS);
+
+    describe("passes the scenarios", () => {
+      testPythonScenarios(join(project, ".venv/bin/python"), "slow");
+    });
 
     test("its own tests pass against a real Weir", async () => {
       expect(await bash(`pytest -q -m "not release" "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);

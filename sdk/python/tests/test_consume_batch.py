@@ -1,4 +1,3 @@
-import asyncio
 import threading
 import time
 from collections import Counter
@@ -7,7 +6,7 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
-from conftest import LIMIT, Proxy, async_client, until
+from conftest import LIMIT, until
 from test_consume import deliveries, subscribe
 
 import weir
@@ -49,36 +48,6 @@ def states(client: weir.Client, name: str) -> dict[str, int]:
     return dict(Counter("leased" if each.leased else f"{each.state.name} {each.attempt_count}" for each in found))
 
 
-def test_a_partial_batch_outlasts_its_lease_and_goes_back(client: weir.Client, proxy: Proxy, source: str) -> None:
-    name = subscribe(client, source, IDS, lease=2)
-    with batches(proxy.client, name, max_size=30, max_wait=HOUR) as calls:
-        until(lambda: len(proxy.requests["ExtendLeases"]) > 3)
-        assert proxy.requests["ReleaseDeliveries"] == []
-    assert calls == [IDS[:30]]
-    assert states(client, name) == {"DELIVERED 1": 30, "PENDING 0": 10}
-
-
-def test_an_outcome_applies_only_to_the_events_that_cause_it(client: weir.Client, source: str) -> None:
-    def handle(ids: list[str]) -> object:
-        if "3" in ids or "4" in ids:
-            raise weir.RetryDelivery("bad", delay=HOUR)
-        if "20" in ids:
-            return [None, weir.RejectDelivery("bad")]
-        return weir.PostponeDelivery(delay=HOUR) if "39" in ids else None
-
-    name = subscribe(client, source, IDS)
-    with batches(client, name, handle) as calls:
-        until(lambda: states(client, name) == {"DELIVERED 1": 36, "RETRYING 1": 2, "FAILED 1": 1, "PENDING 0": 1})
-    assert len(calls) < 35
-
-
-def test_an_outage_takes_about_one_call_for_each_attempt(client: weir.Client, source: str) -> None:
-    name = subscribe(client, source, IDS[:20], attempts=2)
-    with batches(client, name, lambda _: 1 / 0, max_size=16) as calls:
-        until(lambda: states(client, name) == {"FAILED 2": 20})
-    assert len(calls) < 47
-
-
 def test_an_outage_holds_few_and_batches_grow_back(client: weir.Client, source: str) -> None:
     def handle(ids: list[str]) -> object:
         return weir.RetryDelivery("down", delay=HOUR) if int(ids[0]) < 5 else recovered.wait(LIMIT)
@@ -114,31 +83,6 @@ def test_a_rate_limit_lets_batches_fill(client: weir.Client, source: str, monkey
     with batches(client, name, max_size=40, max_wait=HOUR) as calls:
         until(lambda: bool(calls))
     assert calls == [IDS]
-
-
-def test_an_abandoned_batch_makes_room_for_the_next(client: weir.Client, source: str) -> None:
-    name, end = subscribe(client, source, [str(number) for number in range(160)]), threading.Event()
-    with batches(client, name, lambda ids: "0" in ids and end.wait(), max_size=150, max_lease=0.2):
-        until(lambda: states(client, name) == {"DELIVERED 1": 10, "leased": 150})
-        end.set()
-
-
-def test_an_ordered_key_keeps_its_order_through_a_failure(client: weir.Client, source: str) -> None:
-    name, stop, handled = subscribe(client, source, IDS, ordered=True), asyncio.Event(), list[list[str]]()
-
-    async def handle(events: list[weir.Event], attempts: list[weir.AsyncDelivery]) -> None:
-        await asyncio.sleep(0)
-        ids = [each.id for each in events]
-        if "7" in ids and attempts[ids.index("7")].attempt == 1:
-            raise LookupError("bad")
-        handled.append(ids)
-        if IDS[-1] in ids:
-            stop.set()
-
-    asyncio.run(async_client().consume_batch(name, handle, max_size=16, max_wait=0.1, concurrency=3, stop=stop))
-    assert [each for ids in handled for each in ids] == IDS
-    assert max(map(len, handled)) == 16
-    assert states(client, name) == {"DELIVERED 1": 39, "DELIVERED 2": 1}
 
 
 def test_bad_arguments_are_rejected(client: weir.Client) -> None:
