@@ -61,11 +61,10 @@ const shared = {
   env: { WEIR_TEST_NODE_FLAGS: [...SHORT_LIVED, "--initial-old-space-size=128"].join(" ") },
 };
 
-// Slow files share processes too, but gain nothing from those flags. They wait more, so more of them run at once.
+// Slow files share processes too, but gain nothing from those flags.
 const slow = {
   ...common,
   isolate: false,
-  maxWorkers: 5,
   sequence: { groupOrder: 4 },
   // Each poll takes CPU from the other files.
   expect: { poll: { ...common.expect.poll, interval: 150 } },
