@@ -1,6 +1,6 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { type MessageInitShape } from "@bufbuild/protobuf";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 
 import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
@@ -104,7 +104,9 @@ export async function startDeliveryFixture(options: WeirOptions = {}): Promise<D
         );
       },
       async until(eventId, state) {
-        await expect.poll(async () => (await delivery(eventId)).state).toBe(DeliveryState[state]);
+        // The global `expect.poll` throws in a concurrent test once another has ended.
+        const hasState = async () => expect((await delivery(eventId)).state).toBe(DeliveryState[state]);
+        await vi.waitFor(hasState, { timeout: 30_000 });
         return delivery(eventId);
       },
     };
