@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/subscription.proto.
  */
 export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSK7BQoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5EigKBWRlbGF5GBYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi0KCmxhdGVfYWZ0ZXIYFyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLwoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlQgSY5xgBEh0KD2Rpc2FibGVkX3JlYXNvbhgJIAEoCUIEmOcYARI2CgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEjEKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoQgSY5xgBEjUKC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARI1Cgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESDAoEZXRhZxgOIAEoCRI3Cgljb25kaXRpb24YFSABKAsyHi53ZWlyLnYxLlN1YnNjcmlwdGlvbkNvbmRpdGlvbkIEmOcYAUINCgtkZXN0aW5hdGlvbiJyChVTdWJzY3JpcHRpb25Db25kaXRpb24SDAoEY29kZRgBIAEoCRIsCghzZXZlcml0eRgCIAEoDjIaLndlaXIudjEuQ29uZGl0aW9uU2V2ZXJpdHkSDQoFdGl0bGUYAyABKAkSDgoGZGV0YWlsGAQgASgJIsgFCgdXZWJob29rEhAKA3VybBgBIAEoCUIDgAEBEjcKB2hlYWRlcnMYAiADKAsyHS53ZWlyLnYxLldlYmhvb2suSGVhZGVyc0VudHJ5QgeAAQGY5xgDEiYKBmZvcm1hdBgDIAEoDjIWLndlaXIudjEuV2ViaG9va0Zvcm1hdBIrCglzaWduYXR1cmUYBCABKA4yEi53ZWlyLnYxLlNpZ25hdHVyZUIEmOcYAhIYCgpwdWJsaWNfa2V5GAUgASgJQgSY5xgBEioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbWF4X2luX2ZsaWdodBgHIAEoBRIWCg5tYXhfcGVyX3NlY29uZBgIIAEoBRIRCgloYW5kc2hha2UYCSABKAgSEAoIdGVtcGxhdGUYCiABKAkSEgoKc2VjcmV0X3VybBgLIAEoCBIkCgVvYXV0aBgMIAEoCzIVLndlaXIudjEuV2ViaG9va09BdXRoEiAKA3RscxgNIAEoCzITLndlaXIudjEuV2ViaG9va1RscxIhChNtaXNzaW5nX2NyZWRlbnRpYWxzGA4gAygJQgSY5xgBEjAKD2V4dHJhX3NpZ25hdHVyZRgPIAEoCzIXLndlaXIudjEuRXh0cmFTaWduYXR1cmUSOQoNZXZlbnRfaGVhZGVycxgQIAMoCzIiLndlaXIudjEuV2ViaG9vay5FdmVudEhlYWRlcnNFbnRyeRISCgp1c2VyX2FnZW50GBEgASgJEh4KEGRlZmF1bHRlZF9maWVsZHMYEiADKAlCBJjnGAEaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaMwoRRXZlbnRIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ7Cg5FeHRyYVNpZ25hdHVyZRIoCgZzY2hlbWUYASABKAsyGC53ZWlyLnYxLlNpZ25hdHVyZVNjaGVtZRIlCgZzZWNyZXQYAiABKAlCFYABAZjnGAOi5xgKaGFzX3NlY3JldBIYCgpoYXNfc2VjcmV0GAMgASgIQgSY5xgBIowBCgxXZWJob29rT0F1dGgSFgoJdG9rZW5fdXJsGAEgASgJQgOAAQESEQoJY2xpZW50X2lkGAIgASgJEh4KDWNsaWVudF9zZWNyZXQYAyABKAlCB4ABAZjnGAMSDQoFc2NvcGUYBCABKAkSEAoIYXVkaWVuY2UYBSABKAkSEAoIcmVzb3VyY2UYBiABKAkicQoKV2ViaG9va1RscxIPCgJjYRgBIAEoCUIDgAEBEh8KEmNsaWVudF9jZXJ0aWZpY2F0ZRgCIAEoCUIDgAEBEjEKCmNsaWVudF9rZXkYAyABKAlCHYABAZjnGAOi5xgSY2xpZW50X2NlcnRpZmljYXRlIvABCghTcXNRdWV1ZRIWCglxdWV1ZV91cmwYASABKAlCA4ABARIOCgZyZWdpb24YAiABKAkSGgoNYWNjZXNzX2tleV9pZBgDIAEoCUIDgAEBEiIKEXNlY3JldF9hY2Nlc3Nfa2V5GAQgASgJQgeAAQGY5xgDEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbWF4X2luX2ZsaWdodBgGIAEoBRIWCg5tYXhfcGVyX3NlY29uZBgHIAEoBRIhChNtaXNzaW5nX2NyZWRlbnRpYWxzGAggAygJQgSY5xgBIqkBCgRQdWxsEigKBWxlYXNlGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKCGNvYWxlc2NlGAIgASgIQgSY5xgCEhYKDm1heF9wZXJfc2Vjb25kGAMgASgFEhUKDW1heF9pbl9mbGlnaHQYBCABKAUSDwoHZmFpcl9ieRgFIAEoCRIfChdtYXhfaW5fZmxpZ2h0X3Blcl9ncm91cBgGIAEoBSKYAQoLUmV0cnlQb2xpY3kSKQoGZGVsYXlzGAEgAygLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKDnJldHJ5X3N0YXR1c2VzGAIgAygFEhoKEnJldHJ5X2FsbF9zdGF0dXNlcxgDIAEoCBIqCgdtYXhfYWdlGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIsQFChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzY2hlZHVsZWQYDyABKAMSGAoQc2NoZWR1bGVkX2NhcHBlZBgQIAEoCBIiCghjYXRjaF91cBgRIAEoCzIQLndlaXIudjEuQ2F0Y2hVcBIoCgljb25zdW1lcnMYEiADKAsyFS53ZWlyLnYxLkxpdmVDb25zdW1lchIZChFibG9ja2luZ19kZWxpdmVyeRgTIAEoCRIMCgRsYXRlGBQgASgDEhMKC2xhdGVfY2FwcGVkGBUgASgIImAKDExpdmVDb25zdW1lchIMCgRuYW1lGAEgASgJEg4KBmNsaWVudBgCIAEoCRIyCg5sYXN0X3NlZW5fdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiWgoHQ2F0Y2hVcBIQCghyZWNvdmVyeRgBIAEoCRItCglyZWFkX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnF1ZXVlZBgDIAEoAyLmAQoZQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCBITCgZzZWNyZXQYBCABKAlCA4ABARIOCgZwYXJlbnQYBSABKAkSFwoPZGlzYWJsZWRfcmVhc29uGAYgASgJEi4KCnN0YXJ0X3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wImsKGkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEg4KBnNlY3JldBgCIAEoCRIQCgh3YXJuaW5ncxgDIAMoCSImChZHZXRTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiRgoXR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24inAEKGExpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgVxdWVyeRgDIAEoCRIpCgVzdGF0ZRgEIAEoDjIaLndlaXIudjEuU3Vic2NyaXB0aW9uU3RhdGUSDwoHZmFpbGluZxgFIAEoCBIOCgZwYXJlbnQYBiABKAkidgoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIsCg1zdWJzY3JpcHRpb25zGAEgAygLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhIKCnRvdGFsX3NpemUYAyABKAUigQEKG0dldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAicgocR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZRIlCgdidWNrZXRzGAEgAygLMhQud2Vpci52MS5TdGF0c0J1Y2tldBIrCghpbnRlcnZhbBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiLBAQoLU3RhdHNCdWNrZXQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VjY2VlZGVkGAIgASgDEg4KBmZhaWxlZBgDIAEoAxIzChB0eXBpY2FsX2R1cmF0aW9uGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjAKDXNsb3dfZHVyYXRpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ieQoZVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siWwoaVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SEAoId2FybmluZ3MYAiADKAkigQEKIVZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siYwoiVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIQCgh3YXJuaW5ncxgCIAMoCSJOChlEZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSFQoNdmFsaWRhdGVfb25seRgCIAEoCBIMCgRldGFnGAMgASgJIkkKGkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIigKGFBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkgKGVBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKQoZUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkkKGlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIn8KE1JvdGF0ZVNlY3JldFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIqCgdvdmVybGFwGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBnNlY3JldBgDIAEoCUIDgAEBEhkKDGV4dHJhX3NlY3JldBgEIAEoCUIDgAEBIowBChRSb3RhdGVTZWNyZXRSZXNwb25zZRIOCgZzZWNyZXQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SNwoTb2xkX2tleV9leHBpcmVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSgoXVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJIj0KGFRlc3RTdWJzY3JpcHRpb25SZXNwb25zZRIhCgdhdHRlbXB0GAEgASgLMhAud2Vpci52MS5BdHRlbXB0IoQBChVQcmV2aWV3V2ViaG9va1JlcXVlc3QSIQoHd2ViaG9vaxgBIAEoCzIQLndlaXIudjEuV2ViaG9vaxINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJEg4KBnBhcmVudBgEIAEoCRIVCg1za2lwX2RlZmF1bHRzGAUgASgIIrgBChZQcmV2aWV3V2ViaG9va1Jlc3BvbnNlEj0KB2hlYWRlcnMYASADKAsyLC53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVzcG9uc2UuSGVhZGVyc0VudHJ5EgwKBGJvZHkYAiABKAkSIQoHd2ViaG9vaxgDIAEoCzIQLndlaXIudjEuV2ViaG9vaxouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASqvAQoRQ29uZGl0aW9uU2V2ZXJpdHkSIgoeQ09ORElUSU9OX1NFVkVSSVRZX1VOU1BFQ0lGSUVEEAASGQoVQ09ORElUSU9OX1NFVkVSSVRZX09LEAESGwoXQ09ORElUSU9OX1NFVkVSSVRZX05PVEUQAhIeChpDT05ESVRJT05fU0VWRVJJVFlfV0FSTklORxADEh4KGkNPTkRJVElPTl9TRVZFUklUWV9QUk9CTEVNEAQqlgEKEVN1YnNjcmlwdGlvblN0YXRlEiIKHlNVQlNDUklQVElPTl9TVEFURV9VTlNQRUNJRklFRBAAEh0KGVNVQlNDUklQVElPTl9TVEFURV9BQ1RJVkUQARIdChlTVUJTQ1JJUFRJT05fU1RBVEVfUEFVU0VEEAISHwobU1VCU0NSSVBUSU9OX1NUQVRFX0RJU0FCTEVEEAMqfAoMQ2lyY3VpdFN0YXRlEh0KGUNJUkNVSVRfU1RBVEVfVU5TUEVDSUZJRUQQABIYChRDSVJDVUlUX1NUQVRFX0NMT1NFRBABEhYKEkNJUkNVSVRfU1RBVEVfT1BFThACEhsKF0NJUkNVSVRfU1RBVEVfSEFMRl9PUEVOEAMqOgoETGFuZRIUChBMQU5FX1VOU1BFQ0lGSUVEEAASDQoJTEFORV9GQVNUEAESDQoJTEFORV9TTE9XEAIquAEKDVdlYmhvb2tGb3JtYXQSHgoaV0VCSE9PS19GT1JNQVRfVU5TUEVDSUZJRUQQABIdChlXRUJIT09LX0ZPUk1BVF9TVFJVQ1RVUkVEEAESGQoVV0VCSE9PS19GT1JNQVRfQklOQVJZEAISFwoTV0VCSE9PS19GT1JNQVRfVEhJThADEhcKE1dFQkhPT0tfRk9STUFUX0pTT04QBBIbChdXRUJIT09LX0ZPUk1BVF9URU1QTEFURRAFKlEKCVNpZ25hdHVyZRIZChVTSUdOQVRVUkVfVU5TUEVDSUZJRUQQABISCg5TSUdOQVRVUkVfSE1BQxABEhUKEVNJR05BVFVSRV9FRDI1NTE5EAIy3QsKE1N1YnNjcmlwdGlvblNlcnZpY2USegoSQ3JlYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnMKD0dldFN1YnNjcmlwdGlvbhIfLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBogLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnkKEUxpc3RTdWJzY3JpcHRpb25zEiEud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QaIi53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEoIBChRHZXRTdWJzY3JpcHRpb25TdGF0cxIkLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXF1ZXN0GiUud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJ6ChJVcGRhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISlQEKGlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlEioud2Vpci52MS5WYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlcXVlc3QaKy53ZWlyLnYxLlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVzcG9uc2UiHpACAYrnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ6ChJEZWxldGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISdwoRUGF1c2VTdWJzY3JpcHRpb24SIS53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBoiLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnoKElJlc3VtZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJoCgxSb3RhdGVTZWNyZXQSHC53ZWlyLnYxLlJvdGF0ZVNlY3JldFJlcXVlc3QaHS53ZWlyLnYxLlJvdGF0ZVNlY3JldFJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISdAoQVGVzdFN1YnNjcmlwdGlvbhIgLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QaIS53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnAKDlByZXZpZXdXZWJob29rEh4ud2Vpci52MS5QcmV2aWV3V2ViaG9va1JlcXVlc3QaHy53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
+  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKSBgoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5EigKBWRlbGF5GBYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi0KCmxhdGVfYWZ0ZXIYFyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLwoMZXhwZWN0X2V2ZXJ5GBggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiQKBmV4cGVjdBgZIAEoCzIULndlaXIudjEuRXhwZWN0YXRpb24SLwoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlQgSY5xgBEh0KD2Rpc2FibGVkX3JlYXNvbhgJIAEoCUIEmOcYARI2CgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEjEKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoQgSY5xgBEjUKC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARI1Cgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESDAoEZXRhZxgOIAEoCRI3Cgljb25kaXRpb24YFSABKAsyHi53ZWlyLnYxLlN1YnNjcmlwdGlvbkNvbmRpdGlvbkIEmOcYAUINCgtkZXN0aW5hdGlvbiJXCgtFeHBlY3RhdGlvbhIOCgZmaWx0ZXIYASABKAkSKQoGd2l0aGluGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg0KBW1hdGNoGAMgASgJInIKFVN1YnNjcmlwdGlvbkNvbmRpdGlvbhIMCgRjb2RlGAEgASgJEiwKCHNldmVyaXR5GAIgASgOMhoud2Vpci52MS5Db25kaXRpb25TZXZlcml0eRINCgV0aXRsZRgDIAEoCRIOCgZkZXRhaWwYBCABKAkiyAUKB1dlYmhvb2sSEAoDdXJsGAEgASgJQgOAAQESNwoHaGVhZGVycxgCIAMoCzIdLndlaXIudjEuV2ViaG9vay5IZWFkZXJzRW50cnlCB4ABAZjnGAMSJgoGZm9ybWF0GAMgASgOMhYud2Vpci52MS5XZWJob29rRm9ybWF0EisKCXNpZ25hdHVyZRgEIAEoDjISLndlaXIudjEuU2lnbmF0dXJlQgSY5xgCEhgKCnB1YmxpY19rZXkYBSABKAlCBJjnGAESKgoHdGltZW91dBgGIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAcgASgFEhYKDm1heF9wZXJfc2Vjb25kGAggASgFEhEKCWhhbmRzaGFrZRgJIAEoCBIQCgh0ZW1wbGF0ZRgKIAEoCRISCgpzZWNyZXRfdXJsGAsgASgIEiQKBW9hdXRoGAwgASgLMhUud2Vpci52MS5XZWJob29rT0F1dGgSIAoDdGxzGA0gASgLMhMud2Vpci52MS5XZWJob29rVGxzEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYDiADKAlCBJjnGAESMAoPZXh0cmFfc2lnbmF0dXJlGA8gASgLMhcud2Vpci52MS5FeHRyYVNpZ25hdHVyZRI5Cg1ldmVudF9oZWFkZXJzGBAgAygLMiIud2Vpci52MS5XZWJob29rLkV2ZW50SGVhZGVyc0VudHJ5EhIKCnVzZXJfYWdlbnQYESABKAkSHgoQZGVmYXVsdGVkX2ZpZWxkcxgSIAMoCUIEmOcYARouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARozChFFdmVudEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInsKDkV4dHJhU2lnbmF0dXJlEigKBnNjaGVtZRgBIAEoCzIYLndlaXIudjEuU2lnbmF0dXJlU2NoZW1lEiUKBnNlY3JldBgCIAEoCUIVgAEBmOcYA6LnGApoYXNfc2VjcmV0EhgKCmhhc19zZWNyZXQYAyABKAhCBJjnGAEijAEKDFdlYmhvb2tPQXV0aBIWCgl0b2tlbl91cmwYASABKAlCA4ABARIRCgljbGllbnRfaWQYAiABKAkSHgoNY2xpZW50X3NlY3JldBgDIAEoCUIHgAEBmOcYAxINCgVzY29wZRgEIAEoCRIQCghhdWRpZW5jZRgFIAEoCRIQCghyZXNvdXJjZRgGIAEoCSJxCgpXZWJob29rVGxzEg8KAmNhGAEgASgJQgOAAQESHwoSY2xpZW50X2NlcnRpZmljYXRlGAIgASgJQgOAAQESMQoKY2xpZW50X2tleRgDIAEoCUIdgAEBmOcYA6LnGBJjbGllbnRfY2VydGlmaWNhdGUi8AEKCFNxc1F1ZXVlEhYKCXF1ZXVlX3VybBgBIAEoCUIDgAEBEg4KBnJlZ2lvbhgCIAEoCRIaCg1hY2Nlc3Nfa2V5X2lkGAMgASgJQgOAAQESIgoRc2VjcmV0X2FjY2Vzc19rZXkYBCABKAlCB4ABAZjnGAMSKgoHdGltZW91dBgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAYgASgFEhYKDm1heF9wZXJfc2Vjb25kGAcgASgFEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYCCADKAlCBJjnGAEiqQEKBFB1bGwSKAoFbGVhc2UYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoIY29hbGVzY2UYAiABKAhCBJjnGAISFgoObWF4X3Blcl9zZWNvbmQYAyABKAUSFQoNbWF4X2luX2ZsaWdodBgEIAEoBRIPCgdmYWlyX2J5GAUgASgJEh8KF21heF9pbl9mbGlnaHRfcGVyX2dyb3VwGAYgASgFIpgBCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIEioKB21heF9hZ2UYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24i0wYKElN1YnNjcmlwdGlvbkhlYWx0aBImCgdjaXJjdWl0GAEgASgOMhUud2Vpci52MS5DaXJjdWl0U3RhdGUSGwoEbGFuZRgCIAEoDjINLndlaXIudjEuTGFuZRIPCgdiYWNrbG9nGAMgASgDEjcKE29sZGVzdF9wZW5kaW5nX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDWZhaWxpbmdfc2luY2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjUKEWxhc3Rfc3VjY2Vzc190aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5iYWNrbG9nX2NhcHBlZBgHIAEoCBItCglob2xkX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBndvcmtlchgJIAEoCRIOCgZmYWlsZWQYCiABKAMSFQoNZmFpbGVkX2NhcHBlZBgLIAEoCBI1ChFsYXN0X2ZhaWx1cmVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKbGFzdF9lcnJvchgNIAEoCRIzCg9sYXN0X2Vycm9yX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXNjaGVkdWxlZBgPIAEoAxIYChBzY2hlZHVsZWRfY2FwcGVkGBAgASgIEiIKCGNhdGNoX3VwGBEgASgLMhAud2Vpci52MS5DYXRjaFVwEigKCWNvbnN1bWVycxgSIAMoCzIVLndlaXIudjEuTGl2ZUNvbnN1bWVyEhkKEWJsb2NraW5nX2RlbGl2ZXJ5GBMgASgJEgwKBGxhdGUYFCABKAMSEwoLbGF0ZV9jYXBwZWQYFSABKAgSMwoPbGFzdF9tYXRjaF90aW1lGBYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzaWxlbnQYFyABKAgSDwoHb3ZlcmR1ZRgYIAEoAxIWCg5vdmVyZHVlX2NhcHBlZBgZIAEoCBIfChdvbGRlc3Rfb3ZlcmR1ZV9kZWxpdmVyeRgaIAEoCSJgCgxMaXZlQ29uc3VtZXISDAoEbmFtZRgBIAEoCRIOCgZjbGllbnQYAiABKAkSMgoObGFzdF9zZWVuX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIloKB0NhdGNoVXASEAoIcmVjb3ZlcnkYASABKAkSLQoJcmVhZF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZxdWV1ZWQYAyABKAMi5gEKGUNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhUKDXZhbGlkYXRlX29ubHkYAyABKAgSEwoGc2VjcmV0GAQgASgJQgOAAQESDgoGcGFyZW50GAUgASgJEhcKD2Rpc2FibGVkX3JlYXNvbhgGIAEoCRIuCgpzdGFydF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJrChpDcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIOCgZzZWNyZXQYAiABKAkSEAoId2FybmluZ3MYAyADKAkiJgoWR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkYKF0dldFN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIroBChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSDQoFcXVlcnkYAyABKAkSKQoFc3RhdGUYBCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEg8KB2ZhaWxpbmcYBSABKAgSDgoGcGFyZW50GAYgASgJEhwKFGluY2x1ZGVfZXhwZWN0YXRpb25zGAcgASgIInYKGUxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2USLAoNc3Vic2NyaXB0aW9ucxgBIAMoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRISCgp0b3RhbF9zaXplGAMgASgFIoEBChtHZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInIKHEdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2USJQoHYnVja2V0cxgBIAMoCzIULndlaXIudjEuU3RhdHNCdWNrZXQSKwoIaW50ZXJ2YWwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iwQEKC1N0YXRzQnVja2V0EigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXN1Y2NlZWRlZBgCIAEoAxIOCgZmYWlsZWQYAyABKAMSMwoQdHlwaWNhbF9kdXJhdGlvbhgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIwCg1zbG93X2R1cmF0aW9uGAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uInkKGVVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrIlsKGlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhAKCHdhcm5pbmdzGAIgAygJIoEBCiFWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlcXVlc3QSKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrImMKIlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SEAoId2FybmluZ3MYAiADKAkiTgoZRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEhUKDXZhbGlkYXRlX29ubHkYAiABKAgSDAoEZXRhZxgDIAEoCSJJChpEZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIoChhQYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJIChlQYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIikKGVJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJJChpSZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJ/ChNSb3RhdGVTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKgoHb3ZlcmxhcBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhITCgZzZWNyZXQYAyABKAlCA4ABARIZCgxleHRyYV9zZWNyZXQYBCABKAlCA4ABASKMAQoUUm90YXRlU2VjcmV0UmVzcG9uc2USDgoGc2VjcmV0GAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEjcKE29sZF9rZXlfZXhwaXJlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkoKF1Rlc3RTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCSI9ChhUZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2USIQoHYXR0ZW1wdBgBIAEoCzIQLndlaXIudjEuQXR0ZW1wdCKEAQoVUHJldmlld1dlYmhvb2tSZXF1ZXN0EiEKB3dlYmhvb2sYASABKAsyEC53ZWlyLnYxLldlYmhvb2sSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCRIOCgZwYXJlbnQYBCABKAkSFQoNc2tpcF9kZWZhdWx0cxgFIAEoCCK4AQoWUHJldmlld1dlYmhvb2tSZXNwb25zZRI9CgdoZWFkZXJzGAEgAygLMiwud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlLkhlYWRlcnNFbnRyeRIMCgRib2R5GAIgASgJEiEKB3dlYmhvb2sYAyABKAsyEC53ZWlyLnYxLldlYmhvb2saLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEqrwEKEUNvbmRpdGlvblNldmVyaXR5EiIKHkNPTkRJVElPTl9TRVZFUklUWV9VTlNQRUNJRklFRBAAEhkKFUNPTkRJVElPTl9TRVZFUklUWV9PSxABEhsKF0NPTkRJVElPTl9TRVZFUklUWV9OT1RFEAISHgoaQ09ORElUSU9OX1NFVkVSSVRZX1dBUk5JTkcQAxIeChpDT05ESVRJT05fU0VWRVJJVFlfUFJPQkxFTRAEKpYBChFTdWJzY3JpcHRpb25TdGF0ZRIiCh5TVUJTQ1JJUFRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIdChlTVUJTQ1JJUFRJT05fU1RBVEVfQUNUSVZFEAESHQoZU1VCU0NSSVBUSU9OX1NUQVRFX1BBVVNFRBACEh8KG1NVQlNDUklQVElPTl9TVEFURV9ESVNBQkxFRBADKnwKDENpcmN1aXRTdGF0ZRIdChlDSVJDVUlUX1NUQVRFX1VOU1BFQ0lGSUVEEAASGAoUQ0lSQ1VJVF9TVEFURV9DTE9TRUQQARIWChJDSVJDVUlUX1NUQVRFX09QRU4QAhIbChdDSVJDVUlUX1NUQVRFX0hBTEZfT1BFThADKjoKBExhbmUSFAoQTEFORV9VTlNQRUNJRklFRBAAEg0KCUxBTkVfRkFTVBABEg0KCUxBTkVfU0xPVxACKrgBCg1XZWJob29rRm9ybWF0Eh4KGldFQkhPT0tfRk9STUFUX1VOU1BFQ0lGSUVEEAASHQoZV0VCSE9PS19GT1JNQVRfU1RSVUNUVVJFRBABEhkKFVdFQkhPT0tfRk9STUFUX0JJTkFSWRACEhcKE1dFQkhPT0tfRk9STUFUX1RISU4QAxIXChNXRUJIT09LX0ZPUk1BVF9KU09OEAQSGwoXV0VCSE9PS19GT1JNQVRfVEVNUExBVEUQBSpRCglTaWduYXR1cmUSGQoVU0lHTkFUVVJFX1VOU1BFQ0lGSUVEEAASEgoOU0lHTkFUVVJFX0hNQUMQARIVChFTSUdOQVRVUkVfRUQyNTUxORACMt0LChNTdWJzY3JpcHRpb25TZXJ2aWNlEnoKEkNyZWF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJzCg9HZXRTdWJzY3JpcHRpb24SHy53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlcXVlc3QaIC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJ5ChFMaXN0U3Vic2NyaXB0aW9ucxIhLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0GiIud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARKCAQoUR2V0U3Vic2NyaXB0aW9uU3RhdHMSJC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBolLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESegoSVXBkYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEpUBChpWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZRIqLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0Gisud2Vpci52MS5WYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlIh6QAgGK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSRGVsZXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEncKEVBhdXNlU3Vic2NyaXB0aW9uEiEud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QaIi53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ6ChJSZXN1bWVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISaAoMUm90YXRlU2VjcmV0Ehwud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXF1ZXN0Gh0ud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnQKEFRlc3RTdWJzY3JpcHRpb24SIC53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXF1ZXN0GiEud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJwCg5QcmV2aWV3V2ViaG9vaxIeLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXF1ZXN0Gh8ud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
 
 /**
  * A standing request for the events that match a filter.
@@ -47,7 +47,7 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   filter: string;
 
   /**
-   * Where deliveries go. Required.
+   * Where deliveries go. Required, unless `expect` or `expect_every` is set.
    *
    * @generated from oneof weir.v1.Subscription.destination
    */
@@ -108,6 +108,26 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
    * @generated from field: google.protobuf.Duration late_after = 23;
    */
   lateAfter?: Duration | undefined;
+
+  /**
+   * A matching event should come at least this often. Otherwise the subscription is silent, which is a warning. The time counts from
+   * when the last one was accepted, or from when this field or the filter was changed, whichever is later. Weir's own events and
+   * recoveries do not count. From 1 minute to 62 days. Not for a tenant's subscription.
+   *
+   * With neither a destination nor `expect`, the subscription has no deliveries. A server of Weir 0.8 ignores this field, and leaves
+   * it out of its response.
+   *
+   * @generated from field: google.protobuf.Duration expect_every = 24;
+   */
+  expectEvery?: Duration | undefined;
+
+  /**
+   * Each matching event should be followed by another. Such a subscription has no destination, and cannot have `ordered`, `retry`,
+   * `delay` or `late_after`. Not for a tenant's subscription.
+   *
+   * @generated from field: weir.v1.Expectation expect = 25;
+   */
+  expect?: Expectation | undefined;
 
   /**
    * Output only. Use PauseSubscription and ResumeSubscription to change it.
@@ -174,6 +194,47 @@ export const SubscriptionSchema: GenMessage<Subscription> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 0);
 
 /**
+ * The event that should follow each of a subscription's events. Every such event, except Weir's own, gets a delivery that is
+ * scheduled for its deadline. Weir then looks for a follow-up, and the delivery is DELIVERED once there is one. Until then it is overdue:
+ * it stays PENDING, has no attempts and never expires. To dismiss it, cancel it.
+ *
+ * @generated from message weir.v1.Expectation
+ */
+export type Expectation = Message<"weir.v1.Expectation"> & {
+  /**
+   * Required. The filter that a follow-up matches. Relative times are rejected. A change applies to every unfinished delivery.
+   *
+   * @generated from field: string filter = 1;
+   */
+  filter: string;
+
+  /**
+   * Required. The deadline is this long after the first event was accepted, or recorded in an outbox. From 1 minute to 90 days, and
+   * shorter than events are kept. A change affects only new deliveries.
+   *
+   * @generated from field: google.protobuf.Duration within = 2;
+   */
+  within?: Duration | undefined;
+
+  /**
+   * What ties a follow-up to the first event: "subject", which is the default; "cause", if it names the first event as its cause; a
+   * field that both have, such as "data.order"; or the first event's field and the follow-up's, such as "subject=data.metadata.invoice".
+   * Values are compared literally, and the number 17 equals the text "17". Except by cause, an event does not count if its time is more
+   * than two minutes before the first event's.
+   *
+   * @generated from field: string match = 3;
+   */
+  match: string;
+};
+
+/**
+ * Describes the message weir.v1.Expectation.
+ * Use `create(ExpectationSchema)` to create a new message.
+ */
+export const ExpectationSchema: GenMessage<Expectation> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 1);
+
+/**
  * The most pressing thing to know about a subscription.
  *
  * @generated from message weir.v1.SubscriptionCondition
@@ -182,8 +243,8 @@ export type SubscriptionCondition = Message<"weir.v1.SubscriptionCondition"> & {
   /**
    * The first that applies of DISABLED, PAUSED_WITH_FAILURES, PAUSED, CREDENTIALS_MISSING, NO_CONSUMER,
    * NOT_PULLED_WITH_FAILURES, NOT_PULLED, CIRCUIT_OPEN, THROTTLED, HANDLER_FAILING, FAILING, RETRYING, RECENT_FAILURES, SLOW,
-   * KEY_BLOCKED, FALLING_BEHIND, LATE, CATCHING_UP, AWAITING_CANCELLATION and HEALTHY. Later versions may add codes. An active
-   * subscription with a late delivery always has a warning or a problem.
+   * OVERDUE, KEY_BLOCKED, FALLING_BEHIND, LATE, SILENT, CATCHING_UP, AWAITING_CANCELLATION and HEALTHY. Later versions may add
+   * codes. An active subscription with a late delivery always has a warning or a problem.
    *
    * @generated from field: string code = 1;
    */
@@ -216,7 +277,7 @@ export type SubscriptionCondition = Message<"weir.v1.SubscriptionCondition"> & {
  * Use `create(SubscriptionConditionSchema)` to create a new message.
  */
 export const SubscriptionConditionSchema: GenMessage<SubscriptionCondition> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 1);
+  messageDesc(file_weir_v1_subscription, 2);
 
 /**
  * An HTTP endpoint that receives events signed as in Standard Webhooks 1.0.
@@ -372,7 +433,7 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
  * Use `create(WebhookSchema)` to create a new message.
  */
 export const WebhookSchema: GenMessage<Webhook> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 2);
+  messageDesc(file_weir_v1_subscription, 3);
 
 /**
  * A signature in another sender's format. Its headers follow the rules of a webhook's `headers`.
@@ -409,7 +470,7 @@ export type ExtraSignature = Message<"weir.v1.ExtraSignature"> & {
  * Use `create(ExtraSignatureSchema)` to create a new message.
  */
 export const ExtraSignatureSchema: GenMessage<ExtraSignature> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 3);
+  messageDesc(file_weir_v1_subscription, 4);
 
 /**
  * The OAuth 2.0 client credentials grant. A token is used until shortly before it expires. If the endpoint answers 401,
@@ -466,7 +527,7 @@ export type WebhookOAuth = Message<"weir.v1.WebhookOAuth"> & {
  * Use `create(WebhookOAuthSchema)` to create a new message.
  */
 export const WebhookOAuthSchema: GenMessage<WebhookOAuth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 4);
+  messageDesc(file_weir_v1_subscription, 5);
 
 /**
  * The certificates of one endpoint. Each field is PEM of at most 64 KiB.
@@ -502,7 +563,7 @@ export type WebhookTls = Message<"weir.v1.WebhookTls"> & {
  * Use `create(WebhookTlsSchema)` to create a new message.
  */
 export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 5);
+  messageDesc(file_weir_v1_subscription, 6);
 
 /**
  * A standard or FIFO queue of Amazon SQS, or of a server with the same JSON API. A message's body is the event as structured
@@ -577,7 +638,7 @@ export type SqsQueue = Message<"weir.v1.SqsQueue"> & {
  * Use `create(SqsQueueSchema)` to create a new message.
  */
 export const SqsQueueSchema: GenMessage<SqsQueue> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 6);
+  messageDesc(file_weir_v1_subscription, 7);
 
 /**
  * A queue that clients read with PullDeliveries.
@@ -638,7 +699,7 @@ export type Pull = Message<"weir.v1.Pull"> & {
  * Use `create(PullSchema)` to create a new message.
  */
 export const PullSchema: GenMessage<Pull> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 7);
+  messageDesc(file_weir_v1_subscription, 8);
 
 /**
  * The retry schedule of a subscription.
@@ -686,7 +747,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
  * Use `create(RetryPolicySchema)` to create a new message.
  */
 export const RetryPolicySchema: GenMessage<RetryPolicy> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 8);
+  messageDesc(file_weir_v1_subscription, 9);
 
 /**
  * How well a subscription keeps up.
@@ -849,6 +910,43 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
    * @generated from field: bool late_capped = 21;
    */
   lateCapped: boolean;
+
+  /**
+   * With `expect_every`, when the last matching event was accepted, to within a second. Absent if none has come since that was set.
+   *
+   * @generated from field: google.protobuf.Timestamp last_match_time = 22;
+   */
+  lastMatchTime?: Timestamp | undefined;
+
+  /**
+   * No event has come within `expect_every`. It is also set while another condition is more pressing. It is false unless the
+   * subscription is active, and during the hold after a restore.
+   *
+   * @generated from field: bool silent = 23;
+   */
+  silent: boolean;
+
+  /**
+   * With `expect`, the number of deliveries that have no follow-up after their deadline. It is 0 unless the subscription is active, and
+   * during the hold after a restore.
+   *
+   * @generated from field: int64 overdue = 24;
+   */
+  overdue: bigint;
+
+  /**
+   * Counting stopped at a limit: more deliveries may be overdue. The limit is 20,000, and lower in a list.
+   *
+   * @generated from field: bool overdue_capped = 25;
+   */
+  overdueCapped: boolean;
+
+  /**
+   * The name of the delivery that has been overdue for longest.
+   *
+   * @generated from field: string oldest_overdue_delivery = 26;
+   */
+  oldestOverdueDelivery: string;
 };
 
 /**
@@ -856,7 +954,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
  * Use `create(SubscriptionHealthSchema)` to create a new message.
  */
 export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 9);
+  messageDesc(file_weir_v1_subscription, 10);
 
 /**
  * A program that pulls a subscription.
@@ -891,7 +989,7 @@ export type LiveConsumer = Message<"weir.v1.LiveConsumer"> & {
  * Use `create(LiveConsumerSchema)` to create a new message.
  */
 export const LiveConsumerSchema: GenMessage<LiveConsumer> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 10);
+  messageDesc(file_weir_v1_subscription, 11);
 
 /**
  * How far a subscription has caught up. Weir first reads the stored events in the order of their times, and then queues them.
@@ -926,7 +1024,7 @@ export type CatchUp = Message<"weir.v1.CatchUp"> & {
  * Use `create(CatchUpSchema)` to create a new message.
  */
 export const CatchUpSchema: GenMessage<CatchUp> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 11);
+  messageDesc(file_weir_v1_subscription, 12);
 
 /**
  * The request of CreateSubscription.
@@ -980,7 +1078,8 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
   /**
    * Also deliver the stored events whose time is this or later. It cannot be in the future. A recovery queues them, and counts
    * against a tenant's limits. An ordered subscription sends nothing until then, and delivers them before all new events, in log
-   * order. A server of Weir 0.6 ignores this field, so first check that `validate_only` returns health.catch_up.
+   * order. With `expect`, it checks those events. A server of Weir 0.6 ignores this field, so first check that `validate_only`
+   * returns health.catch_up.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 7;
    */
@@ -992,7 +1091,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
  * Use `create(CreateSubscriptionRequestSchema)` to create a new message.
  */
 export const CreateSubscriptionRequestSchema: GenMessage<CreateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 12);
+  messageDesc(file_weir_v1_subscription, 13);
 
 /**
  * The response of CreateSubscription.
@@ -1027,7 +1126,7 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
  * Use `create(CreateSubscriptionResponseSchema)` to create a new message.
  */
 export const CreateSubscriptionResponseSchema: GenMessage<CreateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 13);
+  messageDesc(file_weir_v1_subscription, 14);
 
 /**
  * The request of GetSubscription.
@@ -1048,7 +1147,7 @@ export type GetSubscriptionRequest = Message<"weir.v1.GetSubscriptionRequest"> &
  * Use `create(GetSubscriptionRequestSchema)` to create a new message.
  */
 export const GetSubscriptionRequestSchema: GenMessage<GetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 14);
+  messageDesc(file_weir_v1_subscription, 15);
 
 /**
  * The response of GetSubscription.
@@ -1069,7 +1168,7 @@ export type GetSubscriptionResponse = Message<"weir.v1.GetSubscriptionResponse">
  * Use `create(GetSubscriptionResponseSchema)` to create a new message.
  */
 export const GetSubscriptionResponseSchema: GenMessage<GetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 15);
+  messageDesc(file_weir_v1_subscription, 16);
 
 /**
  * The request of ListSubscriptions.
@@ -1119,6 +1218,13 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
    * @generated from field: string parent = 6;
    */
   parent: string;
+
+  /**
+   * Also list the subscriptions that have no destination, and only expect events.
+   *
+   * @generated from field: bool include_expectations = 7;
+   */
+  includeExpectations: boolean;
 };
 
 /**
@@ -1126,7 +1232,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 16);
+  messageDesc(file_weir_v1_subscription, 17);
 
 /**
  * The response of ListSubscriptions.
@@ -1161,7 +1267,7 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 17);
+  messageDesc(file_weir_v1_subscription, 18);
 
 /**
  * The request of GetSubscriptionStats.
@@ -1197,7 +1303,7 @@ export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsR
  * Use `create(GetSubscriptionStatsRequestSchema)` to create a new message.
  */
 export const GetSubscriptionStatsRequestSchema: GenMessage<GetSubscriptionStatsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 18);
+  messageDesc(file_weir_v1_subscription, 19);
 
 /**
  * The response of GetSubscriptionStats.
@@ -1225,7 +1331,7 @@ export type GetSubscriptionStatsResponse = Message<"weir.v1.GetSubscriptionStats
  * Use `create(GetSubscriptionStatsResponseSchema)` to create a new message.
  */
 export const GetSubscriptionStatsResponseSchema: GenMessage<GetSubscriptionStatsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 19);
+  messageDesc(file_weir_v1_subscription, 20);
 
 /**
  * The attempts that began in one interval.
@@ -1274,7 +1380,7 @@ export type StatsBucket = Message<"weir.v1.StatsBucket"> & {
  * Use `create(StatsBucketSchema)` to create a new message.
  */
 export const StatsBucketSchema: GenMessage<StatsBucket> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 20);
+  messageDesc(file_weir_v1_subscription, 21);
 
 /**
  * The request of UpdateSubscription.
@@ -1302,7 +1408,7 @@ export type UpdateSubscriptionRequest = Message<"weir.v1.UpdateSubscriptionReque
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 21);
+  messageDesc(file_weir_v1_subscription, 22);
 
 /**
  * The response of UpdateSubscription.
@@ -1330,7 +1436,7 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 22);
+  messageDesc(file_weir_v1_subscription, 23);
 
 /**
  * The request of ValidateSubscriptionUpdate.
@@ -1358,7 +1464,7 @@ export type ValidateSubscriptionUpdateRequest = Message<"weir.v1.ValidateSubscri
  * Use `create(ValidateSubscriptionUpdateRequestSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateRequestSchema: GenMessage<ValidateSubscriptionUpdateRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 23);
+  messageDesc(file_weir_v1_subscription, 24);
 
 /**
  * The response of ValidateSubscriptionUpdate.
@@ -1386,7 +1492,7 @@ export type ValidateSubscriptionUpdateResponse = Message<"weir.v1.ValidateSubscr
  * Use `create(ValidateSubscriptionUpdateResponseSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateResponseSchema: GenMessage<ValidateSubscriptionUpdateResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 24);
+  messageDesc(file_weir_v1_subscription, 25);
 
 /**
  * The request of DeleteSubscription.
@@ -1421,7 +1527,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 25);
+  messageDesc(file_weir_v1_subscription, 26);
 
 /**
  * The response of DeleteSubscription.
@@ -1442,7 +1548,7 @@ export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResp
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 26);
+  messageDesc(file_weir_v1_subscription, 27);
 
 /**
  * The request of PauseSubscription.
@@ -1463,7 +1569,7 @@ export type PauseSubscriptionRequest = Message<"weir.v1.PauseSubscriptionRequest
  * Use `create(PauseSubscriptionRequestSchema)` to create a new message.
  */
 export const PauseSubscriptionRequestSchema: GenMessage<PauseSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 27);
+  messageDesc(file_weir_v1_subscription, 28);
 
 /**
  * The response of PauseSubscription.
@@ -1484,7 +1590,7 @@ export type PauseSubscriptionResponse = Message<"weir.v1.PauseSubscriptionRespon
  * Use `create(PauseSubscriptionResponseSchema)` to create a new message.
  */
 export const PauseSubscriptionResponseSchema: GenMessage<PauseSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 28);
+  messageDesc(file_weir_v1_subscription, 29);
 
 /**
  * The request of ResumeSubscription.
@@ -1505,7 +1611,7 @@ export type ResumeSubscriptionRequest = Message<"weir.v1.ResumeSubscriptionReque
  * Use `create(ResumeSubscriptionRequestSchema)` to create a new message.
  */
 export const ResumeSubscriptionRequestSchema: GenMessage<ResumeSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 29);
+  messageDesc(file_weir_v1_subscription, 30);
 
 /**
  * The response of ResumeSubscription.
@@ -1526,7 +1632,7 @@ export type ResumeSubscriptionResponse = Message<"weir.v1.ResumeSubscriptionResp
  * Use `create(ResumeSubscriptionResponseSchema)` to create a new message.
  */
 export const ResumeSubscriptionResponseSchema: GenMessage<ResumeSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 30);
+  messageDesc(file_weir_v1_subscription, 31);
 
 /**
  * The request of RotateSecret.
@@ -1569,7 +1675,7 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
  * Use `create(RotateSecretRequestSchema)` to create a new message.
  */
 export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 31);
+  messageDesc(file_weir_v1_subscription, 32);
 
 /**
  * The response of RotateSecret.
@@ -1604,7 +1710,7 @@ export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
  * Use `create(RotateSecretResponseSchema)` to create a new message.
  */
 export const RotateSecretResponseSchema: GenMessage<RotateSecretResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 32);
+  messageDesc(file_weir_v1_subscription, 33);
 
 /**
  * The request of TestSubscription.
@@ -1639,7 +1745,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
  * Use `create(TestSubscriptionRequestSchema)` to create a new message.
  */
 export const TestSubscriptionRequestSchema: GenMessage<TestSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 33);
+  messageDesc(file_weir_v1_subscription, 34);
 
 /**
  * The response of TestSubscription.
@@ -1660,7 +1766,7 @@ export type TestSubscriptionResponse = Message<"weir.v1.TestSubscriptionResponse
  * Use `create(TestSubscriptionResponseSchema)` to create a new message.
  */
 export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 34);
+  messageDesc(file_weir_v1_subscription, 35);
 
 /**
  * The request of PreviewWebhook.
@@ -1710,7 +1816,7 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
  * Use `create(PreviewWebhookRequestSchema)` to create a new message.
  */
 export const PreviewWebhookRequestSchema: GenMessage<PreviewWebhookRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 35);
+  messageDesc(file_weir_v1_subscription, 36);
 
 /**
  * The response of PreviewWebhook.
@@ -1746,7 +1852,7 @@ export type PreviewWebhookResponse = Message<"weir.v1.PreviewWebhookResponse"> &
  * Use `create(PreviewWebhookResponseSchema)` to create a new message.
  */
 export const PreviewWebhookResponseSchema: GenMessage<PreviewWebhookResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 36);
+  messageDesc(file_weir_v1_subscription, 37);
 
 /**
  * How serious a subscription's condition is.
@@ -2046,6 +2152,7 @@ export const SignatureSchema: GenEnum<Signature> = /*@__PURE__*/
 /**
  * Manages subscriptions. A subscription gets exactly one delivery for each matching event that is stored after it was
  * created. Weir sends the deliveries to a webhook or an SQS queue, or hands them to clients that pull them (DeliveryService).
+ * A subscription can also say which events should come (`expect_every` and `expect`), and Weir then warns if they do not.
  *
  * A subscription is the operator's own, "subscriptions/{id}", or a tenant's, "tenants/{tenant}/subscriptions/{id}". Every
  * field that takes the first form takes the second too. A tenant's subscription gets only that tenant's events of public
@@ -2067,7 +2174,8 @@ export const SubscriptionService: GenService<{
    * from WEIR_TENANT_WEBHOOK_DEFAULTS.
    *
    * Errors: ALREADY_EXISTS (SUBSCRIPTION_EXISTS); RESOURCE_EXHAUSTED (SUBSCRIPTION_LIMIT, TENANT_LIMIT); FAILED_PRECONDITION
-   * for a webhook if WEIR_SECRET_KEYS is not set (SECRET_KEY_MISSING) or the endpoint did not consent (HANDSHAKE_FAILED).
+   * for a webhook if WEIR_SECRET_KEYS is not set (SECRET_KEY_MISSING) or the endpoint did not consent (HANDSHAKE_FAILED),
+   * and for an expectation while Weir 0.8 is running (OLDER_VERSION_RUNNING).
    *
    * @generated from rpc weir.v1.SubscriptionService.CreateSubscription
    */
@@ -2087,7 +2195,7 @@ export const SubscriptionService: GenService<{
     output: typeof GetSubscriptionResponseSchema;
   },
   /**
-   * Lists subscriptions by name.
+   * Lists subscriptions by name. It leaves out those without a destination, unless `include_expectations` is set.
    *
    * @generated from rpc weir.v1.SubscriptionService.ListSubscriptions
    */
@@ -2109,8 +2217,8 @@ export const SubscriptionService: GenService<{
   },
   /**
    * Changes a subscription. A new filter applies to events stored later, and a new URL or header to the next attempt.
-   * `ordered`, `pull.coalesce`, `webhook.signature` and the kind of destination cannot be changed. Also needs the scope
-   * events.read.
+   * `ordered`, `pull.coalesce`, `webhook.signature` and the kind of destination cannot be changed, and `expect` cannot be added
+   * or removed. Also needs the scope events.read.
    *
    * Stored credentials go only to the origin (scheme, host and port) that they were entered for. An update that changes
    * the origin erases those that it does not enter again, and lists them in the destination's `missing_credentials`.
