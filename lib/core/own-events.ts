@@ -1,6 +1,7 @@
 import { timestampFrom } from "./encoding/timestamp.ts";
 import { encodeUtf8 } from "./encoding/utf8.ts";
 import { type AcceptedEvent, type CloudEvent } from "./event.ts";
+import { type Filter } from "./filter/tree.ts";
 
 /** The source of the events that Weir publishes itself. */
 export const WEIR_SOURCE = "/weir";
@@ -15,6 +16,17 @@ export const WEIR_PRINCIPAL = "weir:system";
 export function isOwnEvent({ principal }: Pick<AcceptedEvent, "principal">): boolean {
   return principal === WEIR_PRINCIPAL;
 }
+
+/** The filter that leaves out Weir's own events. */
+export const NOT_OWN_EVENTS: Filter = {
+  kind: "not",
+  of: {
+    kind: "compare",
+    field: { kind: "string", name: "principal" },
+    op: "=",
+    value: { kind: "string", text: WEIR_PRINCIPAL },
+  },
+};
 
 /** One of Weir's own events, about something that happened at `timeMs`, in milliseconds since 1970. */
 export function ownEvent(

@@ -4,10 +4,10 @@ import { type Circumstances, ERASED, explainNoDelivery, type Explanation } from 
 import { formatEventName, parseEventName } from "#core/event-name.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Violation } from "#core/reason.ts";
 import { sourceIdIn } from "#core/sources/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
+import { selectionOf } from "#core/subscriptions/selection.ts";
 import { ALL_EVENTS, isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 import { type ExplainDeliveryRequest } from "#gen/weir/v1/delivery_pb.ts";
 import { ormRead } from "#postgres/db/orm.ts";
@@ -25,7 +25,7 @@ import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { notStored } from "../journey/not-found.ts";
 import { throwIfInvalid, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
-import { found } from "../subscriptions/errors.ts";
+import { found, requireDeliveries } from "../subscriptions/errors.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 
 /** The event and the subscription that ExplainDelivery is asked about. */
@@ -77,6 +77,7 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
   const { database, signal } = sources;
   const reader = ref.restriction.tenant;
   const subscription = found(await findSubscription(database, ref, signal), ref);
+  requireDeliveries(subscription);
   // If the reader is a tenant, this is its own visibility. It is read once, both to find the event and to explain it. With
   // two reads, the type could turn private in between, and the explanation would tell the tenant about a private type.
   const visibility = await readVisibility(ormRead(database, signal), subscription.tenant ?? undefined);
@@ -93,15 +94,13 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
   const delivery = await findDeliveryOf(database, subscription.key, exact, ref.restriction, signal);
   if (delivery !== undefined) return delivery;
 
-  const filter = parseStoredFilter(subscription.filter);
-  if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
   const mayBePurged = await readPurges(ormRead(database, signal), subscription);
   const [record] = await findUnsuccessful(database, exact, ref, signal);
   // Whether an unsuccessful delivery would be on record. Those records are removed when their event expires,
   // even if a copy is kept.
   const isRecorded = !isKept && (await wasRecording(database, storedAt, signal));
   const circumstances: Circumstances = {
-    filter: filter.value,
+    filter: selectionOf(subscription),
     visibility,
     isOwnerless: reader === undefined && !isKept && (await isOwnerless(sources, event, visibility)),
     isLater: subscription.createdAt > storedAt,

@@ -31,9 +31,16 @@ export function readListRequest(
   const size = readPageSize(request.pageSize);
   violations.addAll(size.violations);
   const eventType = request.eventType || undefined;
+  const isOverdue = request.overdue;
   // A page token is not tied to `since` and `until`, because a client may compute "an hour ago" afresh for each page.
   const tokenQuery = {
-    filter: JSON.stringify([request.parent, request.state, request.event, ...(eventType ? [eventType] : [])]),
+    filter: JSON.stringify([
+      request.parent,
+      request.state,
+      request.event,
+      ...(eventType ? [eventType] : []),
+      ...(isOverdue ? [true] : []),
+    ]),
     order: "deliveries",
   };
   const parents = violations.take(readParents(context, request.parent), "parent");
@@ -58,7 +65,7 @@ export function readListRequest(
   return valueOf(
     violations.result(() => ({
       parents: parents!,
-      query: { state, event, webhookId, eventType, ...range, before },
+      query: { state, isOverdue, event, webhookId, eventType, ...range, before },
       size: size.value,
       tokenAfter: (last: DeliveryView) =>
         encrypt(encodePageToken({ time: last.createdAt, partition: 0, offset: last.id }, tokenQuery)),

@@ -54,7 +54,12 @@ export function toDeliveryMessage(
     leased: delivery.leasedAt !== null,
     waitingFor: describeWait(delivery),
     ...adviseRetry(delivery),
+    ...(delivery.expectsFollowUp && {
+      deadlineTime: fromOptionalMicros(delivery.notBefore),
+      overdue: delivery.overdue !== null && delivery.finishedAt === null,
+    }),
     ...(delivery.failureReason === "CANCELLED" &&
+      !delivery.expectsFollowUp &&
       isScheduled(delivery) && { cancelledScheduleTime: fromOptionalMicros(delivery.notBefore) }),
   });
 }

@@ -28,6 +28,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   let isWorkerMissing = false;
   let states: DeliveryOverview["states"] = [];
   let subscriptions: DeliveryOverview["subscriptions"] = [];
+  let expectations: DeliveryOverview["expectations"] = [];
 
   for (const [gauge, field] of [
     ["weir.subscriptions", "subscriptions"],
@@ -46,6 +47,12 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   ] as const)
     resources.use(
       telemetry.observe(gauge, () => subscriptions.map((row) => [{ subscription: row.id }, row[field]])),
+    );
+  for (const field of ["silent", "overdue"] as const)
+    resources.use(
+      telemetry.observe(`weir.subscription.${field}`, () =>
+        expectations.map((row) => [{ subscription: row.id }, row[field]]),
+      ),
     );
   resources.use(
     telemetry.observe("weir.deliveries.workers", () => (workers === undefined ? [] : [[{}, workers.length]])),
@@ -69,7 +76,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   async function refresh(signal: AbortSignal): Promise<void> {
     try {
       const overview = await readOverview(database, signal);
-      ({ workers, states, subscriptions, hasTenants } = overview);
+      ({ workers, states, subscriptions, expectations, hasTenants } = overview);
       isWorkerMissing =
         lacksWorker(overview) &&
         // If PostgreSQL refuses writes, running workers cannot announce themselves, and only seem to be missing.
@@ -77,7 +84,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
     } catch (error) {
       if (workers !== undefined && !signal.aborted)
         log.warn("Failed to read the delivery statistics", { error });
-      [workers, states, subscriptions, isWorkerMissing] = [undefined, [], [], false];
+      [workers, states, subscriptions, expectations, isWorkerMissing] = [undefined, [], [], [], false];
     }
   }
 
@@ -93,7 +100,10 @@ export async function checkDeliverRole(database: Database, signal: AbortSignal):
   // Cheaper than the overview, and usually enough.
   if ((await listDeliveryWorkers(database, signal)).length > 0) return [];
   if (!lacksWorker(await readOverview(database, signal))) return [];
-  const [title, detail] = ["No worker has the deliver role", `No webhook is sent. ${START_WORKER}`];
+  const [title, detail] = [
+    "No worker has the deliver role",
+    `No webhook is sent, and no expectation is checked. ${START_WORKER}`,
+  ];
   return [{ code: "DELIVER_ROLE_MISSING", severity: "problem", resource: "", part: "server", title, detail }];
 }
 

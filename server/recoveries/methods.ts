@@ -37,7 +37,7 @@ import { type ServerContext } from "../context.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/fields/page-size.ts";
-import { failedPrecondition, found } from "../subscriptions/errors.ts";
+import { failedPrecondition, found, requireDeliveries } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { planRecovery } from "./dry-run.ts";
@@ -93,6 +93,7 @@ export function createRecoveryMethods(
     const limitMs = isOperator ? MAX_DRY_RUN_MS : MAX_TENANT_DRY_RUN_MS;
     const endsAt = performance.now() + Math.min(limitMs, (context.timeoutMs() ?? Infinity) / 2);
     const subscription = found(await findSubscription(database, ref, signal), ref);
+    requireDeliveries(subscription);
     const { counts, warnings, truncated } = await planRecovery(database, store, subscription, range, {
       endsAt,
       signal,
@@ -118,9 +119,11 @@ export function createRecoveryMethods(
   ): Promise<Recovery> {
     const tenant = ownerOf(ref.id);
     const limit = tenant === undefined ? Infinity : (await tenantLimits(tenant, context.signal)).recoveries;
-    const started = await transaction(database, async (tx) =>
-      startRecovery(found(await lockSubscription(tx, ref), ref), range, callerOf(context).principal, limit),
-    );
+    const started = await transaction(database, async (tx) => {
+      const locked = found(await lockSubscription(tx, ref), ref);
+      requireDeliveries(locked.subscription);
+      return startRecovery(locked, range, callerOf(context).principal, limit);
+    });
     if (started === "limit") throw tenantLimitReached("recoveries", limit);
     const message = toRecoveryMessage(started.recovery, ref.restriction);
     if (!started.isNew)
@@ -135,7 +138,8 @@ export function createRecoveryMethods(
   /** The advice names the console and the CLI, so it is not for tenants, who read it in the portal. */
   async function adviseRetryNow(ref: SubscriptionRef, { mode }: RecoveryRange): Promise<string[]> {
     if ((mode !== "FAILED" && mode !== "ALL") || ref.restriction.tenant !== undefined) return [];
-    const { key } = found(await findSubscription(database, ref), ref);
+    const { key, destination } = found(await findSubscription(database, ref), ref);
+    if (destination.kind === "follow-up") return [];
     return (await hasWaitingRetries(database, key)) ? [warnOfWaitingRetries(ref.id)] : [];
   }
 

@@ -16,6 +16,8 @@ export interface Finding {
   readonly level?: number;
   /** The resource does its work, as a subscription does whose only failures are in the past. */
   readonly isWorking?: boolean;
+  /** Set if it is about events that have not come. Returns its detail with a sentence on what may have kept them out. */
+  readonly withCause?: (sentence: string) => string;
 }
 
 /** A {@link Finding.level} that rises when a count reaches 10, 100, 1,000 and so on. */

@@ -2,6 +2,7 @@ import { StoreUnavailableError } from "#core/store/store.ts";
 import { EventLogError } from "#event-log/errors.ts";
 
 import { type ServerContext } from "../context.ts";
+import { withLikelyCauses } from "../expectations/likely-causes.ts";
 import { type Readiness } from "../health/readiness.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type Check } from "./checks.ts";
@@ -60,7 +61,11 @@ export function createJudge(
     // A finding about the primary stands in for the dependencies that share its trouble.
     const own = primary.findings.length === 0 ? ["postgresql", "dependencies"] : ["postgresql"];
     return {
-      findings: new Map([["postgresql", primary.findings], ["dependencies", dependencies], ...findings]),
+      findings: new Map([
+        ["postgresql", primary.findings],
+        ["dependencies", dependencies],
+        ...withLikelyCauses(findings),
+      ]),
       complete: new Set([...own, ...complete]),
       summaries,
     };

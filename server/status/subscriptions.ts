@@ -10,6 +10,7 @@ import {
 } from "#postgres/subscriptions/read.ts";
 import { EVERY_TENANT } from "#postgres/subscriptions/restriction.ts";
 
+import { describeExpectation } from "../expectations/describe.ts";
 import { describeCondition } from "../subscriptions/condition.ts";
 import { lastErrorOf } from "../subscriptions/mappers.ts";
 import { type Finding, levelOfCount, type Report, type Summary } from "./finding.ts";
@@ -38,7 +39,7 @@ const LEVELS: Readonly<Partial<Record<ConditionCode, number>>> = {
   CIRCUIT_OPEN: 4,
 };
 /** In a list of 500 subscriptions, counting stops here. A level must not depend on the length of the list. */
-const MAX_FAILED_FOR_LEVEL = 100;
+const MAX_COUNT_FOR_LEVEL = 100;
 
 /** Reports the most severe conditions of the operator's subscriptions, and counts the rest. A pause alone is not reported. */
 export async function checkSubscriptions(
@@ -51,7 +52,7 @@ export async function checkSubscriptions(
     all.filter(({ condition }) => severityOf(condition) === severity),
   );
   const findings = (await readForStatus(database, reported.slice(0, maxListed), signal))
-    .flatMap(withLateness)
+    .flatMap((view) => [...withLateness(view), ...silenceBeside(view)])
     .flatMap(toFinding);
   const severity = severityOf(reported[maxListed]?.condition ?? "HEALTHY");
   if (severity !== undefined) {
@@ -100,7 +101,7 @@ function summarize(all: readonly ConditionRow[], unreported: number): Summary[] 
 
 /** Whether new deliveries can arrive despite this condition. */
 function isWorking(condition: ConditionCode): boolean {
-  return condition === "RECENT_FAILURES" || condition === "SLOW" || condition === "LATE";
+  return ["RECENT_FAILURES", "SLOW", "LATE", "SILENT"].includes(condition);
 }
 
 /**
@@ -118,24 +119,43 @@ function withLateness(view: SubscriptionView): SubscriptionView[] {
     : [view];
 }
 
+/** Silence is about the producer, so no trouble with the receiver may hide it. */
+function silenceBeside(view: SubscriptionView): SubscriptionView[] {
+  return view.isSilent && view.condition !== "SILENT" ? [{ ...view, condition: "SILENT" }] : [];
+}
+
 function toFinding(view: SubscriptionView): Finding | [] {
   const { subscription, condition, backlog, scheduled, failed, countLimit } = view;
   const { title } = CONDITIONS[condition];
   const severity = severityOf(condition);
   // It has changed since it was selected.
   if (severity === undefined) return [];
-  const format = (count: number): string => `${count.toLocaleString("en")}${count >= countLimit ? "+" : ""}`;
-  const hasFailures = severity === "problem" || Boolean(view.lateness?.places.retrying);
-  const lastError = hasFailures ? (subscription.disabledReason ?? lastErrorOf(view)) : "";
-  return {
+  const about = {
     code: `SUBSCRIPTION_${REPORTED_AS[condition] ?? condition}`,
     severity,
     resource: formatSubscriptionName(subscription.id),
     title: `Subscription ${subscription.id}: ${title.toLowerCase()}`,
+    isWorking: isWorking(condition),
+  };
+  const expected = describeExpectation(view);
+  if (expected !== undefined) {
+    const { detail, advice } = expected;
+    const isMissing = condition === "SILENT" || condition === "OVERDUE";
+    return {
+      ...about,
+      detail: `${detail} ${advice}`,
+      ...(isMissing && { withCause: (cause: string) => `${detail} ${cause} ${advice}` }),
+      level: condition === "OVERDUE" ? levelOfCount(Math.min(view.overdue!.count, MAX_COUNT_FOR_LEVEL)) : 0,
+    };
+  }
+  const format = (count: number): string => `${count.toLocaleString("en")}${count >= countLimit ? "+" : ""}`;
+  const hasFailures = severity === "problem" || Boolean(view.lateness?.places.retrying);
+  const lastError = hasFailures ? (subscription.disabledReason ?? lastErrorOf(view)) : "";
+  return {
+    ...about,
     detail: `${describeCondition(view)} Backlog: ${format(backlog)}, failed: ${format(failed)}. ${scheduled > 0 ? "Other deliveries are scheduled. " : ""}${adviceFor(view)}`,
     ...(lastError !== "" && { lastError }),
     level: levelOf(view),
-    isWorking: isWorking(condition),
   };
 }
 
@@ -143,7 +163,7 @@ function levelOf({ condition, backlog, failed }: SubscriptionView): number {
   const level = LEVELS[condition] ?? 0;
   // One rejected event and an outage that has not opened the circuit are both FAILING, but only the outage has a backlog.
   const isOutage = level === LEVELS.FAILING && backlog > 0;
-  return level + Number(isOutage) + levelOfCount(Math.min(failed, MAX_FAILED_FOR_LEVEL));
+  return level + Number(isOutage) + levelOfCount(Math.min(failed, MAX_COUNT_FOR_LEVEL));
 }
 
 function adviceFor(view: SubscriptionView): string {

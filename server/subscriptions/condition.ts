@@ -6,6 +6,7 @@ import { DEFAULT_LATE_AFTER_MS } from "#core/subscriptions/subscription.ts";
 import { type Lateness, type LatePlace } from "#postgres/subscriptions/lateness.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 
+import { describeExpectation } from "../expectations/describe.ts";
 import { formatTime } from "../status/problem.ts";
 
 const PLACES: Readonly<Record<LatePlace, string>> = {
@@ -17,12 +18,10 @@ const PLACES: Readonly<Record<LatePlace, string>> = {
 };
 
 /** What a subscription's condition means, and which of its deliveries are late. Tenants read it too. */
-export function describeCondition({
-  subscription,
-  condition,
-  lateness,
-  vanishedAt,
-}: SubscriptionView): string {
+export function describeCondition(view: SubscriptionView): string {
+  const expected = describeExpectation(view);
+  if (expected !== undefined) return expected.detail;
+  const { subscription, condition, lateness, vanishedAt } = view;
   const sharing = sharingOf(subscription.destination);
   const isBehind = condition === "FALLING_BEHIND";
   // With a limit, the receiver may well be fast enough.

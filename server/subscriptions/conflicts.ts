@@ -7,6 +7,7 @@ import { readRetentionCutoff } from "#postgres/retention/sizes.ts";
 import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 
 import { EXPIRES_BEHIND_DELAY, warnOfShortHistory } from "../recoveries/warnings.ts";
+import { throwIfInvalid } from "../rpc/errors.ts";
 import { failedPrecondition } from "./errors.ts";
 
 // Settings that are each valid, but together can keep an event from its receiver.
@@ -20,25 +21,30 @@ const FILTER_SPLITS_CATCH_UP =
 const THIN_OUTLASTS_RETENTION =
   "The delay is at least as long as events are kept, so the receiver of a thin webhook may be unable to fetch the payload. Use a format that includes the payload, shorten the delay, or raise WEIR_RETENTION.";
 
-/** Returns the warnings for a new subscription. `since` is its start time. */
+const WITHIN_OUTLASTS_RETENTION =
+  "Must be shorter than events are kept, or an early follow-up would have expired by the deadline. Shorten it, or raise WEIR_RETENTION.";
+
+/** Returns the warnings for a new subscription. `since` is its start time. It throws if its expectation could not be checked. */
 export async function checkCreation(
   db: Database,
   spec: SubscriptionSpec,
   since: bigint | undefined,
 ): Promise<string[]> {
+  await checkWithin(db, spec);
   const warnings = await warnOfThinDelay(db, spec);
   if (since === undefined) return warnings;
   if (spec.retry.maxAgeMs !== undefined) warnings.push(EXPIRES_BEHIND_CATCH_UP);
   return [...warnings, ...(await warnOfShortHistory(db, since))];
 }
 
-/** Returns the warnings for what an update changes. It throws if the update would break the order of a catch-up. */
+/** Returns the warnings for what an update changes. It throws if the update would break an expectation, or the order of a catch-up. */
 export async function checkUpdate(
   db: Database,
   current: SubscriptionRow,
   spec: SubscriptionSpec,
 ): Promise<string[]> {
   const { key } = current;
+  if (spec.delayMs !== current.delayMs) await checkWithin(db, spec);
   const warnings = thinDelayOf(spec) > thinDelayOf(current) ? await warnOfThinDelay(db, spec) : [];
   // No lock is needed, because a catch-up starts only with its subscription.
   if (spec.filter !== current.filter && (await isCatchingUpOn(orm(db.pool), key))) {
@@ -65,7 +71,22 @@ function thinDelayOf({ destination, delayMs }: SubscriptionSpec): number {
 }
 
 async function warnOfThinDelay(db: Database, spec: SubscriptionSpec): Promise<string[]> {
-  const [now, delayMs] = [Date.now(), thinDelayOf(spec)];
-  const isGone = delayMs > 0 && (await readRetentionCutoff(db, now + delayMs)) >= BigInt(now) * 1_000n;
-  return isGone ? [THIN_OUTLASTS_RETENTION] : [];
+  return (await outlastsRetention(db, thinDelayOf(spec))) ? [THIN_OUTLASTS_RETENTION] : [];
+}
+
+async function checkWithin(db: Database, { destination, delayMs = 0 }: SubscriptionSpec): Promise<void> {
+  if (destination.kind !== "follow-up" || !(await outlastsRetention(db, delayMs))) return;
+  throwIfInvalid([
+    {
+      field: "subscription.expect.within",
+      reason: "INVALID_REQUEST",
+      description: WITHIN_OUTLASTS_RETENTION,
+    },
+  ]);
+}
+
+/** Whether an event of this moment may have expired after a delay. */
+async function outlastsRetention(db: Database, delayMs: number): Promise<boolean> {
+  const now = Date.now();
+  return delayMs > 0 && (await readRetentionCutoff(db, now + delayMs)) >= BigInt(now) * 1_000n;
 }

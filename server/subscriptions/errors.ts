@@ -1,6 +1,7 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { type Subscription } from "#core/subscriptions/subscription.ts";
 import { toConnectError } from "../rpc/errors.ts";
 
 export function subscriptionNotFound(id: string): ConnectError {
@@ -18,6 +19,13 @@ export function found<T>(value: T | undefined, { id }: { readonly id: string }):
 export function wrongDestination(id: string, needed: "webhook" | "pull"): ConnectError {
   const message = `This method needs a ${needed} subscription, and ${formatSubscriptionName(id)} is not one.`;
   return failedPrecondition("WRONG_DESTINATION", message);
+}
+
+/** Throws WRONG_DESTINATION if a subscription only watches for silence. */
+export function requireDeliveries({ id, destination }: Subscription): void {
+  if (destination.kind !== "none") return;
+  const message = `${formatSubscriptionName(id)} only watches for silence, so it has no deliveries.`;
+  throw failedPrecondition("WRONG_DESTINATION", message);
 }
 
 export function failedPrecondition(reason: Reason, message: string): ConnectError {

@@ -4,7 +4,7 @@ import { describeFailure, withoutReceiverText } from "#core/deliveries/delivery.
 import { describeMissingKey } from "#core/deliveries/misconfiguration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
 import { formatChildName, formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { isExpectation, isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { driverOf } from "#destinations/index.ts";
 import {
   CircuitState,
@@ -19,6 +19,7 @@ import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";
+import { toExpectationFields } from "../expectations/message.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
 import { describeCondition } from "./condition.ts";
 import { toPullMessage } from "./pull-destination.ts";
@@ -33,12 +34,22 @@ const SEVERITIES = {
 
 /** The fields of a subscription that a user writes. Credentials are left empty. */
 export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
-  const { description, filter, ordered, retry, delayMs, lateAfterMs, destination, ...unmapped } = spec;
-  unmapped satisfies Record<string, never>;
-  return create(SubscriptionSchema, {
-    name: formatSubscriptionName(id),
+  const {
     description,
     filter,
+    ordered,
+    retry,
+    delayMs,
+    lateAfterMs,
+    expectEveryMs: _,
+    destination,
+    ...unmapped
+  } = spec;
+  unmapped satisfies Record<string, never>;
+  const common = { name: formatSubscriptionName(id), description, filter, ...toExpectationFields(spec) };
+  if (isExpectation(destination)) return create(SubscriptionSchema, common);
+  return create(SubscriptionSchema, {
+    ...common,
     ordered,
     delay: delayMs ? toDuration(delayMs) : undefined,
     lateAfter: lateAfterMs ? toDuration(lateAfterMs) : undefined,
@@ -83,7 +94,7 @@ export function lastErrorOf(
     error: failures.lastError ?? undefined,
     httpStatus: failures.lastHttpStatus ?? undefined,
   };
-  const isPull = !isPush(subscription.destination);
+  const isPull = subscription.destination.kind === "pull";
   return describeFailure(
     context ? visibleTo(context, attempt, isPull) : withoutReceiverText(attempt, isPull),
   );
@@ -101,6 +112,13 @@ function toHealthMessage(
     backlogCapped: view.isBacklogCapped,
     late: BigInt(lateness?.count ?? 0),
     lateCapped: lateness?.isCapped ?? false,
+    lastMatchTime: fromOptionalMicros(view.lastMatchAt),
+    silent: view.isSilent,
+    ...(view.overdue !== null && {
+      overdue: BigInt(view.overdue.count),
+      overdueCapped: view.overdue.isCapped,
+      oldestOverdueDelivery: formatChildName("deliveries", subscription.id, BigInt(view.overdue.oldest)),
+    }),
     scheduled: BigInt(view.scheduled),
     scheduledCapped: view.isScheduledCapped,
     ...(catchUp !== null && {

@@ -93,7 +93,7 @@ function readList(request: ListSubscriptionsRequest, context: HandlerContext) {
     violations.add("state", "INVALID_REQUEST", "Unknown subscription state.");
   return valueOf(
     violations.result(() => ({
-      query: { ...set, text, state, isFailing: failing },
+      query: { ...set, text, state, isFailing: failing, includesExpectations: request.includeExpectations },
       after,
       size: size.value,
     })),

@@ -1,7 +1,7 @@
 import { checkScans, costOf, countConditions } from "#core/filter/cost.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { isExpectation, isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { MAX_TENANT_IN_FLIGHT } from "#core/tenants/limits.ts";
 import { type Check } from "#destinations/driver.ts";
 
@@ -19,7 +19,7 @@ const MAX_TIMEOUT_MS = 30_000;
  * @param storedFilter the filter before an update, which stays valid.
  */
 export function checkTenantLimits(
-  { filter, retry, delayMs, destination, ...unlimited }: SubscriptionSpec,
+  { filter, retry, delayMs, expectEveryMs, destination, ...unlimited }: SubscriptionSpec,
   check: Check,
   storedFilter?: string,
 ): void {
@@ -33,6 +33,10 @@ export function checkTenantLimits(
     check("filter", checkTenantFilter(parsed.value, filter !== storedFilter));
   if (retry.delaysMs.length > MAX_RETRIES)
     check("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
+  const noExpectations = "A tenant's subscription cannot expect events. Remove this setting.";
+  if (expectEveryMs) check("expect_every", noExpectations);
+  if (destination.kind === "follow-up") check("expect", noExpectations);
+  if (isExpectation(destination)) return;
   if (delayMs) check("delay", "A tenant's subscription cannot have a delay. Remove it.");
   if (!isPush(destination)) {
     const problem = "A tenant's pull subscription cannot have limits or groups. Remove this setting.";

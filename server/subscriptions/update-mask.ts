@@ -3,6 +3,7 @@ import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import { type ViolationCollector } from "#core/violations.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
 import { type Subscription, SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { hasExpect } from "../expectations/message.ts";
 import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 
 const { name, etag } = SubscriptionSchema.field;
@@ -55,6 +56,7 @@ export function applyUpdateMask(
     if (isSet) target.set(field, source.get(field));
     else target.clear(field);
   }
+  if (hasExpect(merged) !== hasExpect(current)) immutable("expect");
   return merged;
 }
 

@@ -7,6 +7,7 @@ import { type ViolationCollector } from "#core/violations.ts";
 import { type FieldChecks, type Outbound, type Plain } from "#destinations/driver.ts";
 import { driverOf } from "#destinations/index.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { EXPECT_EVERY_RANGE, hasExpect, readExpectation } from "../expectations/message.ts";
 import { listChoices } from "../rpc/choices.ts";
 import { type DurationRange, readDuration } from "../rpc/fields/durations.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
@@ -48,29 +49,44 @@ export function readSubscription(
   violations: ViolationCollector,
   before?: { readonly filter: string; readonly plain: Plain | undefined },
 ): ReadSubscription {
-  const { check, duration } = fieldChecks(violations, "subscription");
+  const checks = fieldChecks(violations, "subscription");
+  const { check, duration } = checks;
   const { description, filter, ordered, destination } = message;
   check("description", checkNote(description));
-  if (filter !== before?.filter) checkFilter(filter, outbound.tenant, violations);
-  if (destination.case === undefined)
-    check("destination", `A destination is required. Give the subscription ${listChoices("destination")}.`);
+  if (filter !== before?.filter) checkFilter(filter, "filter", outbound.tenant, violations);
+  const expectEveryMs = duration("expect_every", message.expectEvery, EXPECT_EVERY_RANGE) ?? null;
+  if (hasExpect(message)) checkFilter(message.expect!.filter, "expect.filter", undefined, violations);
+  if (destination.case === undefined && !hasExpect(message) && expectEveryMs === null)
+    check(
+      "destination",
+      `A destination is required, unless the subscription only expects events. Give it ${listChoices("destination")}.`,
+    );
+  if (destination.case !== undefined && hasExpect(message))
+    check(
+      "expect",
+      "A subscription that expects follow-ups has no destination. Create a second subscription for that.",
+    );
   const retry = readRetry(message.retry, fieldChecks(violations, "subscription.retry"));
   const delayMs = Math.ceil(duration("delay", message.delay, { min: 0, max: MAX_DELAY_MS }) ?? 0);
   const lateAfterMs = duration("late_after", message.lateAfter, LATE_AFTER_RANGE) ?? null;
   const fields = fieldChecks(violations, `subscription.${destination.case}`);
-  const checked = (chosen: SubscriptionSpec["destination"]): Required<SubscriptionSpec> => {
-    const spec = { description, filter, ordered, retry, delayMs, lateAfterMs, destination: chosen };
+  const checked = (
+    chosen: Pick<SubscriptionSpec, "destination"> & { delayMs?: number },
+  ): Required<SubscriptionSpec> => {
+    const spec = { description, filter, ordered, retry, delayMs, lateAfterMs, expectEveryMs, ...chosen };
     if (outbound.tenant !== undefined) checkTenantLimits(spec, check, before?.filter);
     return spec;
   };
+  if (destination.case === undefined && (hasExpect(message) || expectEveryMs !== null))
+    return { spec: checked(readExpectation(message, checks)) };
   if (destination.case === undefined || destination.case === "pull") {
     const pull = readPull(destination.value, fields);
     if (pull.coalesce && delayMs > 0)
       check("delay", "A delay cannot be combined with coalescing. Use one or the other.");
-    return { spec: checked(pull) };
+    return { spec: checked({ destination: pull }) };
   }
   const plain = driverOf(destination.case).read(destination.value, fields, outbound, before?.plain);
-  return { spec: checked(plain.destination), plain };
+  return { spec: checked({ destination: plain.destination }), plain };
 }
 
 /** Checks the `secret` field of a request, which may be empty. */
@@ -110,8 +126,15 @@ export function checkDisabledReason(reason: string, violations: ViolationCollect
 /** Checks the `start_time` field of a request, and returns it in microseconds since 1970. */
 export function readStartTime(
   time: Timestamp | undefined,
+  { destination }: Pick<SubscriptionSpec, "destination">,
   violations: ViolationCollector,
 ): bigint | undefined {
+  if (time !== undefined && destination.kind === "none")
+    violations.add(
+      "start_time",
+      "INVALID_REQUEST",
+      "Silence is watched only from now on. Remove the start time.",
+    );
   const { since } = readTimeRange({ since: time }, violations, "start_time");
   if (since !== undefined && since / 1_000n > Date.now() + MAX_SKEW_MS)
     violations.add(
@@ -127,8 +150,13 @@ function checkNote(text: string): string | undefined {
   return isValid ? undefined : `Must be text of at most ${MAX_NOTE_BYTES} bytes.`;
 }
 
-function checkFilter(text: string, tenant: string | undefined, violations: ViolationCollector): void {
-  const field = "subscription.filter";
+function checkFilter(
+  text: string,
+  path: string,
+  tenant: string | undefined,
+  violations: ViolationCollector,
+): void {
+  const field = `subscription.${path}`;
   const filter = violations.take(readFilter(text, allowedFieldsOf(tenant)), field)?.filter;
   if (filter !== undefined && hasRelativeTime(filter))
     violations.add(

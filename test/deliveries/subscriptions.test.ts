@@ -1,15 +1,17 @@
 import { createPublicKey, verify } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
+import pg from "pg";
 import { Webhook } from "standardwebhooks";
 import { Webhook as SvixWebhook } from "svix";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { DEFAULT_RETRY_DELAYS_MS } from "#core/subscriptions/subscription.ts";
-import { AttemptOutcome } from "#gen/weir/v1/delivery_pb.ts";
+import { AttemptOutcome, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Signature, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
+import { queryOnce } from "../faults/query.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { createClients } from "../server/clients.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
@@ -247,4 +249,100 @@ it("secrets and header values appear in no read, audit entry, log or table", asy
   ];
   const text = JSON.stringify(seen, (_, value) => (typeof value === "bigint" ? String(value) : value));
   expect([text.includes("hunter2"), text.includes(hook.secret.slice(6))]).toEqual([false, false]);
+});
+
+describe("expectations", () => {
+  const [HOUR, DAY] = [millis(3_600_000), 86_400_000];
+  const expected = { filter: "type = paid", within: HOUR };
+  const pull = { destination: { case: "pull", value: {} } } as const;
+  const validate = (subscription: object, rest = {}) =>
+    api().createSubscription({ subscriptionId: "checked", subscription, validateOnly: true, ...rest });
+  const expecting = (rest: object) => fixture.subscribe({ case: undefined }, rest);
+
+  it.each<[object, string[], object?]>([
+    [{ expectEvery: millis(59_000) }, ["expect_every"]],
+    [{ expectEvery: millis(63 * DAY), ...pull }, ["expect_every"]],
+    [{ expect: { match: "cause" } }, ["expect.filter", "expect.within"]],
+    [{ expect: { filter: "time > now-1h", within: millis(91 * DAY) } }, ["expect.filter", "expect.within"]],
+    ...["order", "time", "data.a[*]", "subject=", "subject=id=type", "subject id", " ", "data.a\0"].map(
+      (match): [object, string[]] => [{ expect: { ...expected, match } }, ["expect.match"]],
+    ),
+    [{ expect: expected, ...pull }, ["expect"]],
+    [
+      { expect: expected, ordered: true, retry: { maxAge: HOUR }, delay: HOUR, lateAfter: HOUR },
+      ["ordered", "retry", "delay", "late_after"],
+    ],
+    [{ expect: expected, expectEvery: HOUR }, ["expect_every", "expect"], { parent: "tenants/acme" }],
+  ])("refuse %o", async (subscription, fields, rest = {}) => {
+    expect(await fieldsOf(validate(subscription, rest))).toEqual(
+      fields.map((each) => `subscription.${each}`),
+    );
+  });
+
+  it("refuse a deadline that outlasts the retention, and a start time for silence", async () => {
+    expect(await fieldsOf(validate({ expectEvery: HOUR }, { startTime: { seconds: 1n } }))).toEqual([
+      "start_time",
+    ]);
+    await using db = openDatabase(fixture.weir.databaseUrl);
+    await db.pool.query(`insert into admin.database_size (day, bytes, lowest_bytes, retention)
+      values (now() + interval '1 year', 1, 1, '{"age": {"months": 0, "days": 7}}')`);
+    onTestFinished(
+      async () => void (await queryOnce(fixture.weir.databaseUrl, "delete from admin.database_size")),
+    );
+    const within = (days: number) => validate({ expect: { ...expected, within: millis(days * DAY) } });
+    expect(await fieldsOf(within(7))).toEqual(["subscription.expect.within"]);
+    await within(6);
+  });
+
+  it("are listed only on request, and no client can take their deliveries", async () => {
+    const [follows, watches] = [
+      await expecting({ expect: expected }),
+      await expecting({ expectEvery: HOUR }),
+    ];
+    await follows.publish("a");
+    await watches.publish("a");
+    for (const { name, source } of [follows, watches]) {
+      const list = (includeExpectations: boolean) =>
+        api().listSubscriptions({ query: source.slice(1), includeExpectations });
+      expect(await list(false)).toMatchObject({ subscriptions: [], totalSize: 0 });
+      expect((await list(true)).subscriptions).toMatchObject([{ name, destination: { case: undefined } }]);
+      const pulled = fixture.clients.deliveries.pullDeliveries({ subscription: name });
+      expect((await errorOf(pulled))!.reason).toBe("WRONG_DESTINATION");
+    }
+    const recovered = fixture.clients.deliveries.recoverDeliveries({
+      subscription: watches.name,
+      mode: RecoveryMode.MISSING,
+      since: { seconds: 1n },
+    });
+    expect((await errorOf(recovered))!.reason).toBe("WRONG_DESTINATION");
+  });
+
+  it("can be changed and sent back as they were read, but keep their kind", async () => {
+    const [follows, pulled] = [await expecting({ expect: expected }), await fixture.pull()];
+    const update = async (subscription: object, ...paths: string[]) =>
+      (await api().updateSubscription({ subscription, updateMask: { paths } })).subscription!;
+    const changed = await update({ name: follows.name, expect: { match: "cause" }, expectEvery: HOUR });
+    expect(changed).toMatchObject({ expect: { ...expected, match: "cause" }, expectEvery: HOUR });
+    expect((await update(changed, "*")).expect).toEqual(changed.expect);
+    expect((await update({ name: follows.name }, "expect_every")).expectEvery).toBeUndefined();
+    expect(await fieldsOf(update({ name: follows.name, expectEvery: HOUR }, "*"))).toEqual([
+      "subscription.expect",
+    ]);
+    expect(await fieldsOf(update({ name: pulled.name, expect: expected }))).toContain("subscription.expect");
+  });
+
+  it("cannot begin while Weir 0.8 runs", async () => {
+    const { name } = await fixture.pull();
+    const older = new pg.Client({
+      connectionString: fixture.weir.databaseUrl,
+      application_name: "weir workers",
+    });
+    await older.connect();
+    onTestFinished(() => older.end());
+    for (const call of [
+      () => validate({ expect: expected }),
+      () => api().updateSubscription({ subscription: { name, expectEvery: HOUR } }),
+    ])
+      expect((await errorOf(call()))!.reason).toBe("OLDER_VERSION_RUNNING");
+  });
 });

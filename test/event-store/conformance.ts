@@ -3,6 +3,7 @@ import { describe } from "vitest";
 import { testChains } from "./chains.ts";
 import { testErasedVisibility, testErasing } from "./erasing.ts";
 import { type StoreUnderTest } from "./fixture.ts";
+import { testFollowUps } from "./follow-ups.ts";
 import { testIdempotency } from "./idempotency.ts";
 import { testLog } from "./log.ts";
 import { testLookups } from "./lookups.ts";
@@ -29,6 +30,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     "who sees an erased event": testErasedVisibility,
     tenants: testTenants,
     chains: testChains,
+    "follow-ups": testFollowUps,
     retention: testRetention,
     times: testTimes,
     idempotency: testIdempotency,

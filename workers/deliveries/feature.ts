@@ -4,6 +4,7 @@ import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
+import { createExpectationTask } from "../expectations/task.ts";
 import { createNoticeTasks } from "../notices/tasks.ts";
 import { createRecoveryTasks } from "../recoveries/tasks.ts";
 import { type Role } from "../role.ts";
@@ -62,6 +63,7 @@ export function deliverFeature(context: WorkerContext): {
     tasks: [
       ...createHousekeeping(db, context.store, settings, destinations.keyring, log, backOff),
       createMaxAgeTask(db, context.store, scheduler, log),
+      createExpectationTask(context, db, log, scheduler),
       ...createRecoveryTasks(context, db, log, backOff),
       ...createNoticeTasks(context, db, log, backOff),
     ],

@@ -1,3 +1,4 @@
+import { type OverdueReason } from "../expectations/follow-ups.ts";
 import { formatChildName } from "../subscriptions/name.ts";
 import { describeLimits, type PullLimit, type Sharing } from "../subscriptions/sharing.ts";
 import { type DeliveryState, type FailureReason } from "./delivery.ts";
@@ -33,6 +34,13 @@ export const CANNOT_RETRY = {
   TYPE_NOT_PUBLIC: "The event's type is not public, so a tenant cannot get it. Make it public first.",
 } as const;
 
+const OVERDUE: Readonly<Record<OverdueReason, string>> = {
+  NO_FOLLOW_UP:
+    "It is overdue: no follow-up has been stored. One that comes late still counts. To dismiss it, cancel it.",
+  NO_VALUE:
+    "It is overdue, because its event has no text or number in the field to match, so no follow-up can be found. Correct the subscription's match, or cancel the delivery to dismiss it.",
+};
+
 /** What decides a delivery's next step, apart from its own row. */
 export interface Circumstances {
   /** When these were read, by PostgreSQL's clock, in microseconds since 1970. */
@@ -52,6 +60,9 @@ export interface Circumstances {
 export interface DeliverySituation extends Circumstances {
   readonly subscriptionId: string;
   readonly isPull: boolean;
+  /** Nobody receives it. Its `notBefore` is the deadline for a follow-up. */
+  readonly expectsFollowUp: boolean;
+  readonly overdue: OverdueReason | null;
   readonly state: DeliveryState;
   readonly failureReason: FailureReason | null;
   readonly isErased: boolean;
@@ -70,6 +81,7 @@ export interface DeliverySituation extends Circumstances {
 export function describeWait(delivery: DeliverySituation): string {
   const { subscriptionId, blockedBy, obstacle, dueAt, leasedAt, finishedAt, isPull } = delivery;
   if (finishedAt !== null) return "";
+  if (delivery.expectsFollowUp) return describeWaitForFollowUp(delivery);
   if (leasedAt !== null) return "A consumer has pulled it, and has not acknowledged it yet.";
   const blocker =
     blockedBy === null ? "another delivery" : formatChildName("deliveries", subscriptionId, blockedBy);
@@ -86,6 +98,19 @@ export function describeWait(delivery: DeliverySituation): string {
   return isPull
     ? join(describeWaitForPull(delivery), describeMissingGroup(delivery))
     : "It is due, and is being sent or waits for its turn.";
+}
+
+function describeWaitForFollowUp(delivery: DeliverySituation): string {
+  const { overdue, obstacle } = delivery;
+  const state = isScheduled(delivery)
+    ? "It waits for its deadline, and Weir then looks for its follow-up."
+    : "Its deadline has passed. Weir looks for its follow-up once the events that came before then are stored.";
+  return join(
+    overdue === null ? state : OVERDUE[overdue],
+    obstacle === "RESTORE_HOLD" && "Nothing is checked until the hold after the restore is released.",
+    (obstacle === "PAUSED" || obstacle === "DISABLED") &&
+      "Nothing is checked until the subscription is resumed.",
+  );
 }
 
 function describeMissingGroup({ sharing: { fairBy }, groupKey }: DeliverySituation): string {
@@ -114,7 +139,7 @@ function describeWaitForPull({ sharing, reachedLimit }: Circumstances): string {
 export function adviseRetry(delivery: DeliverySituation): { canRetry: boolean; retryEffect: string } {
   const refusal = refusalOf(delivery);
   if (refusal !== undefined) return { canRetry: false, retryEffect: CANNOT_RETRY[refusal] };
-  const retryEffect = effectOf(delivery);
+  const retryEffect = delivery.expectsFollowUp ? effectOnExpectation(delivery) : effectOf(delivery);
   return { canRetry: retryEffect !== "", retryEffect };
 }
 
@@ -141,6 +166,12 @@ function refusalOf(delivery: DeliverySituation): keyof typeof CANNOT_RETRY | und
   if (delivery.isErased || delivery.failureReason === "EVENT_ERASED") return "EVENT_ERASED";
   if (delivery.isEventMissing || delivery.failureReason === "EVENT_REMOVED") return "EVENT_REMOVED";
   return delivery.isPrivate ? "TYPE_NOT_PUBLIC" : undefined;
+}
+
+function effectOnExpectation({ finishedAt, overdue }: DeliverySituation): string {
+  if (finishedAt !== null)
+    return "A retry makes Weir look for its follow-up again, though not before its deadline.";
+  return overdue === null ? "" : "A retry makes Weir look for its follow-up now.";
 }
 
 function effectOf(delivery: DeliverySituation): string {

@@ -2,6 +2,7 @@ import { quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 import { type ConditionParts, filterOf, numericFilterOf } from "./condition.ts";
+import { joinFilters } from "./conjuncts.ts";
 import { countConditions } from "./cost.ts";
 import { takeField } from "./field.ts";
 import { reportForeignWord } from "./foreign-syntax.ts";
@@ -139,15 +140,10 @@ function takeExpression(scanner: Scanner, depth: number): Filter | undefined {
   }
   if (open !== undefined)
     scanner.report(open.position, `Missing condition after ${open.word}.`, { expected: "a condition" });
-  return joined(
+  return joinFilters(
     "and",
-    all.map((each) => joined("or", each)).filter((each) => each !== undefined),
+    all.map((each) => joinFilters("or", each)).filter((each) => each !== undefined),
   );
-}
-
-function joined(kind: "and" | "or", filters: readonly Filter[]): Filter | undefined {
-  const of = filters.flatMap((filter) => (filter.kind === kind ? filter.of : [filter]));
-  return of.length > 1 ? { kind, of } : of[0];
 }
 
 const CONNECTIVES: Readonly<Record<string, "AND" | "OR">> = { and: "AND", or: "OR", "&&": "AND", "||": "OR" };

@@ -14,9 +14,11 @@ export type ConditionCode =
   | "FAILING"
   | "RECENT_FAILURES"
   | "SLOW"
+  | "OVERDUE"
   | "KEY_BLOCKED"
   | "FALLING_BEHIND"
   | "LATE"
+  | "SILENT"
   | "CATCHING_UP"
   | "AWAITING_CANCELLATION"
   | "HEALTHY";
@@ -64,6 +66,7 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
   ),
   RECENT_FAILURES: define("problem", "Recent failures", FAILED),
   SLOW: define("problem", "Slow", "The endpoint gets fewer requests until it responds faster."),
+  OVERDUE: define("warning", "Overdue", ""),
   KEY_BLOCKED: define(
     "warning",
     "Key blocked",
@@ -75,6 +78,7 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
     "The receiver does not keep up. Make it faster, or let it handle more at once.",
   ),
   LATE: define("warning", "Late", ""),
+  SILENT: define("warning", "Silent", ""),
   CATCHING_UP: define(
     "note",
     "Catching up",

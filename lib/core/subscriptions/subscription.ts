@@ -11,6 +11,8 @@ export interface SubscriptionSpec {
   readonly delayMs?: number;
   /** A delivery that stays unfinished for this long is late. Null or absent means {@link DEFAULT_LATE_AFTER_MS}. */
   readonly lateAfterMs?: number | null;
+  /** A matching event should come at least this often. Null or absent if none is expected. */
+  readonly expectEveryMs?: number | null;
   readonly destination: Destination;
 }
 
@@ -32,7 +34,7 @@ export function retriedStatuses({ statuses, allStatuses }: Omit<RetryPolicy, "de
   return allStatuses ? ALL_4XX : statuses;
 }
 
-export type Destination = PushDestination | PullDestination;
+export type Destination = PushDestination | PullDestination | FollowUpDestination | NoDestination;
 
 /** A destination that Weir sends to. Each kind has a folder in lib/destinations/. */
 export type PushDestination = WebhookDestination | SqsDestination;
@@ -41,11 +43,21 @@ export const PUSH_KINDS = ["webhook", "sqs"] as const;
 
 export type PushKind = (typeof PUSH_KINDS)[number];
 
-/** Whether Weir sends the deliveries. Otherwise clients pull them. */
+/** Whether Weir sends the deliveries. */
 export function isPush<T extends Pick<Destination, "kind">>(
   destination: T,
 ): destination is Extract<T, { readonly kind: PushKind }> {
-  return destination.kind !== "pull";
+  return (PUSH_KINDS as readonly string[]).includes(destination.kind);
+}
+
+/** The kinds of a subscription that only expects events. In the API, it has no destination. */
+export const EXPECTATION_KINDS = ["follow-up", "none"] as const;
+
+/** Whether a subscription only expects events, so that nobody receives its deliveries. */
+export function isExpectation<T extends Pick<Destination, "kind">>(
+  destination: T,
+): destination is Extract<T, { readonly kind: (typeof EXPECTATION_KINDS)[number] }> {
+  return (EXPECTATION_KINDS as readonly string[]).includes(destination.kind);
 }
 
 /** What every kind of {@link PushDestination} has. Code outside its folder, SQL included, needs no more. */
@@ -129,6 +141,23 @@ export interface PullDestination {
   readonly fairBy?: string;
   /** The most deliveries of one group that are leased at once. Set only with `fairBy`. */
   readonly maxInFlightPerGroup?: number;
+}
+
+/**
+ * Weir takes the deliveries itself, and finishes each once its event has a follow-up. The subscription's delay is the time that
+ * the follow-up may take, so a delivery is due at its deadline.
+ */
+export interface FollowUpDestination {
+  readonly kind: "follow-up";
+  /** The filter that a follow-up matches. */
+  readonly filter: string;
+  /** Text that `parseMatch` accepts. */
+  readonly match: string;
+}
+
+/** The subscription has no deliveries, and only watches for silence. */
+export interface NoDestination {
+  readonly kind: "none";
 }
 
 export type SubscriptionState = "ACTIVE" | "PAUSED" | "DISABLED";

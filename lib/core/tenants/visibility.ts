@@ -1,7 +1,7 @@
 import { type CloudEvent } from "../event.ts";
 import { conjunctsOf } from "../filter/conjuncts.ts";
 import { type Filter } from "../filter/tree.ts";
-import { WEIR_PRINCIPAL } from "../own-events.ts";
+import { NOT_OWN_EVENTS } from "../own-events.ts";
 import { TENANT_EXTENSION } from "./tenant.ts";
 
 /**
@@ -53,10 +53,8 @@ export function limitedToTypes(patterns: readonly string[]): LimitedVisibility {
 
 /** What a viewer without a tenant sees: the events of these types that match its filter, and none of Weir's own. */
 export function limitedToViewer(patterns: readonly string[], filter: Filter): LimitedVisibility {
-  const field = { kind: "string", name: "principal" } as const;
-  const isOwn: Filter = { kind: "compare", field, op: "=", value: { kind: "string", text: WEIR_PRINCIPAL } };
   const { within, only: types } = limitedToTypes(patterns);
-  return { within, only: { kind: "and", of: [types, { kind: "not", of: isOwn }, ...conjunctsOf(filter)] } };
+  return { within, only: { kind: "and", of: [types, NOT_OWN_EVENTS, ...conjunctsOf(filter)] } };
 }
 
 /** Tells the two kinds of visibility apart. */

@@ -14,7 +14,7 @@ export const MINIMUM = { version: "0.8.0", level: 26 } as const;
  * minimum's, so only append, and do so in the commit that implements the feature.
  */
 const FEATURES = [
-  "the features of Weir 0.9", // level 27. No call is refused for it, but it tells this release's processes from those of 0.8.
+  "expectations", // level 27
 ] as const;
 
 /** A feature that needs every process to know it. */

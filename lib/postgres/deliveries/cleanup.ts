@@ -29,6 +29,7 @@ import {
 } from "../schema/tables/deliveries.ts";
 import { extendByHolds, findHold } from "../restores/hold.ts";
 import { IS, IS_LEASE_EXPIRED } from "../schema/delivery-states.ts";
+import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { IS_UNFINISHED, isInBacklogSince, OWN_START } from "../subscriptions/backlog.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
@@ -142,7 +143,9 @@ export async function applyRetention(
   );
   const expireBatch = async (locked: LockedQueue): Promise<number> =>
     expire(locked, store, await selectBatch(locked, expired));
-  await drain(db, await subscriptionsWith(db, expired, inPage), expireBatch, signal);
+  // An overdue delivery stays until it is followed up or dismissed.
+  const mayExpire = and(inPage, sql.raw(`not ${EXPECTS_FOLLOW_UPS}`));
+  await drain(db, await subscriptionsWith(db, expired, mayExpire), expireBatch, signal);
 
   for (const old of [
     olderThan("DELIVERED", retention.deliveredMs),

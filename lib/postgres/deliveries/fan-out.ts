@@ -2,6 +2,7 @@ import type pg from "pg";
 
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
+import { isOwnEvent } from "#core/own-events.ts";
 import { type Matcher } from "#core/subscriptions/matcher.ts";
 import { isPush } from "#core/subscriptions/subscription.ts";
 
@@ -11,6 +12,7 @@ import { type Tx } from "../db/tx.ts";
 import { beginCreating, type CreatedDelivery, type Match } from "./create.ts";
 import { beginHandover, type ReservedWait } from "./pull/handover.ts";
 import { type LockedRecipients, readRecipients, type Recipient } from "../subscriptions/recipients.ts";
+import { noteMatches } from "../subscriptions/silence.ts";
 import { wakePulls, wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** A scheduler in the process that stores events. It gets new deliveries without a notification or a read. */
@@ -75,6 +77,8 @@ export async function beginFanOut(
   /** By pull subscription, the events whose deliveries are due at once. It is incomplete beyond MAX_HANDOVER of them. */
   const due = new Map<number, StoredEvent[]>();
   let dueCount = 0;
+  /** By subscription that watches for silence, when its latest event was accepted. */
+  const lastMatches = new Map<number, number>();
 
   function notePulled({ key, delayMs }: Recipient, stored: StoredEvent): void {
     pulled.add(key);
@@ -88,10 +92,13 @@ export async function beginFanOut(
     for (const stored of events) {
       const recipients = match(examine(stored));
       for (const recipient of recipients) {
-        if (isPush(recipient.destination)) webhooks.add(recipient.key);
-        else notePulled(recipient, stored);
+        const { key, destination, expectEveryMs } = recipient;
+        if (isPush(destination)) webhooks.add(key);
+        else if (destination.kind === "pull") notePulled(recipient, stored);
+        if (expectEveryMs && !isOwnEvent(stored))
+          lastMatches.set(key, Math.max(stored.acceptTime, lastMatches.get(key) ?? 0));
       }
-      yield { stored, recipients };
+      yield { stored, recipients: recipients.filter(({ destination }) => destination.kind !== "none") };
     }
   }
 
@@ -101,7 +108,11 @@ export async function beginFanOut(
   const handover =
     pulls && dueCount <= MAX_HANDOVER ? beginHandover(due, (key) => pulls.reserve(key)) : undefined;
   return {
-    statements: [...insert.statements, ...(handover?.statements ?? [])],
+    statements: [
+      ...insert.statements,
+      ...(handover?.statements ?? []),
+      ...(lastMatches.size > 0 ? [noteMatches(lastMatches)] : []),
+    ],
     failed: () => handover?.failed(),
     committed(results) {
       for (const key of handover?.committed(results.slice(insert.statements.length)) ?? [])

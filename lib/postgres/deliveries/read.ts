@@ -12,6 +12,8 @@ import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { ITS_SUBSCRIPTION } from "../schema/delivery-lookups.ts";
+import { IS } from "../schema/delivery-states.ts";
+import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { attempts, deliveries, purged, subscriptions } from "../schema/tables/deliveries.ts";
 import { keptEvents } from "../schema/tables/retention.ts";
 import {
@@ -26,7 +28,7 @@ import {
   type SubscriptionSet,
 } from "../subscriptions/restriction.ts";
 import { eventHash } from "../schema/keys.ts";
-import { SCHEDULED_UNTIL } from "../subscriptions/backlog.ts";
+import { IS_UNFINISHED, OWN_START, SCHEDULED_UNTIL } from "../subscriptions/backlog.ts";
 import { OBSTACLE } from "../subscriptions/obstacle.ts";
 import { readReachedLimits } from "../subscriptions/reached-limits.ts";
 import { MAX_ATTEMPTS_KEPT } from "./attempt-history.ts";
@@ -38,6 +40,7 @@ export type DeliveryView = typeof deliveries.$inferSelect &
     readonly subscriptionId: string;
     readonly subscriptionUid: string;
     readonly isPull: boolean;
+    readonly expectsFollowUp: boolean;
     /** Null unless it is scheduled. */
     readonly scheduledUntil: bigint | null;
   };
@@ -47,6 +50,8 @@ export interface DeliveryQuery extends SubscriptionSet {
   /** The key of a subscription. Default: all in the set, including deleted ones if `event` is given. */
   readonly subscription?: number | undefined;
   readonly state?: DeliveryState | undefined;
+  /** Only overdue deliveries. */
+  readonly isOverdue?: boolean;
   readonly event?: EventIdentity | undefined;
   readonly webhookId?: string | undefined;
   /** Only tenants' deliveries have a type. */
@@ -72,10 +77,11 @@ export async function listDeliveries(
   signal?: AbortSignal,
 ): Promise<readonly DeliveryView[]> {
   const { owner, restriction, subscription, before, limit } = query;
-  const { state, event, webhookId, eventType, since, until } = query;
+  const { state, isOverdue, event, webhookId, eventType, since, until } = query;
   const { createdAt } = deliveries;
   const isListed = and(
     shownBy(restriction),
+    isOverdue ? sql.raw(IS.overdue) : undefined,
     eventType === undefined ? undefined : eq(deliveries.eventType, eventType),
     since === undefined ? undefined : sql`${createdAt} >= ${sql.param(since, createdAt)}`,
     until === undefined ? undefined : lt(createdAt, until),
@@ -113,6 +119,19 @@ export async function listDeliveries(
       hasWebhookId,
     );
     return selectViews(db, condition!, limit, signal);
+  }
+  if (isOverdue) {
+    // By the index of the backlog, which unlike that of states leaves out the deliveries that still wait for their deadline.
+    const isInBacklog = sql.raw(`${IS_UNFINISHED} and ${OWN_START} <= now()`);
+    const isWanted = and(state && eq(deliveries.state, state), isListed, hasWebhookId);
+    const ids = sql`
+      select found.id from ${subscriptions}, lateral (
+        select id, created_at from ${deliveries} where ${and(sql`subscription = key`, isInBacklog, isWanted)}
+        order by ${sql.raw(OWN_START)} offset 0
+      ) as found
+      where ${and(sql.raw(EXPECTS_FOLLOW_UPS), isNull(subscriptions.deletedAt), ofSubscription)}
+      order by found.created_at desc, found.id desc limit ${limit}`;
+    return selectViews(db, sql`${deliveries.id} = any(array(${ids}))`, limit, signal);
   }
   if (
     owner === EVERY_TENANT &&
@@ -242,6 +261,7 @@ export const VIEW_FIELDS = {
     subscriptionId: subscriptions.id,
     subscriptionUid: subscriptions.uid,
     isPull: sql<boolean>`${subscriptions.destination} ->> 'kind' = 'pull'`,
+    expectsFollowUp: sql<boolean>`${sql.raw(EXPECTS_FOLLOW_UPS)}`,
   },
   circumstances: {
     readAt: sql`statement_timestamp()`.mapWith(deliveries.createdAt),
@@ -257,7 +277,7 @@ export const VIEW_FIELDS = {
 
 interface ViewRow extends Pick<DeliveryView, "scheduledUntil"> {
   readonly delivery: typeof deliveries.$inferSelect;
-  readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull">;
+  readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull" | "expectsFollowUp">;
   readonly circumstances: Omit<Circumstances, "reachedLimit">;
   readonly deletedAt: bigint | null;
 }

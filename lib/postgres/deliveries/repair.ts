@@ -18,7 +18,9 @@ export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<bo
   const text = `select from delivery.delivery where id = $1 and ${IS_PRIVATE}`;
   if ((await locked.tx.query({ text, values: [id] })).rowCount === 1) return false;
   const values = [id, locked.subscription.key];
-  locked.tx.defer({ text: CHANGE.cancelSchedule(NAMED), values });
+  // An expectation's schedule is its deadline, and an event must not become overdue before that.
+  if (locked.subscription.destination.kind !== "follow-up")
+    locked.tx.defer({ text: CHANGE.cancelSchedule(NAMED), values });
   locked.tx.defer({ text: CHANGE.retryCancelling(NAMED), values });
   if ((await requeue(locked, [id])) === 0)
     locked.tx.defer({ text: CHANGE.bringForward(NAMED, "now()"), values });

@@ -7,6 +7,9 @@ import { read } from "../db/read.ts";
 import { BACKLOG_SINCE, selectBacklog } from "../subscriptions/backlog.ts";
 import { RECENT_FAILURES_SINCE } from "../subscriptions/condition.ts";
 import { countLate } from "../subscriptions/lateness.ts";
+import { selectOverdue } from "../subscriptions/overdue.ts";
+import { IS_SILENT } from "../subscriptions/silence.ts";
+import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
 import { WORKERS } from "./push/workers.ts";
 import { firstDueOf } from "../schema/delivery-lookups.ts";
@@ -35,11 +38,20 @@ export interface SubscriptionStatistics {
   readonly late: number;
 }
 
-// Each subquery is a lookup by index, so that no table is read through, however many subscriptions tenants have.
+/** The figures of a subscription that expects events. */
+export interface ExpectationStatistics {
+  readonly id: string;
+  /** 1 or 0. */
+  readonly silent: number;
+  readonly overdue: number;
+}
+
+// Each subquery is a lookup by index, so that no table is read through, however many subscriptions tenants have. Overdue
+// deliveries are no backlog here, because nobody is behind with them.
 const OWN_SUBSCRIPTIONS = `
 own as materialized (
   select key, state, ordered,
-    ${firstDueOf("key")} is not null as is_busy,
+    not ${EXPECTS_FOLLOW_UPS} and ${firstDueOf("key")} is not null as is_busy,
     (select circuit ->> 'state' <> 'CLOSED' from delivery.queue where subscription = key) as is_open,
     (select true from delivery.failure_summary where subscription = key) as has_failed
   from delivery.subscription where tenant is null and deleted_at is null
@@ -81,10 +93,19 @@ from (
   lateral (select * from delivery.subscription where key = chosen.key offset 0) as subscription,
   lateral (select * from delivery.queue where queue.subscription = chosen.key offset 0) as queue`;
 
+const BY_EXPECTATION = `
+select * from (
+  select id, (${IS_SILENT})::int4 as silent,
+    coalesce(((${selectOverdue(SUBSCRIPTION_GAUGE_LIMITS.late)}) ->> 'count')::int4, 0) as overdue
+  from delivery.subscription
+  where tenant is null and deleted_at is null and (expect_every_ms is not null or ${EXPECTS_FOLLOW_UPS}) offset 0
+) as expecting order by silent + overdue desc, id limit ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions}`;
+
 const OVERVIEW = `
 with ${OWN_SUBSCRIPTIONS}
 select (select json_agg(state_row) from (${BY_STATE}) as state_row) as states,
   (select coalesce(json_agg(subscription_row), '[]') from (${BY_SUBSCRIPTION}) as subscription_row) as subscriptions,
+  (select coalesce(json_agg(expectation_row), '[]') from (${BY_EXPECTATION}) as expectation_row) as expectations,
   (select coalesce(json_agg(worker_row), '[]') from (${WORKERS}) as worker_row) as workers,
   (select max(tenant) is not null from delivery.subscription where deleted_at is null) as "hasTenants"`;
 
@@ -94,6 +115,8 @@ export interface DeliveryOverview {
   readonly states: readonly StateStatistics[];
   /** The operator's subscriptions. If there are too many, those with a backlog come first: active ones, then by its age. */
   readonly subscriptions: readonly SubscriptionStatistics[];
+  /** If there are too many, those that are not met come first. */
+  readonly expectations: readonly ExpectationStatistics[];
   /** The live workers that have the deliver role. */
   readonly workers: readonly DeliveryWorker[];
   /** Whether any tenant has a subscription. */

@@ -4,6 +4,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
+import { selectionOf } from "#core/subscriptions/selection.ts";
 
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { type RecoveryRange } from "./store.ts";
@@ -20,7 +21,10 @@ export async function keepMatching<T extends { readonly stored: StoredEvent }>(
   subscription: SubscriptionRow,
   { mode, filter, startedAt }: RecoveryRange,
 ): Promise<readonly T[]> {
-  const evaluators = (mode === "CANCEL" ? [filter] : [filter, subscription.filter]).map(toEvaluator);
+  const evaluators = [
+    toEvaluator(filter),
+    createEvaluator(mode === "CANCEL" ? undefined : selectionOf(subscription)),
+  ];
   const now = startedAt === undefined ? Date.now() : Number(startedAt / 1_000n);
   const kept: T[] = [];
   let busySince = performance.now();
@@ -37,7 +41,5 @@ export async function keepMatching<T extends { readonly stored: StoredEvent }>(
 function toEvaluator(text: string): Evaluator {
   const filter = parseStoredFilter(text);
   if (filter.ok) return createEvaluator(filter.value);
-  throw new Error(
-    "This version of Weir cannot parse the recovery's or the subscription's filter. Upgrade it.",
-  );
+  throw new Error("This version of Weir cannot parse the recovery's filter. Upgrade it.");
 }

@@ -18,6 +18,8 @@ export const IS = {
   handedOver: "(wait_id is not null and leased_at is not distinct from stored_at)",
   /** It is leased, and will be cancelled unless the client acknowledges it. */
   cancelling: `(leased_at is not null and failure_reason is not distinct from '${CANCELLED.failureReason}')`,
+  /** It waits, and Weir has found no follow-up of its event since the deadline. Weir looks again at `due_at`. */
+  overdue: "(overdue is not null and finished_at is null)",
   finished: "(finished_at is not null)",
 } as const;
 
@@ -54,7 +56,8 @@ const notEarly = (time: string): string => `greatest(${time}, not_before)`;
 const RELEASE = `leased_at = null, due_at = ${notEarly("queued_at")}`;
 const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
 const UNCANCEL = "failure_reason = null, cancelled_at = null";
-const REOPEN = `state = 'PENDING', ${UNCANCEL}, schedule_start = attempt_count, due_at = ${notEarly("now()")}, finished_at = null`;
+const REOPEN = `state = 'PENDING', ${UNCANCEL}, schedule_start = attempt_count, due_at = ${notEarly("now()")}, finished_at = null,
+  overdue = null`;
 const MAY_REOPEN = `${IS.finished} and not is_erased`;
 
 /**
@@ -118,6 +121,10 @@ export const CHANGE = {
    */
   postpone: (ids: string, time: string): string =>
     update(ids, IS.leased, `leased_at = null, suspicion = null, due_at = ${time}, not_before = ${time}`),
+
+  /** Moves the next look for follow-ups to `time`. A `reason` that is not null makes the deliveries overdue. */
+  lookAgain: (ids: string, time: string, reason: string): string =>
+    update(ids, IS.waiting, `due_at = ${notEarly(time)}, overdue = coalesce(${reason}, overdue)`),
 
   /** Ends a delay or postponement now. `bringForward` or `requeue` must follow. */
   cancelSchedule: (ids: string): string =>

@@ -1,4 +1,4 @@
-import { type Destination, PUSH_KINDS } from "#core/subscriptions/subscription.ts";
+import { type Destination, EXPECTATION_KINDS, PUSH_KINDS } from "#core/subscriptions/subscription.ts";
 
 import { customType } from "../db/drizzle.ts";
 
@@ -10,6 +10,12 @@ export const KIND: string = `replace(destination ->> 'kind', '${VERSION_2}', 'we
 
 /** SQL: whether this version of Weir sends to it. */
 export const IS_PUSH: string = `${KIND} in ('${PUSH_KINDS.join("', '")}')`;
+
+/** SQL: whether the subscription only expects events. */
+export const IS_EXPECTATION: string = `destination ->> 'kind' in ('${EXPECTATION_KINDS.join("', '")}')`;
+
+/** SQL: whether Weir looks for follow-ups of the subscription's events. */
+export const EXPECTS_FOLLOW_UPS = "destination ->> 'kind' = 'follow-up'";
 
 /** Converts the parsed JSON of the column `delivery.subscription.destination`. */
 export function toDestination(json: unknown): Destination {

@@ -24,8 +24,12 @@ export const LATE_AFTER: string = `coalesce(subscription.late_after_ms, ${DEFAUL
 /** SQL: the time `late_after` ago. */
 export const LATE_CUTOFF: string = `(now() - ${LATE_AFTER})`;
 
-/** SQL: false if no delivery can be late. It reads at most one index entry. */
-export const MAY_BE_LATE: string = `(subscription.state = 'ACTIVE' and exists (select from ${oldestUnfinished(LATE_CUTOFF, 1)}))`;
+/**
+ * SQL: false if no delivery can be late. It reads at most one. An overdue delivery has a warning of its own, so an expectation is
+ * late only if Weir has not got round to checking it.
+ */
+export const MAY_BE_LATE: string = `(subscription.state = 'ACTIVE'
+  and exists (select from ${oldestUnfinished(LATE_CUTOFF, 1)} where not ${IS.overdue}))`;
 
 // Invariant 19 states these limits.
 const MAX_OLDEST = 10_000;

@@ -92,10 +92,13 @@ const MAX_RETRIED_AT_ONCE = 50_000;
 
 const EARLIEST = "greatest(now(), (select spent_until from admin.tenant_budget where tenant = $2))";
 
-/** SQL: the deliveries of the subscription $1 whose retry comes after `time`. A postponed delivery is due at its `not_before`. */
+/**
+ * SQL: the deliveries of the subscription $1 whose retry comes after `time`. For an overdue delivery, that is the next look for its
+ * follow-up. A postponed delivery is due at its `not_before`.
+ */
 const retriesAfter = (time: string): string => `
-  select id from delivery.delivery where subscription = $1 and due_at > ${time} and ${IS.waiting} and state = 'RETRYING'
-    and due_at is distinct from not_before`;
+  select id from delivery.delivery where subscription = $1 and due_at > ${time} and ${IS.waiting}
+    and (state = 'RETRYING' or ${IS.overdue}) and due_at is distinct from not_before`;
 
 const RETRY_ALL = `
 with found as (select array(${retriesAfter(EARLIEST)} order by due_at desc limit $3::int4 + 1) as ids),

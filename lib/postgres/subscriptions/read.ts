@@ -10,7 +10,10 @@ import { LIVE_CONSUMERS, type LiveConsumer, VANISHED_AT } from "./consumers.ts";
 import { MAY_BE_LATE } from "./late-deliveries.ts";
 import { LATE_CODE, type Lateness, selectLateness } from "./lateness.ts";
 import { MISSING_KEY, type MissingKey } from "./missing-keys.ts";
+import { type Overdue, selectOverdue } from "./overdue.ts";
 import { type SubscriptionRow } from "./queue.ts";
+import { IS_SILENT, LAST_MATCH_AT, WATCHED_SINCE } from "./silence.ts";
+import { IS_EXPECTATION } from "../schema/destination.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { BACKLOG_SINCE, countUnfinished, type UnfinishedCounts } from "./backlog.ts";
 import {
@@ -46,6 +49,12 @@ export interface SubscriptionView extends UnfinishedCounts {
   readonly vanishedAt: bigint | null;
   /** Set even if another condition is more pressing. */
   readonly lateness: Lateness | null;
+  readonly overdue: Overdue | null;
+  /** Also true if another condition is more pressing. */
+  readonly isSilent: boolean;
+  /** With `expectEveryMs`, when the last matching event was accepted, and since when Weir has been watching. */
+  readonly lastMatchAt: bigint | null;
+  readonly watchedSince: bigint | null;
 }
 
 /** How far a subscription has caught up from its start time. The numbers are in decimal. */
@@ -69,6 +78,7 @@ export interface SubscriptionQuery extends SubscriptionSet {
   readonly text: string;
   readonly state: SubscriptionState | undefined;
   readonly isFailing: boolean;
+  readonly includesExpectations?: boolean;
 }
 
 /** Counting reads one index entry per delivery, so it stops here. The subscriptions of a page share this limit. */
@@ -110,6 +120,10 @@ export function withoutDeliveries(
     consumers: [],
     vanishedAt: null,
     lateness: null,
+    overdue: null,
+    isSilent: false,
+    lastMatchAt: null,
+    watchedSince: null,
     failures: null,
     worker: null,
     missingKey: null,
@@ -243,13 +257,20 @@ export async function readTenantHealth(
   return new Map(rows.map(({ tenant, ...health }) => [tenant!, health]));
 }
 
-function matching({ text, state, isFailing, ...set }: SubscriptionQuery): SQL | undefined {
+function matching({
+  text,
+  state,
+  isFailing,
+  includesExpectations,
+  ...set
+}: SubscriptionQuery): SQL | undefined {
   const pattern = `%${text.replaceAll(/[\\%_]/g, "\\$&")}%`;
   const { description, destination } = subscriptions;
   const id = set.owner === EVERY_TENANT ? subscriptions.id : sql`split_part(${subscriptions.id}, '/', -1)`;
   return and(
     isIn(set),
     isNull(subscriptions.deletedAt),
+    includesExpectations ? undefined : sql.raw(`not ${IS_EXPECTATION}`),
     state && eq(subscriptions.state, state),
     isFailing ? needsAttention(isIn(set), set.restriction) : undefined,
     text === ""
@@ -293,6 +314,10 @@ async function selectViews(
       consumers: sql<LiveConsumer[]>`${sql.raw(LIVE_CONSUMERS)}`,
       vanishedAt: sql.raw(VANISHED_AT).mapWith(deliveries.createdAt),
       lateness: sql<Lateness | null>`judged.lateness`,
+      overdue: sql<Overdue | null>`${sql.raw(selectOverdue(lateLimit))}`,
+      isSilent: sql<boolean>`${sql.raw(IS_SILENT)}`,
+      lastMatchAt: sql.raw(LAST_MATCH_AT).mapWith(deliveries.createdAt),
+      watchedSince: sql.raw(WATCHED_SINCE).mapWith(deliveries.createdAt),
       oldestPending: sql.raw(BACKLOG_SINCE).mapWith(deliveries.createdAt),
       failed,
       lastFailure: lastFailure(restriction).mapWith(deliveries.createdAt),

@@ -2,14 +2,12 @@ import type pg from "pg";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
-import { type Filter } from "#core/filter/tree.ts";
 import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
-import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { selectionOf } from "#core/subscriptions/selection.ts";
 import {
+  type Destination,
   type PullDestination,
   type Subscription,
-  type PushDestination,
 } from "#core/subscriptions/subscription.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
 
@@ -25,8 +23,13 @@ import { subscriptions } from "../schema/tables/deliveries.ts";
 // subscriptions have one lock and are cached. Tenants' are locked by tenant and read for each batch.
 
 /** What creating a delivery needs to know of its subscription. */
-export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered" | "delayMs"> {
-  readonly destination: Pick<PushDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce" | "fairBy">;
+export interface Recipient extends Pick<
+  Subscription,
+  "key" | "tenant" | "ordered" | "delayMs" | "expectEveryMs"
+> {
+  readonly destination:
+    | Pick<Exclude<Destination, PullDestination>, "kind">
+    | Pick<PullDestination, "kind" | "coalesce" | "fairBy">;
 }
 
 type Row = Recipient & Pick<Subscription, "id" | "filter">;
@@ -38,6 +41,7 @@ const FIELDS: Selection<Omit<Row, "destination">> = {
   filter: subscriptions.filter,
   ordered: subscriptions.ordered,
   delayMs: `${subscriptions.delayMs.name}::float8`,
+  expectEveryMs: `${subscriptions.expectEveryMs.name}::float8`,
 };
 
 const COLUMNS = selectList<Row>({
@@ -133,7 +137,7 @@ async function operatorMatcher(tx: Tx, version: string): Promise<Matcher<Recipie
   const { rows } = await tx.query<Row>({
     text: `select ${COLUMNS} from delivery.subscription where tenant is null and deleted_at is null`,
   });
-  const matcher = rows.length === 0 ? undefined : createMatcher(rows.map((row) => [filterOf(row), row]));
+  const matcher = rows.length === 0 ? undefined : createMatcher(rows.map((row) => [selectionOf(row), row]));
   cache = { version, matcher };
   return matcher;
 }
@@ -164,16 +168,8 @@ function evaluatorOf(row: Row): Evaluator {
   const known = prepared.byText.get(row.filter);
   if (known !== undefined) return known;
   if (prepared.length > MAX_PREPARED_LENGTH) prepared = { byText: new Map(), length: 0 };
-  const evaluator = createEvaluator(filterOf(row));
+  const evaluator = createEvaluator(selectionOf(row));
   prepared.byText.set(row.filter, evaluator);
   prepared.length += row.filter.length;
   return evaluator;
-}
-
-function filterOf({ id, filter }: Row): Filter | undefined {
-  const parsed = parseStoredFilter(filter);
-  // Skipping the subscription would lose its events silently, so storing stops instead.
-  if (!parsed.ok)
-    throw new Error(`This worker cannot parse the filter of ${formatSubscriptionName(id)}. Upgrade it.`);
-  return parsed.value;
 }

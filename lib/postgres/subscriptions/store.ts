@@ -7,6 +7,7 @@ import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type LockedQueue, lockNamedQueue, type SubscriptionRow, retryAllNow } from "./queue.ts";
 import { affectsRecipients, changeRecipients } from "./recipients.ts";
+import { watchForSilence } from "./silence.ts";
 import { announceSubscriptionChange } from "./wakeups.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { forgetOpenedCircuit } from "./failures.ts";
@@ -56,6 +57,7 @@ export async function createSubscription(
       .values({ ...values, ...disabled, id, createdAt: now, updatedAt: now })
       .returning();
     const [queue] = await orm(tx).insert(queues).values({ id: row!.key }).returning();
+    watchForSilence(tx, undefined, row!);
     const catchUp = await startCatchUp?.({ tx, subscription: row!, queue: queue! });
     return withoutDeliveries(row!, queue!, catchUp ?? null);
   });
@@ -99,7 +101,9 @@ export async function updateSubscription(
   if (affectsRecipients(locked.subscription, { ...locked.subscription, ...values }))
     await changeRecipients(locked.tx, locked.subscription.tenant);
   // Drizzle would silently ignore a field without a column.
-  return write(locked, values satisfies Partial<Pick<SubscriptionRow, keyof SubscriptionValues>>);
+  const row = await write(locked, values satisfies Partial<Pick<SubscriptionRow, keyof SubscriptionValues>>);
+  watchForSilence(locked.tx, locked.subscription, row);
+  return row;
 }
 
 /** Pauses an active subscription. A disabled one stays disabled, with its reason. */

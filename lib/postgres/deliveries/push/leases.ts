@@ -10,7 +10,7 @@ import { type Database } from "../../db/pool.ts";
 import { selectList } from "../../db/select-list.ts";
 import { IS_HELD } from "../../restores/hold.ts";
 import { deliveryWorkers, subscriptions } from "../../schema/tables/deliveries.ts";
-import { IS_PUSH, toDestination } from "../../schema/destination.ts";
+import { EXPECTS_FOLLOW_UPS, IS_PUSH, toDestination } from "../../schema/destination.ts";
 import { UNANNOUNCED } from "../../subscriptions/failures.ts";
 import { KEY_ID } from "../../subscriptions/missing-keys.ts";
 import { unattempted } from "./probe.ts";
@@ -70,6 +70,7 @@ const SUBSCRIPTION_COLUMNS = selectList<PushSubscription>({
   retry: subscriptions.retry,
   delayMs: `${subscriptions.delayMs.name}::float8`,
   lateAfterMs: `${subscriptions.lateAfterMs.name}::float8`,
+  expectEveryMs: `${subscriptions.expectEveryMs.name}::float8`,
   destination: subscriptions.destination,
   state: subscriptions.state,
   secrets: subscriptions.secrets,
@@ -102,7 +103,8 @@ select
       key, revision, ${microsSql("due_at")}::text, position::text, array(select name from live where ${KEY_ID} <> all(key_ids)))
     from delivery.subscription where key = front.subscription
   )), '[]') as due,
-  exists (select from front) or exists (select from delivery.notice) or exists (select from delivery.removal)
+  exists (select from front where not (select ${EXPECTS_FOLLOW_UPS} from delivery.subscription where key = front.subscription))
+    or exists (select from delivery.notice) or exists (select from delivery.removal)
     or exists (${UNANNOUNCED}) as "hasWork",
   exists (select from front) and exists (select from delivery.subscription where ${HAS_MAX_AGE}) as "mayExpire",
   date_part('epoch', statement_timestamp()) * 1000 as time,
@@ -133,7 +135,10 @@ export interface Sweep {
   readonly workers: readonly string[];
   /** The due queues that the worker holds or could claim. */
   readonly due: readonly DueQueue[];
-  /** Whether any delivery is unfinished, due or not, or a notice or a deleted tenant's subscription waits for a worker. */
+  /**
+   * Whether any delivery is unfinished, due or not, or a notice or a deleted tenant's subscription waits for a worker. Expectations do
+   * not count, because some of their deliveries nearly always wait for a deadline.
+   */
   readonly hasWork: boolean;
   /** Some delivery is unfinished, and some subscription has a maximum age. */
   readonly mayExpire: boolean;

@@ -7,6 +7,7 @@ import {
 } from "#core/deliveries/delivery.ts";
 import { type Suspicion } from "#core/deliveries/isolation.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
+import { type OverdueReason } from "#core/expectations/follow-ups.ts";
 import { type SubscriptionSpec, type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import {
@@ -47,6 +48,7 @@ export const subscriptions = schema.table("subscription", {
   retry: jsonb().$type<SubscriptionSpec["retry"]>().notNull(),
   delayMs: bigint("delay_ms", { mode: "number" }).notNull().default(0),
   lateAfterMs: bigint("late_after_ms", { mode: "number" }),
+  expectEveryMs: bigint("expect_every_ms", { mode: "number" }),
   destination: destinationColumn().notNull(),
   secrets: bytea(),
   state: text().$type<SubscriptionState>().notNull().default("ACTIVE"),
@@ -60,6 +62,16 @@ export const subscriptions = schema.table("subscription", {
 export const subscriptionList = schema.table("subscription_list", {
   singleton: boolean().primaryKey().default(true),
   version: uuid().notNull().defaultRandom(),
+});
+
+/** One row per subscription that watches for silence. */
+export const lastMatches = schema.table("last_match", {
+  subscription: integer().primaryKey(),
+  watchedSince: timestampMicros("watched_since").notNull(),
+  acceptedAt: timestampMicros("accepted_at"),
+  storedUntil: timestampMicros("stored_until")
+    .notNull()
+    .default(sql`'-infinity'`),
 });
 
 /** One row per subscription of a deleted tenant. */
@@ -114,6 +126,7 @@ export const deliveries = schema.table("delivery", {
   suspicion: text().$type<Suspicion>(),
   cancelledAt: timestampMicros("cancelled_at"),
   waitId: int8("wait_id"),
+  overdue: text().$type<OverdueReason>(),
 });
 
 const outcome = customType<{ data: Outcome }>({ dataType: () => "delivery.outcome" });

@@ -38,6 +38,8 @@ export interface DeliveryGauges {
   "weir.subscription.backlog": BySubscription;
   "weir.subscription.late": BySubscription;
   "weir.subscription.oldest_age_seconds": BySubscription;
+  "weir.subscription.silent": BySubscription;
+  "weir.subscription.overdue": BySubscription;
   "weir.webhook.slots": { readonly lane: "fast" | "slow" };
 }
 
@@ -66,7 +68,7 @@ export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buc
 export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.subscriptions": {
     unit: "{subscription}",
-    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next ten, so aggregate them with max.",
+    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next twelve, so aggregate them with max.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.subscriptions.open_circuits": {
@@ -117,6 +119,16 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.subscription.oldest_age_seconds": {
     unit: "s",
     help: "How long a subscription's oldest delivery has been in the backlog; 0 if there is none.",
+    labels: BY_SUBSCRIPTION,
+  },
+  "weir.subscription.silent": {
+    unit: "{subscription}",
+    help: `1 if no event has come within a subscription's expect_every, otherwise 0. Only subscriptions that expect events have this gauge and the next: at most ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions}, and first those with a warning.`,
+    labels: BY_SUBSCRIPTION,
+  },
+  "weir.subscription.overdue": {
+    unit: "{delivery}",
+    help: `A subscription's events that have no follow-up after their deadline; 0 unless it is active. The gauges of the backlog leave them out. Counting stops at ${SUBSCRIPTION_GAUGE_LIMITS.late}.`,
     labels: BY_SUBSCRIPTION,
   },
   "weir.webhook.slots": {

@@ -1,0 +1,46 @@
+import { microsSql } from "../db/encoding/columns.ts";
+import { IS_HELD } from "../restores/hold.ts";
+import { IS } from "../schema/delivery-states.ts";
+import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
+import { oldestUnfinished } from "./backlog.ts";
+
+// Deliveries join the backlog at their deadline, and are checked in that order. So the overdue ones are at its front, and need no
+// index of their own. Every expression here is about the row `subscription`.
+
+/** A subscription's overdue deliveries. */
+export interface Overdue {
+  readonly count: number;
+  /** More may be overdue than were counted. */
+  readonly isCapped: boolean;
+  /** How many of them have an event without the value to match. */
+  readonly withoutValue: number;
+  /** The id of the oldest, and its deadline in microseconds since 1970, in decimal. */
+  readonly oldest: string;
+  readonly since: string;
+}
+
+const MAY_BE_OVERDUE = `subscription.${EXPECTS_FOLLOW_UPS} and subscription.state = 'ACTIVE' and not ${IS_HELD}`;
+
+/** SQL: what follows `from` to select the overdue deliveries among the first `limit` of the backlog. */
+export function overdueAmongFirst(limit: number): string {
+  return `${oldestUnfinished("now()", limit)} where ${IS.overdue}`;
+}
+
+/** A list may count as few as this many, and must agree with the condition. */
+const MAX_EXAMINED = 100;
+
+/** SQL: whether the subscription is to be reported as overdue. */
+export const HAS_OVERDUE: string = `(${MAY_BE_OVERDUE} and exists (select from ${overdueAmongFirst(MAX_EXAMINED)}))`;
+
+/** SQL: the {@link Overdue} as JSON, or null unless {@link HAS_OVERDUE}. Counting stops at `limit`. */
+export function selectOverdue(limit: number): string {
+  const examined = Math.max(limit, MAX_EXAMINED);
+  return `case when ${HAS_OVERDUE} then (
+    select json_build_object(
+      'count', count(*),
+      'isCapped', count(*) = ${examined},
+      'withoutValue', count(*) filter (where overdue = 'NO_VALUE'),
+      'oldest', (array_agg(id order by not_before, id))[1]::text,
+      'since', ${microsSql("min(not_before)")}::text)
+    from ${overdueAmongFirst(examined)}) end`;
+}

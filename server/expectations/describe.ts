@@ -1,0 +1,63 @@
+import { formatMillis } from "#core/duration.ts";
+import { formatChildName } from "#core/subscriptions/name.ts";
+import { isExpectation } from "#core/subscriptions/subscription.ts";
+import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
+
+import { formatTime } from "../status/problem.ts";
+
+/** A condition in sentences. They are published in alerts, so they quote nothing from an event. */
+export interface Description {
+  readonly detail: string;
+  /** What to do, with the commands. */
+  readonly advice: string;
+}
+
+/** Describes a condition that is about expected events. Returns undefined for any other. */
+export function describeExpectation(view: SubscriptionView): Description | undefined {
+  const { subscription, condition, lateness } = view;
+  const { id } = subscription;
+  if (condition === "SILENT") return describeSilence(view);
+  if (condition === "OVERDUE") return describeOverdue(view);
+  if (!isExpectation(subscription.destination)) return undefined;
+  if (condition === "CATCHING_UP")
+    return {
+      detail: "The events from its start time on are being checked.",
+      advice: `To see how far it is, run: weir subscriptions get ${id}`,
+    };
+  if (condition !== "LATE" || lateness === null) return undefined;
+  return {
+    detail: `Weir has not yet looked for the follow-ups of ${countEvents(lateness)}, although the deadline has long passed.`,
+    advice:
+      "It looks once storing has caught up. If that has, read the log of a worker with the deliver role.",
+  };
+}
+
+function describeSilence({ subscription, lastMatchAt, watchedSince }: SubscriptionView): Description {
+  const last =
+    lastMatchAt === null
+      ? `none has come since that was set at ${formatTime(watchedSince!)}`
+      : `the last one came at ${formatTime(lastMatchAt)}`;
+  return {
+    detail: `An event is expected every ${formatMillis(subscription.expectEveryMs!)}, but ${last}.`,
+    advice: `Check its producer. If such a gap is normal, allow more time with: weir subscriptions update ${subscription.id} --expect-every DURATION`,
+  };
+}
+
+function describeOverdue({ subscription: { id }, overdue }: SubscriptionView): Description {
+  const { count, withoutValue, oldest, since } = overdue!;
+  const name = formatChildName("deliveries", id, BigInt(oldest));
+  const sentences = [
+    `${countEvents(overdue!)} ${count === 1 ? "has" : "have"} no follow-up.`,
+    `${count === 1 ? "Its delivery" : "The oldest"} is ${name}, whose deadline was ${formatTime(BigInt(since))}.`,
+    withoutValue > 0 &&
+      `The field to match is missing in ${countEvents({ count: withoutValue, isCapped: false })}.`,
+  ];
+  return {
+    detail: sentences.filter(Boolean).join(" ").replace(/^at/, "At"),
+    advice: `A follow-up that comes late still counts. To dismiss one, use \`weir deliveries cancel NAME\`. To list them, run: weir deliveries list ${id} --overdue`,
+  };
+}
+
+function countEvents({ count, isCapped }: { readonly count: number; readonly isCapped: boolean }): string {
+  return `${isCapped ? "at least " : ""}${count.toLocaleString("en")} ${count === 1 ? "event" : "events"}`;
+}
