@@ -349,6 +349,29 @@ tests:
               summary: "Late deliveries of the subscription orders: 7."
               runbook_url: docs/operating/runbook.md#deliveries-are-late
 
+  - name: each expectation that is not met has an alert
+    interval: 1m
+    input_series:
+      - { series: 'weir_subscription_silent{subscription="usage"}', values: "0x9 1x10" }
+      - { series: 'weir_subscription_overdue{subscription="usage"}', values: "0x20" }
+      - { series: 'weir_subscription_overdue{subscription="invoices"}', values: "0x9 108x10" }
+    alert_rule_test:
+      - { alertname: WeirSubscriptionSilent, eval_time: 9m, exp_alerts: [] }
+      - alertname: WeirSubscriptionSilent
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: warning, subscription: usage }
+            exp_annotations:
+              summary: "The events that the subscription usage expects have stopped coming."
+              runbook_url: docs/operating/runbook.md#an-expected-event-has-not-come
+      - alertname: WeirSubscriptionOverdue
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: warning, subscription: invoices }
+            exp_annotations:
+              summary: "Events of the subscription invoices without a follow-up: 108."
+              runbook_url: docs/operating/runbook.md#an-expected-event-has-not-come
+
   - name: each kind of misconfigured worker has its own alert
     interval: 1m
     input_series:

@@ -226,6 +226,22 @@ groups:
           summary: "Late deliveries of the subscription {{ $labels.subscription }}: {{ $value }}."
           runbook_url: docs/operating/runbook.md#deliveries-are-late
 
+      - alert: WeirSubscriptionSilent
+        expr: max by (subscription) (weir_subscription_silent) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The events that the subscription {{ $labels.subscription }} expects have stopped coming."
+          runbook_url: docs/operating/runbook.md#an-expected-event-has-not-come
+
+      - alert: WeirSubscriptionOverdue
+        expr: max by (subscription) (weir_subscription_overdue) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Events of the subscription {{ $labels.subscription }} without a follow-up: {{ $value }}."
+          runbook_url: docs/operating/runbook.md#an-expected-event-has-not-come
+
       - alert: WeirDeliveriesDelayed
         expr: max(weir_deliveries_oldest_age{state="active"}) > 6 * 3600
         for: 15m

@@ -265,6 +265,15 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /^loaded 1/m,
     },
   ],
+  "docs/guides/expecting.md": [
+    { has: "create usage-arrives", prints: /subscriptions\/usage-arrives/ },
+    { has: "create invoices-settle", prints: /subscriptions\/invoices-settle/ },
+    {
+      has: "--overdue",
+      after: "weir subscriptions get invoices-settle --json",
+      prints: /"match":\s*"subject"/,
+    },
+  ],
   "docs/guides/verifying.md": [{ runBy: "test/cli/verify.slow.test.ts" }],
   "docs/guides/watching-tables.md": [
     { has: "weir.watch_table", before: ORDERS_TABLE, prints: /watch_table/ },
