@@ -17,6 +17,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   outbox: () => import("./outbox/run.ts"),
   persist: () => import("./persist/run.ts"),
   pipeline: () => import("./pipeline/run.ts"),
+  expectations: () => import("./deliveries/expectations.ts"),
   scheduled: () => import("./deliveries/scheduled.ts"),
   search: () => import("./search/run.ts"),
   serve: () => import("./pipeline/serve.ts"),
