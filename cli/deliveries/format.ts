@@ -8,7 +8,7 @@ import {
   RecoveryState,
 } from "../../sdk/deliveries.ts";
 import { formatDuration } from "../command/duration.ts";
-import { formatCount } from "../output/progress.ts";
+import { formatCount, plural } from "../output/progress.ts";
 import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
 import { adviceOn } from "./advice.ts";
 
@@ -43,6 +43,7 @@ export function describeDelivery(delivery: Delivery): string {
     delivery.scheduleTime
       ? ["Scheduled for", time(delivery.scheduleTime)]
       : [delivery.leased ? "Leased until" : "Next attempt", time(delivery.nextAttemptTime)],
+    ["Postponed", delivery.postponeCount > 0 && plural(delivery.postponeCount, "time")],
     ["Finished", time(delivery.endTime)],
   ]);
   const advice = adviceOn(delivery).join("\n");

@@ -10,6 +10,7 @@ import {
 import { type Timestamp, toDate } from "../command/time.ts";
 import { adviceOn } from "../deliveries/advice.ts";
 import { withoutControls } from "../output/control-characters.ts";
+import { plural } from "../output/progress.ts";
 
 const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red">>> = {
   [DeliveryState.DELIVERED]: "green",
@@ -20,11 +21,12 @@ const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red"
 
 /** Describes a delivery in one line, followed by an indented line for each attempt, and by advice unless it was received. */
 export function describeDelivery(delivery: Delivery): string {
-  const { name, nextAttemptTime, scheduleTime, leased, attempts } = delivery;
+  const { name, nextAttemptTime, scheduleTime, leased, attempts, postponeCount } = delivery;
   const next = scheduleTime
     ? `, scheduled for ${formatTime(scheduleTime)}`
     : nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
-  const summary = `${withoutControls(name)}: ${describeState(delivery)}${next ?? ""}`;
+  const postponed = postponeCount > 0 ? `, postponed ${plural(postponeCount, "time")}` : "";
+  const summary = `${withoutControls(name)}: ${describeState(delivery)}${postponed}${next ?? ""}`;
   const advice = adviceOn(delivery).map((line) => `  ${line}`);
   return [summary, ...attempts.map(attemptLine), ...advice].join("\n");
 }
@@ -37,12 +39,13 @@ export function describeState({ state, failureReason }: Pick<Delivery, "state" |
 
 /** A delivery for JSON output, with names for enums and RFC 3339 times. */
 export function deliveryAsJson(delivery: Delivery): object {
-  const { name, failureReason, attemptCount, leased, webhookId, waitingFor } = delivery;
+  const { name, failureReason, attemptCount, postponeCount, leased, webhookId, waitingFor } = delivery;
   return {
     name,
     state: nameIn(DeliveryState, delivery.state),
     failureReason,
     attemptCount,
+    ...(postponeCount > 0 && { postponeCount }),
     nextAttemptTime: formatTime(delivery.nextAttemptTime),
     scheduleTime: formatTime(delivery.scheduleTime),
     endTime: formatTime(delivery.endTime),

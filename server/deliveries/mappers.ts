@@ -42,6 +42,7 @@ export function toDeliveryMessage(
     state: DeliveryState[delivery.state],
     failureReason: delivery.failureReason ?? "",
     attemptCount: delivery.attemptCount,
+    postponeCount: delivery.postponeCount,
     nextAttemptTime: fromOptionalMicros(delivery.dueAt),
     scheduleTime: fromOptionalMicros(delivery.scheduledUntil),
     attempts: messages,

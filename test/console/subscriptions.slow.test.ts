@@ -365,8 +365,13 @@ it("leads from an order's id to the retry of its failed mail with one search and
   await review(page, "event-chain");
   await button(chain, "Retry now").click();
   await expectText(chain, "Waiting at invoice.created");
+  await clients.deliveries.releaseDeliveries({ subscription, ackIds: await pull(), delay: { seconds: 60n } });
+  const { name } = (await clients.deliveries.listDeliveries({ parent: subscription })).deliveries[0]!;
+  await clients.deliveries.retryDelivery({ name });
   await clients.deliveries.ackDeliveries({ subscription, ackIds: await pull() });
   await expectText(chain, "to mail: delivered");
+  await chain.getByRole("link", { name: "to mail: delivered" }).click();
+  await expect.poll(() => page.getByRole("main").textContent()).toContain("Postponed1 time");
 });
 
 it("says what a delivery waits for, and makes a subscription's retries due with one button", async () => {

@@ -16,6 +16,7 @@ import {
   type WeirClient,
   weirErrorOf,
 } from "../../sdk/index.ts";
+import { describeDelivery } from "../../cli/journey/deliveries.ts";
 import { runWithEnv } from "../cli/command.ts";
 import { queryOnce } from "../faults/query.ts";
 import { startConsuming } from "../sdk/consuming.ts";
@@ -34,6 +35,8 @@ beforeAll(async () => {
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 
+const run = async (words: string) =>
+  runWithEnv({ WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() }, words.split(" "));
 const violationOf = (error: unknown) => weirErrorOf(error)?.violations[0]?.field;
 
 /** An ordered pull subscription for a source, with a start time if one is given. */
@@ -190,6 +193,26 @@ describe("a postponement", () => {
     expect(onError).not.toHaveBeenCalled();
   });
 
+  it("is counted, unlike a release, and the count outlasts the delivery's success", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    const { name, event } = await queue.delivery("a");
+    const pull = async () => {
+      const { deliveries } = await weir.deliveries.pullDeliveries({ subscription: queue.name });
+      return { subscription: queue.name, ackIds: [deliveries[0]!.ackId] };
+    };
+    await weir.deliveries.releaseDeliveries(await pull());
+    expect((await run(`deliveries get ${name}`)).stdout).not.toContain("Postponed");
+    for (const delay of [millis(DAY), millis(2 * DAY)]) {
+      await weir.deliveries.releaseDeliveries({ ...(await pull()), delay });
+      await weir.deliveries.retryDelivery({ name });
+    }
+    await weir.deliveries.ackDeliveries(await pull());
+    expect((await run(`deliveries get ${name}`)).stdout).toMatch(/^Postponed +2 times$/m);
+    expect((await run(`where ${event}`)).stdout).toContain('"postponeCount":2');
+    expect(describeDelivery(await queue.delivery("a"))).toContain(", postponed 2 times");
+  });
+
   it("counts when it is returned, as do a retry and a rejection", async () => {
     const queue = await fixture.pull();
     await queue.publish("a", "b", "c");
@@ -262,10 +285,7 @@ describe("a postponement", () => {
 });
 
 it("the CLI shows scheduled deliveries, and counts them as unfinished", async () => {
-  const token = await fixture.weir.token();
   const manage = (words: string) => run(`subscriptions ${words}`);
-  const run = (words: string) =>
-    runWithEnv({ WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token }, words.split(" "));
   await run("publish --source /reminders --type a --id 1 --wait");
   await run("publish --source /earlier --type a --wait");
   const create = "create reminders --pull --ordered --filter source=/reminders --delay 2d --since now-1h";
@@ -291,10 +311,7 @@ it("the CLI shows scheduled deliveries, and counts them as unfinished", async ()
 });
 
 describe("settings that conflict", () => {
-  const stderrOf = async (words: string): Promise<string> => {
-    const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
-    return (await runWithEnv(env, words.split(" "))).stderr;
-  };
+  const stderrOf = async (words: string): Promise<string> => (await run(words)).stderr;
 
   it("warn of a maximum age during a catch-up, and keep an ordered one's filter", async () => {
     await using _ = await failRecoveries();

@@ -178,7 +178,7 @@ const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "ico
 
 /** Describes a delivery to a receiver. */
 export function deliveryStep(delivery: NotedDelivery, receiver: ReactNode): Step {
-  const { state, failureReason, nextAttemptTime, scheduleTime, leased } = delivery;
+  const { state, failureReason, nextAttemptTime, scheduleTime, leased, postponeCount = 0 } = delivery;
   const [verb, look] = scheduleTime
     ? ["Scheduled for", WAITING]
     : (DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING]);
@@ -198,5 +198,6 @@ export function deliveryStep(delivery: NotedDelivery, receiver: ReactNode): Step
       </>
     )
   );
-  return { ...look, title, notes: [failureReason, next, ...notesOn(delivery)] };
+  const postponed = postponeCount > 0 && `Postponed ${plural(postponeCount, "time")}`;
+  return { ...look, title, notes: [failureReason, next, postponed, ...notesOn(delivery)] };
 }

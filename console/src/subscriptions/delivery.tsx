@@ -10,6 +10,7 @@ import { ActionButton } from "../admin/action-button.tsx";
 import { api, LIVE } from "../admin/clients.ts";
 import { DetailPage, useHrefWith } from "../admin/navigation.tsx";
 import { EventLink, EventName, humanize, idOf, labelOf } from "../admin/values.tsx";
+import { plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
@@ -59,6 +60,7 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
                   current.failureReason && humanize(current.failureReason),
                 ],
                 ["Attempts used", current.attemptCount],
+                ["Postponed", current.postponeCount > 0 ? plural(current.postponeCount, "time") : undefined],
                 current.scheduleTime
                   ? ["Scheduled for", <Time value={current.scheduleTime} />]
                   : [

@@ -120,7 +120,11 @@ export const CHANGE = {
    * client did not crash.
    */
   postpone: (ids: string, time: string): string =>
-    update(ids, IS.leased, `leased_at = null, suspicion = null, due_at = ${time}, not_before = ${time}`),
+    update(
+      ids,
+      IS.leased,
+      `leased_at = null, suspicion = null, due_at = ${time}, not_before = ${time}, postpone_count = postpone_count + 1`,
+    ),
 
   /** Moves the next look for follow-ups to `time`. A `reason` that is not null makes the deliveries overdue. */
   lookAgain: (ids: string, time: string, reason: string): string =>

@@ -127,6 +127,7 @@ export const deliveries = schema.table("delivery", {
   cancelledAt: timestampMicros("cancelled_at"),
   waitId: int8("wait_id"),
   overdue: text().$type<OverdueReason>(),
+  postponeCount: integer("postpone_count").notNull().default(0),
 });
 
 const outcome = customType<{ data: Outcome }>({ dataType: () => "delivery.outcome" });
