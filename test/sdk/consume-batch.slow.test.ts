@@ -21,6 +21,7 @@ import {
   startDeliveryFixture,
   type TestSubscription,
 } from "../deliveries/fixture.ts";
+import { queryOnce } from "../faults/query.ts";
 import { createApplication } from "../outbox/application.ts";
 
 const HOUR_MS = 3_600_000;
@@ -165,6 +166,29 @@ test("one ordered key fills batches, and its backlog does not wait for more", as
   await expectStates(subscription, { "DELIVERED 1": 45 });
   expect(calls.flat()).toEqual(ofKey("a", 45).map(({ id }) => id));
   expect(calls.length).toBeLessThan(6);
+});
+
+test("a batch that waits for longer than late_after is advised to allow more time, which ends the warning", async () => {
+  const subscription = await fixture.pull({ lease: millis(HOUR_MS) });
+  const { name } = subscription;
+  await subscription.publish("waits-long");
+  start(subscription, { maxWaitMs: HOUR_MS });
+  await expectStates(subscription, { leased: 1 });
+  const back = "created_at, queued_at, leased_at".replaceAll(/\w+/g, "$& = $& - interval '20 min'");
+  await queryOnce(
+    fixture.weir.databaseUrl,
+    `update delivery.delivery set ${back} where event_id = 'waits-long'`,
+  );
+  const condition = async () => (await weir.subscriptions.getSubscription({ name })).subscription!.condition;
+  expect(await condition()).toMatchObject({
+    code: "LATE",
+    detail: expect.stringMatching(/for a batch to fill, nothing is stuck: set late_after/),
+  });
+  await weir.subscriptions.updateSubscription({
+    subscription: { name, lateAfter: millis(2 * HOUR_MS) },
+    updateMask: { paths: ["late_after"] },
+  });
+  expect(await condition()).toMatchObject({ code: "HEALTHY" });
 });
 
 test("leaves out what has ended or is being cancelled since the batch began to wait", async () => {
