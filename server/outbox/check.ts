@@ -1,25 +1,33 @@
+import { formatMillis } from "#core/duration.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { RelayState } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { isReadOnly } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
-import { listLosses } from "#postgres/restores/losses.ts";
+import { isResendMoving } from "#postgres/outbox/resend.ts";
+import { listLosses, readResendTime } from "#postgres/restores/losses.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type Finding, levelOfCount, type Report, type Summary } from "../status/finding.ts";
+import { formatTime } from "../status/problem.ts";
 import { describeLoss, lookForLoss } from "./losses.ts";
 import { toOutboxMessage } from "./mappers.ts";
 import { type OutboxCheck, type Outboxes } from "./outboxes.ts";
 
 const LARGE_BACKLOG = 10_000n;
+const LATE_AFTER_MS = 15 * 60_000;
 
-/** Finds the outboxes that are not being relayed, that have poisoned entries, or whose events Weir has lost. */
+/** Finds the outboxes that are not being relayed, that have late or poisoned entries, or whose events Weir has lost. */
 export async function checkOutboxes(context: ServerContext): Promise<Report> {
-  const { outboxes } = context;
-  const all = Array.from(outboxes.databases, async ([id, db]) => [id, await read(outboxes, db)] as const);
+  const { outboxes, adminDatabase } = context;
+  const all = Array.from(outboxes.databases, async ([id, outbox]) => {
+    const check = await read(outboxes, outbox);
+    return { id, check, late: await findLateness(adminDatabase, outbox, check) };
+  });
   const [findings, summaries]: [Finding[], Summary[]] = [[], []];
   const [checks, losses] = await Promise.all([Promise.all(all), findLosses(context)]);
-  for (const [id, check] of checks) {
+  for (const { id, check, late } of checks) {
     const { relayState, pending = 0n, poisoned = 0n, lastError } = toOutboxMessage(id, check);
     const about = {
       severity: "problem",
@@ -45,10 +53,34 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
       const title = `Outbox ${id}: ${poisoned.toLocaleString("en")} poisoned ${poisoned === 1n ? "entry" : "entries"}`;
       const detail = `Entries ${counts}. To see why they were not published, run: weir outbox entries ${id}`;
       findings.push({ ...about, code: "OUTBOX_POISONED", title, detail, level: levelOfCount(poisoned) });
-    } else if (lostSince === undefined)
+    } else if (lostSince === undefined && late === undefined)
       summaries.push({ part: about.resource, detail: `relay running, ${counts}` });
+    if (late !== undefined) findings.push(late);
   }
   return { findings, summaries };
+}
+
+/** Judges by the oldest pending entry alone, because a relay can report that all is well and still pass over it. */
+async function findLateness(
+  db: Database,
+  outbox: OutboxDatabase,
+  check: OutboxCheck,
+): Promise<Finding | undefined> {
+  if (check instanceof OutboxError || check.oldestPendingAgeSeconds * 1_000 < LATE_AFTER_MS) return undefined;
+  const { id } = outbox;
+  // Resent entries keep their age, so they are old from the start.
+  const resentAt = await readResendTime(db, id);
+  if (resentAt !== undefined && (await isResendMoving(outbox, resentAt, LATE_AFTER_MS))) return undefined;
+  return {
+    code: "OUTBOX_LATE",
+    severity: "warning",
+    resource: formatOutboxName(id),
+    title: `Outbox ${id}: entries have waited for over ${formatMillis(LATE_AFTER_MS)}`,
+    detail:
+      `Entries pending: ${check.pending.toLocaleString("en")}. The oldest was recorded at ${formatTime(check.oldestPendingTime!)}. ` +
+      "If a relay is running, look for a long transaction or a lock in the application's database, or add workers. " +
+      `To see the entries, run: weir outbox entries ${id}`,
+  };
 }
 
 async function findLosses({

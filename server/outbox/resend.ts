@@ -11,7 +11,7 @@ import {
   readPublishedSpan,
 } from "#postgres/outbox/resend.ts";
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
-import { clearLoss } from "#postgres/restores/losses.ts";
+import { clearLoss, saveResendTime } from "#postgres/restores/losses.ts";
 import { noteResent } from "#postgres/restores/outboxes.ts";
 import { readLastRetention } from "#postgres/retention/sizes.ts";
 import { countTimeSensitive } from "#postgres/subscriptions/time-sensitive.ts";
@@ -91,6 +91,8 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
     // Deleting comes first, because it also removes the repeats of an erased event, which are not on the list.
     if (erased.length > 0)
       counts.erased += dryRun ? erased.length : await deletePublishedEntries(outbox, erased);
+    // Saved first, so that no check finds these old entries pending without the reason.
+    if (!dryRun && counts.resent === 0 && wanted.length > 0) await saveResendTime(db, outbox.id, span.now);
     counts.resent += dryRun ? wanted.length : await makePending(outbox, wanted);
     counts.expired += expired.length;
     rest = { ...rest, publishedAt: last.publishedAt, seq: last.seq };

@@ -7,6 +7,7 @@ import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { ResendOutboxEntriesRequestSchema } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { EVENT_COLUMNS } from "#postgres/outbox/columns.ts";
 import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { reportRelay } from "#postgres/outbox/status.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
@@ -131,6 +132,46 @@ test("a long resend goes on where it stopped, beside a producer's open transacti
   expect([...first, ...(await idsOf("outbox"))]).toEqual(
     Array.from({ length: 2_500 }, (_, index) => String(index + 1)),
   );
+});
+
+test("an entry that is 15 minutes old is a warning, unless it is in the backlog of a resend that moves", async () => {
+  const { status } = createWeirAdminClient({ baseUrl: weir.baseUrl, token: await weir.token() });
+  const late = async () => (await status.getStatus({})).findings.filter(({ code }) => code === "OUTBOX_LATE");
+  const pass = async (minutes: number) => {
+    const back = (columns: string) => columns.replaceAll(/\w+/g, `$& = $& - interval '${minutes} min'`);
+    await shop.owner.query(`update weir.outbox set ${back("recorded_at")};
+      update weir.published set ${back("recorded_at, published_at")}`);
+    await db.pool.query(`update admin.outbox_check set ${back("resent_at")}`);
+  };
+  const publish = (id: string) =>
+    shop.owner.query(
+      `with moved as (delete from weir.outbox where id = $1 returning *)
+      insert into weir.published (seq, ${EVENT_COLUMNS}, failures, published_at, kafka_topic, kafka_partition, kafka_offset)
+      select seq, ${EVENT_COLUMNS}, 0, now(), 'other', 0, 0 from moved`,
+      [id],
+    );
+  await reportRelay(outbox, "healthy", undefined);
+  for (const id of ["a", "b", "c"]) await record(shop.app, { id });
+  await pass(14);
+  expect(await late()).toEqual([]);
+  await pass(2);
+  await publish("a");
+  await resend("now-1h", "--dry-run");
+  expect(await late()).toMatchObject([{ resource: "outboxes/shop" }]);
+  expect((await cli("status")).stdout).toMatch(/^outboxes\/shop +warning .*pending: 2\./m);
+
+  await publish("b");
+  await publish("c");
+  await resend("now-1h");
+  await pass(14);
+  expect(await late()).toEqual([]);
+  await publish("a");
+  await pass(14);
+  expect(await late()).toEqual([]);
+  await pass(2);
+  await record(shop.app, { id: "newer" });
+  await publish("newer");
+  expect(await late()).toHaveLength(1);
 });
 
 test("a rehearsal leaves an outbox that is being relayed alone", async () => {

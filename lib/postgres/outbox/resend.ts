@@ -62,6 +62,20 @@ export async function makePending(db: OutboxDatabase, entries: readonly Publishe
   return (await db.transaction((tx) => tx.query({ text, values }))).rowCount ?? 0;
 }
 
+/** Bounds the cost of {@link isResendMoving}. A relay takes the oldest entries first, so a moving backlog is among these. */
+const LATEST_PUBLISHED = 10_000;
+
+/** Whether a resend happened within the last `ms`, or an entry that was recorded before it was published within them. */
+export async function isResendMoving(db: OutboxDatabase, resentAt: bigint, ms: number): Promise<boolean> {
+  const text = `
+    select greatest(($1::timestamptz[])[1], max(published_at)) > now() - $2::float8 * interval '1 ms' as "isMoving"
+    from (select recorded_at, published_at from weir.published order by published_at desc limit ${LATEST_PUBLISHED}) as latest
+    where recorded_at <= ($1::timestamptz[])[1]`;
+  const values = [encodeArray("timestamptz", [resentAt]), ms];
+  const { rows } = await db.transaction((tx) => tx.query<{ isMoving: boolean }>({ text, values }));
+  return rows[0]!.isMoving;
+}
+
 /** Returns the outbox's current time, and when its oldest published entry was published, or else that time too. */
 export async function readPublishedSpan(
   db: OutboxDatabase,

@@ -4,7 +4,7 @@ import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { outboxChecks } from "../schema/tables/restores.ts";
 
-type Progress = typeof outboxChecks.$inferSelect;
+type Progress = Omit<typeof outboxChecks.$inferSelect, "resentAt">;
 type Started = Progress & { readonly serverStart: string };
 
 const SERVER_START = sql<string>`extract(epoch from pg_postmaster_start_time())::text`;
@@ -58,4 +58,18 @@ export async function clearLoss(db: Database, outbox: string, since: bigint, unt
     where outbox = $1 and ($2::timestamptz[])[1] <= coalesce(lost_at, checked_until)`,
     [outbox, encodeArray("timestamptz", [since, until])],
   );
+}
+
+/** Saves when a resend made entries of an outbox pending, by the outbox's clock. */
+export async function saveResendTime(db: Database, outbox: string, resentAt: bigint): Promise<void> {
+  await orm(db.pool)
+    .insert(outboxChecks)
+    .values({ outbox, checkedUntil: FIRST_CHECKED, resentAt })
+    .onConflictDoUpdate({ target: outboxChecks.outbox, set: { resentAt } });
+}
+
+/** Returns what {@link saveResendTime} saved last, if anything. */
+export async function readResendTime(db: Database, outbox: string): Promise<bigint | undefined> {
+  const [row] = await orm(db.pool).select().from(outboxChecks).where(eq(outboxChecks.outbox, outbox));
+  return row?.resentAt ?? undefined;
 }

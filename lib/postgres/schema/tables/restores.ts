@@ -23,4 +23,6 @@ export const outboxChecks = pgSchema("admin").table("outbox_check", {
   checkedUntil: timestampMicros("checked_until").notNull(),
   /** When an entry was published whose record the log has lost. */
   lostAt: timestampMicros("lost_at"),
+  /** When a resend last made entries pending. */
+  resentAt: timestampMicros("resent_at"),
 });
