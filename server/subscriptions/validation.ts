@@ -82,7 +82,10 @@ export function readSubscription(
   if (destination.case === undefined || destination.case === "pull") {
     const pull = readPull(destination.value, fields);
     if (pull.coalesce && delayMs > 0)
-      check("delay", "A delay cannot be combined with coalescing. Use one or the other.");
+      check(
+        "delay",
+        "A delay cannot be combined with coalescing. To debounce, let the handler postpone: see docs/guides/delivering-later.md#debouncing.",
+      );
     return { spec: checked({ destination: pull }) };
   }
   const plain = driverOf(destination.case).read(destination.value, fields, outbound, before?.plain);

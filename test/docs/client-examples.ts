@@ -11,7 +11,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     "signWebhook",
     "AbortSignal.any",
   ),
-  "docs/guides/rebuilding.md": [{ runBy: "test/docs/inbox.slow.test.ts" }],
+  "docs/guides/rebuilding.md": [{ runBy: "test/docs/consumers.slow.test.ts" }],
   "sdk/README.md": [
     ...notRun("It needs a second project. test/sdk/installed.ts does the same in one.", "npm pack"),
     ...runBy(

@@ -1,4 +1,4 @@
-import { type Example, notRun } from "./example.ts";
+import { type Example, notRun, runBy } from "./example.ts";
 
 /** The examples for pull subscriptions, by page. */
 export const PULL_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
@@ -31,6 +31,7 @@ export const PULL_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/guides/delivering-later.md": [
     { has: "--delay", after: "weir subscriptions delete reminders --yes", prints: /^Delay +1d$/m },
-    ...notRun("It needs the reader's orders, and a day.", "PostponeDelivery"),
+    ...notRun("It needs the reader's orders, and a day.", "findOrder"),
+    ...runBy("test/docs/consumers.slow.test.ts", "create reindex", "quietAt"),
   ],
 };

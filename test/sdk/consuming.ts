@@ -6,7 +6,7 @@ import { type TestSubscription } from "../deliveries/fixture.ts";
 /** Consumes a subscription until `stop` is called, or the test ends. */
 export function startConsuming(
   weir: WeirClient,
-  { name }: TestSubscription,
+  { name }: Pick<TestSubscription, "name">,
   handler: ConsumeHandler,
   options: ConsumeOptions = {},
 ): { readonly ended: Promise<void>; stop(): Promise<void> } {

@@ -1,12 +1,17 @@
 import { spawn } from "node:child_process";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { compileFunction } from "node:vm";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
+import { type ConsumeHandler, createWeirClient, type PlainEvent, PostponeDelivery } from "../../sdk/index.ts";
 import { runInProcess } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { type Application, begin, createApplication } from "../outbox/application.ts";
+import { startConsuming } from "../sdk/consuming.ts";
 import { blocksOf, ROOT } from "./markdown.ts";
 
-// Runs the inbox guide's program through the faults that a reader meets, and the steps of rebuilding a read model.
+// Runs the inbox guide's program through the faults that a reader meets, the steps of rebuilding a read model, and the
+// recipes that postpone.
 
 const PROGRAM = blocksOf("docs/guides/inbox.md")[0]!.text;
 /** The inbox and the call of `consume`, which end the program. */
@@ -93,4 +98,49 @@ test("a rebuilt read model counts each past and new event once", async () => {
   await weir(unsubscribe!);
   await order("4");
   await expect.poll(counts).toEqual([{ orders: 4 }]);
+});
+
+const recipe = (has: string): string =>
+  blocksOf("docs/guides/delivering-later.md").find(({ text }) => text.includes(has))!.text;
+
+/** Runs a block that calls `weir.consume` until the test ends. `scope` has the other names that it uses. */
+function consume(block: string, scope: object): void {
+  const client = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
+  const names = {
+    weir: { consume: (name: string, handler: ConsumeHandler) => startConsuming(client, { name }, handler) },
+    PostponeDelivery,
+    ...scope,
+  };
+  const body = block.replace(/^import .*/, "").replace("await weir.", "weir.");
+  compileFunction(body, Object.keys(names))(...Object.values(names));
+}
+
+const deliveriesOf = async (id: string) =>
+  (
+    await fixture.clients.deliveries.listDeliveries({ parent: `subscriptions/${id}` })
+  ).deliveries.toReversed();
+
+test("a debounce handles only the last event of each subject, once its quiet period has passed", async () => {
+  const feed = await fixture.pull();
+  const reindex = vi.fn<(event: PlainEvent) => void>();
+  // The handler's clock stands still, and the period is longer, so that none ends by itself on a slow machine.
+  const clock = class extends Date {};
+  const now = vi.spyOn(clock, "now").mockReturnValue(Date.now());
+  await weir(recipe("create reindex"));
+  consume(recipe("quietAt").replace("30_000", "3_600_000"), { reindex, Date: clock });
+  for (const id of ["a1", "b1", "a2", "a3"]) {
+    await feed.publish({ id, type: "com.acme.document.edited", subject: id[0]! });
+    await expect.poll(async () => (await deliveriesOf("reindex")).at(-1)!.postponeCount).toBe(1);
+  }
+  for (const id of ["a1", "a2"]) expect(await weir(`weir where ${feed.source} ${id}`)).toContain("COALESCED");
+  expect(reindex).not.toHaveBeenCalled();
+
+  const scheduled = (await deliveriesOf("reindex")).filter(({ scheduleTime }) => scheduleTime);
+  const dueTimes = scheduled.map(({ scheduleTime }) => timestampMs(scheduleTime!));
+  now.mockReturnValue(Math.max(...dueTimes));
+  for (const { name } of scheduled) await fixture.clients.deliveries.retryDelivery({ name });
+  await expect.poll(() => reindex.mock.calls.map(([{ id }]) => id)).toEqual(["b1", "a3"]);
+  expect(reindex.mock.calls.map(([{ receiveTime }]) => Date.parse(receiveTime) + 3_600_000)).toEqual(
+    dueTimes,
+  );
 });
