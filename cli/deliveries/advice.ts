@@ -5,10 +5,11 @@ import { withoutControls } from "../output/control-characters.ts";
 
 /** The lines that say why a delivery has not been received, and which commands would help. */
 export function adviceOn(delivery: Delivery): string[] {
-  const { name, canRetry, cancelledScheduleTime } = delivery;
+  const { name, canRetry, cancelledScheduleTime, overdue } = delivery;
   const lines = notesOn(delivery);
   if (canRetry && cancelledScheduleTime) lines.push(`To undo it, run: ${undoCommand(delivery)}`);
   if (canRetry && !isReceived(delivery)) lines.push(`To retry it, run: weir deliveries retry ${name}`);
+  if (overdue) lines.push(`To dismiss it, run: weir deliveries cancel ${name}`);
   return lines.map((line) => withoutControls(line));
 }
 

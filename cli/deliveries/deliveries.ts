@@ -6,6 +6,7 @@ import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
+import { UsageError } from "../command/usage-error.ts";
 import { defineCancel } from "./cancel.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
@@ -24,6 +25,7 @@ import { defineVerify } from "./verify/verify.ts";
 interface ListOptions {
   readonly limit: number;
   readonly state?: string;
+  readonly overdue?: true;
   readonly event?: string;
   readonly webhookId?: string;
   readonly since?: Timestamp;
@@ -55,6 +57,7 @@ export function define(command: WeirCommand): void {
       .addOption(
         new Option("--state <state>", "only deliveries in this state").choices(choicesOf(DeliveryState)),
       )
+      .option("--overdue", "only deliveries whose expected follow-up has not come by their deadline")
       .option("--event <name>", "only deliveries of this event (events/{source}:{id})")
       .option("--webhook-id <id>", "only the delivery whose requests have this webhook-id header")
       .option(
@@ -114,6 +117,7 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
   const query = {
     parent: subscriptionName(subscription, options),
     state: valueOf(DeliveryState, options.state),
+    overdue: options.overdue ?? false,
     event: options.event ?? "",
     webhookId: options.webhookId ?? "",
     ...(options.since && { since: options.since }),
@@ -123,9 +127,16 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     const { deliveries, nextPageToken } = await client.deliveries.listDeliveries({ ...query, ...page });
     return [deliveries, nextPageToken];
   });
-  const isFiltered = [options.state, options.event, options.webhookId, options.since, options.until].some(
-    Boolean,
-  );
+  if (options.overdue && items.some(({ deadlineTime }) => deadlineTime === undefined))
+    throw new UsageError("--overdue needs Weir 0.9 or newer. Upgrade the server.");
+  const isFiltered = [
+    options.state,
+    options.overdue,
+    options.event,
+    options.webhookId,
+    options.since,
+    options.until,
+  ].some(Boolean);
   await print(items, isFiltered && items.length === 0 ? "No deliveries match.\n" : describeDeliveries(items));
   if (hasMore) process.stderr.write("There are more deliveries. Raise --limit to see them.\n");
 }

@@ -7,6 +7,7 @@ import {
   RecoveryMode,
   RecoveryState,
 } from "../../sdk/deliveries.ts";
+import { followUpStateOf } from "../../lib/frontend/deliveries/expectations.ts";
 import { formatDuration } from "../command/duration.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
@@ -14,6 +15,18 @@ import { adviceOn } from "./advice.ts";
 
 /** Formats deliveries as a table whose names can be pasted into other commands. */
 export function describeDeliveries(deliveries: readonly Delivery[]): string {
+  if (deliveries.length > 0 && deliveries.every(({ deadlineTime }) => deadlineTime))
+    return table(
+      ["DELIVERY ", "STATE ", "DEADLINE ", "TYPE ", "EVENT "],
+      deliveries.map((each) => [
+        each.name,
+        stateOf(each),
+        time(each.deadlineTime),
+        excerpt(each.eventType),
+        each.event,
+      ]),
+      "",
+    );
   const rows = deliveries.map((each) => [
     each.name,
     stateOf(each),
@@ -33,21 +46,27 @@ export function describeDeliveries(deliveries: readonly Delivery[]): string {
 
 /** Formats a delivery with its attempts, and advice unless it was received. */
 export function describeDelivery(delivery: Delivery): string {
+  const { deadlineTime } = delivery;
   const summary = fields([
     ["Delivery", delivery.name],
     ["Event", delivery.event],
     ["Type", delivery.eventType],
     ["State", stateOf(delivery)],
-    ["Webhook id", delivery.webhookId],
+    ["Webhook id", !deadlineTime && delivery.webhookId],
     ["Created", time(delivery.createTime)],
-    delivery.scheduleTime
-      ? ["Scheduled for", time(delivery.scheduleTime)]
-      : [delivery.leased ? "Leased until" : "Next attempt", time(delivery.nextAttemptTime)],
+    timingOf(delivery),
     ["Postponed", delivery.postponeCount > 0 && plural(delivery.postponeCount, "time")],
     ["Finished", time(delivery.endTime)],
   ]);
   const advice = adviceOn(delivery).join("\n");
+  if (deadlineTime) return summary + (advice && `\n${advice}\n`);
   return `${summary}\n${advice && `${advice}\n\n`}${describeAttempts(delivery.attempts)}`;
+}
+
+function timingOf({ deadlineTime, scheduleTime, leased, nextAttemptTime }: Delivery): Field {
+  if (deadlineTime) return ["Deadline", time(deadlineTime)];
+  if (scheduleTime) return ["Scheduled for", time(scheduleTime)];
+  return [leased ? "Leased until" : "Next attempt", time(nextAttemptTime)];
 }
 
 /** Formats attempts as a table. */
@@ -148,7 +167,10 @@ function queuedBy({ counts }: Recovery): number {
   return counts === undefined ? 0 : Number(counts.retried + counts.created + counts.mayRepeat);
 }
 
-function stateOf({ state, failureReason, scheduleTime }: Delivery): string {
+function stateOf(delivery: Delivery): string {
+  const { state, failureReason, scheduleTime } = delivery;
+  const followUp = followUpStateOf(delivery);
+  if (followUp) return followUp;
   const name = nameOf(DeliveryState, state);
   if (scheduleTime && failureReason === "") return `${name} (scheduled)`;
   return failureReason === "" || failureReason === name.toUpperCase() ? name : `${name} (${failureReason})`;

@@ -3,8 +3,7 @@ import { type Finding } from "../../lib/json-schema/compare/finding.ts";
 import { formatPath, isWithin, schemaRequiring } from "../../lib/json-schema/compare/path.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { type WeirEventTypeClient } from "../../sdk/event-types.ts";
-import { mayMatchType } from "../../lib/frontend/event-types/may-match.ts";
-import { pathsInFilter, pathsInTemplates } from "../../lib/frontend/event-types/used-paths.ts";
+import { mayUseType, pathsInFilters, pathsInTemplates } from "../../lib/frontend/event-types/used-paths.ts";
 import { tenantIdIn, weirErrorOf } from "../../sdk/index.ts";
 import { readPages } from "../command/subcommand.ts";
 import { type Definition } from "./definition.ts";
@@ -75,7 +74,7 @@ export function createAssessor(
       ...(await (own ??= listSubscriptions(client, ""))),
       ...(isPublic ? await (tenants ??= listSubscriptions(client, "tenants/-")) : []),
     ];
-    return all.filter(({ filter }) => mayMatchType(filter, type));
+    return all.filter((each) => mayUseType(each, type));
   }
 
   async function countEvents(type: string, { path, values }: Finding): Promise<AssessedFinding["events"]> {
@@ -105,7 +104,7 @@ export function createAssessor(
         : undefined;
     const uses = receivers?.map((each) => ({
       name: each.name,
-      filter: pathsInFilter(each),
+      filter: pathsInFilters(each, type),
       template: pathsInTemplates(each),
     }));
     if (uses?.some(({ filter }) => filter === undefined))
@@ -196,6 +195,7 @@ async function listSubscriptions(client: TypesClient, parent: string): Promise<S
     const { subscriptions, nextPageToken } = await client.subscriptions.listSubscriptions({
       ...page,
       parent,
+      includeExpectations: true,
     });
     return [subscriptions, nextPageToken];
   });

@@ -7,6 +7,8 @@ import {
   type Delivery,
   DeliveryState,
 } from "../../sdk/index.ts";
+import { followUpStateOf } from "../../lib/frontend/deliveries/expectations.ts";
+import { type NotedDelivery } from "../../lib/frontend/deliveries/notes.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
 import { adviceOn } from "../deliveries/advice.ts";
 import { withoutControls } from "../output/control-characters.ts";
@@ -21,19 +23,24 @@ const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red"
 
 /** Describes a delivery in one line, followed by an indented line for each attempt, and by advice unless it was received. */
 export function describeDelivery(delivery: Delivery): string {
-  const { name, nextAttemptTime, scheduleTime, leased, attempts, postponeCount } = delivery;
-  const next = scheduleTime
-    ? `, scheduled for ${formatTime(scheduleTime)}`
-    : nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
+  const { name, attempts, postponeCount } = delivery;
   const postponed = postponeCount > 0 ? `, postponed ${plural(postponeCount, "time")}` : "";
-  const summary = `${withoutControls(name)}: ${describeState(delivery)}${postponed}${next ?? ""}`;
+  const summary = `${withoutControls(name)}: ${describeState(delivery)}${postponed}${describeTiming(delivery)}`;
   const advice = adviceOn(delivery).map((line) => `  ${line}`);
   return [summary, ...attempts.map(attemptLine), ...advice].join("\n");
 }
 
+function describeTiming({ deadlineTime, scheduleTime, nextAttemptTime, leased }: Delivery): string {
+  if (deadlineTime) return ` (deadline ${formatTime(deadlineTime)})`;
+  if (scheduleTime) return `, scheduled for ${formatTime(scheduleTime)}`;
+  return nextAttemptTime ? `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}` : "";
+}
+
 /** A delivery's state in its colour, and why it failed or was cancelled. */
-export function describeState({ state, failureReason }: Pick<Delivery, "state" | "failureReason">): string {
-  const outcome = styleText(COLOURS[state] ?? "cyan", nameIn(DeliveryState, state).toLowerCase());
+export function describeState(delivery: NotedDelivery): string {
+  const { state, failureReason, overdue } = delivery;
+  const name = followUpStateOf(delivery) ?? nameIn(DeliveryState, state).toLowerCase();
+  const outcome = styleText(overdue ? "yellow" : (COLOURS[state] ?? "cyan"), name);
   return failureReason === "" ? outcome : `${outcome} (${withoutControls(failureReason)})`;
 }
 
@@ -48,6 +55,10 @@ export function deliveryAsJson(delivery: Delivery): object {
     ...(postponeCount > 0 && { postponeCount }),
     nextAttemptTime: formatTime(delivery.nextAttemptTime),
     scheduleTime: formatTime(delivery.scheduleTime),
+    ...(delivery.deadlineTime && {
+      deadlineTime: formatTime(delivery.deadlineTime),
+      overdue: delivery.overdue,
+    }),
     endTime: formatTime(delivery.endTime),
     leased,
     webhookId,

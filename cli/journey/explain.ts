@@ -8,6 +8,7 @@ import {
   type WeirClient,
   weirErrorOf,
 } from "../../sdk/index.ts";
+import { hasDeliveries } from "../../lib/frontend/deliveries/expectations.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { jsonLine } from "../command/json.ts";
 import { type Timestamp } from "../command/time.ts";
@@ -76,8 +77,12 @@ async function askOthers(client: WeirClient, found: Found, isTenant: boolean): P
   const pageSize = delivered.length + MAX_ASKED + 1;
   for (const parent of tenant === undefined ? [""] : [formatTenantName(tenant), ""]) {
     try {
-      const { subscriptions } = await client.subscriptions.listSubscriptions({ parent, pageSize });
-      for (const { name } of subscriptions) {
+      const { subscriptions } = await client.subscriptions.listSubscriptions({
+        parent,
+        pageSize,
+        includeExpectations: true,
+      });
+      for (const { name } of subscriptions.filter(hasDeliveries)) {
         if (delivered.some((each) => each.startsWith(`${name}/`))) continue;
         if (answers.length === MAX_ASKED) return { answers, note: MORE };
         answers.push(...(await explainOne(client, found, name).catch(ignoreDeleted)));

@@ -1,18 +1,43 @@
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { type SubscriptionHealth } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import {
   BACKLOG_STAYS,
   cancelUnmatchedCommand,
   countUnfinished,
   mayLeaveUnmatched,
 } from "../../lib/frontend/deliveries/backlog.ts";
+import { isExpectation } from "../../lib/frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { formatDuration } from "../command/duration.ts";
-import { excerpt, fields, nameOf, table, time, toText } from "../command/layout.ts";
+import { excerpt, type Field, fields, nameOf, table, time, toText } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
+import { describeExpectedEvents, lastMatchOf, overdueOf, sentencesOf } from "./expectations.ts";
 import { describeDestination, describeRetriedStatuses } from "./options.ts";
 
-/** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
+/** Formats subscriptions as a table, and those without a destination as another. */
 export function describeSubscriptions(subscriptions: readonly Subscription[], showsTenant = false): string {
+  const expectations = subscriptions.filter(isExpectation);
+  const others = subscriptions.filter((each) => !isExpectation(each));
+  if (expectations.length === 0) return tableOfDestinations(others, showsTenant);
+  return (
+    (others.length === 0 ? "" : `${tableOfDestinations(others, showsTenant)}\n`) +
+    tableOfExpectations(expectations)
+  );
+}
+
+function tableOfExpectations(subscriptions: readonly Subscription[]): string {
+  const rows = subscriptions.map((each) => [
+    each.name.split("/").at(-1)!,
+    stateOf(each) + (each.health?.catchUp ? ` (${catchUpOf(each)})` : ""),
+    overdueOf(each),
+    lastMatchOf(each),
+    sentencesOf(each).join(" "),
+  ]);
+  return table(["ID ", "STATE ", "OVERDUE", "LAST MATCH ", "EXPECTATION "], rows, "");
+}
+
+/** It shows only a webhook's origin, because the rest of a URL often holds a token. */
+function tableOfDestinations(subscriptions: readonly Subscription[], showsTenant: boolean): string {
   const showsLate = subscriptions.some(({ health }) => health?.late);
   const showsSchedule = subscriptions.some(({ delay, health }) => delay ?? health?.scheduled);
   const showsConsumers = subscriptions.some(({ destination }) => destination.case === "pull");
@@ -53,11 +78,11 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
 export function describeSubscription(subscription: Subscription, secret = ""): string {
   // A dry run has no state, and its health only repeats the start time.
   const health = subscription.state ? subscription.health : undefined;
-  const isPush = subscription.destination.case !== "pull" && health !== undefined;
   return fields([
     ["Subscription", subscription.name],
     ["Description", subscription.description],
-    ["Filter", subscription.filter || "(all events)"],
+    ["Filter", !isExpectation(subscription) && (subscription.filter || "(all events)")],
+    ...sentencesOf(subscription).map((sentence): Field => ["Expectation", sentence]),
     ...describeDestination(subscription),
     ["Ordered", subscription.ordered && "yes"],
     ["Start time", !health && time(subscription.health?.catchUp?.readTime)],
@@ -73,27 +98,36 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
       subscription.disableTime && `${time(subscription.disableTime)}: ${subscription.disabledReason}`,
     ],
     ["Catch-up", health?.catchUp && `${catchUpOf(subscription)} (${health.catchUp.recovery})`],
-    ...(health === undefined || isPush ? [] : describeConsumers(health.consumers)),
-    ["Backlog", health && backlogOf(subscription)],
-    ["Late", Boolean(health?.late) && lateOf(subscription)],
-    ["Oldest pending", time(health?.oldestPendingTime)],
-    ["Scheduled", Boolean(health?.scheduled) && scheduledOf(subscription)],
-    [
-      "Failed",
-      health?.lastFailureTime && `${failedOf(subscription)}, the latest at ${time(health.lastFailureTime)}`,
-    ],
-    ["Last error", health?.lastErrorTime && `${time(health.lastErrorTime)}: ${excerpt(health.lastError)}`],
-    ["Last success", time(health?.lastSuccessTime)],
-    ["Failing since", time(health?.failingSince)],
-    ["Circuit", isPush && nameOf(CircuitState, health.circuit)],
-    ["Waiting until", time(health?.holdTime)],
-    ["Lane", isPush && nameOf(Lane, health.lane)],
-    ["Worker", isPush && health.worker],
+    ...(health ? describeExpectedEvents(subscription) : []),
+    ["Awaiting deadline", health && subscription.expect && scheduledOf(subscription)],
+    ...(health && !isExpectation(subscription) ? describeDeliveryHealth(subscription, health) : []),
     ["Secret", secret && `${secret}  (save it now: it is not shown again)`],
   ]);
 }
 
-function describeConsumers(consumers: NonNullable<Subscription["health"]>["consumers"]): [string, string][] {
+function describeDeliveryHealth(subscription: Subscription, health: SubscriptionHealth): Field[] {
+  const isPush = subscription.destination.case !== "pull";
+  return [
+    ...(isPush ? [] : describeConsumers(health.consumers)),
+    ["Backlog", backlogOf(subscription)],
+    ["Late", Boolean(health.late) && lateOf(subscription)],
+    ["Oldest pending", time(health.oldestPendingTime)],
+    ["Scheduled", Boolean(health.scheduled) && scheduledOf(subscription)],
+    [
+      "Failed",
+      health.lastFailureTime && `${failedOf(subscription)}, the latest at ${time(health.lastFailureTime)}`,
+    ],
+    ["Last error", health.lastErrorTime && `${time(health.lastErrorTime)}: ${excerpt(health.lastError)}`],
+    ["Last success", time(health.lastSuccessTime)],
+    ["Failing since", time(health.failingSince)],
+    ["Circuit", isPush && nameOf(CircuitState, health.circuit)],
+    ["Waiting until", time(health.holdTime)],
+    ["Lane", isPush && nameOf(Lane, health.lane)],
+    ["Worker", isPush && health.worker],
+  ];
+}
+
+function describeConsumers(consumers: SubscriptionHealth["consumers"]): [string, string][] {
   if (consumers.length === 0) return [["Consumers", "none"]];
   return consumers.map(({ name, client, lastSeenTime }) => [
     "Consumer",

@@ -6,7 +6,7 @@ type Query = Parameters<WeirDeliveryClient["subscriptions"]["listSubscriptions"]
 /** Returns the subscriptions that match a query: all of them, or up to `limit`. */
 export function listSubscriptions(
   client: WeirDeliveryClient,
-  query: Pick<Query, "parent" | "query" | "state" | "failing"> = {},
+  query: Pick<Query, "parent" | "query" | "state" | "failing" | "includeExpectations"> = {},
   limit: number = Infinity,
 ): Promise<{ readonly items: readonly Subscription[]; readonly hasMore: boolean }> {
   return readPages(limit, async (page) => {

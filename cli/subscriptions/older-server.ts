@@ -12,8 +12,8 @@ export function checkSettingsAccepted(request: NewerSettings, validated: Subscri
   if (message !== undefined) throw new UsageError(message);
 }
 
-/** Rethrows the error of an update, with a clearer message if the server does not know one of its settings. */
-export function explainUnknownSetting(error: unknown): never {
-  const message = describeRejectedSetting(error);
+/** Rethrows the error of an update or a creation, with a clearer message if the server does not know one of its settings. */
+export function explainUnknownSetting(error: unknown, creation?: NewerSettings): never {
+  const message = describeRejectedSetting(error, creation);
   throw message === undefined ? error : new UsageError(message);
 }

@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { Option } from "commander";
+import { type Option } from "commander";
 
 import { Signature, type Subscription, WebhookFormat } from "../../sdk/deliveries.ts";
 import { describeLimits } from "../../lib/frontend/deliveries/limits.ts";
@@ -9,38 +9,19 @@ import { choicesOf, excerpt, type Field, nameOf, valueOf } from "../command/layo
 import { formatCount } from "../output/progress.ts";
 import { describeScheme, SCHEME_OPTIONS } from "../signatures/scheme-options.ts";
 import { FORMAT_OPTIONS } from "./body-format.ts";
+import { EXPECTATION_SETTINGS } from "./expectations.ts";
 import { EXTRA_SECRET_OPTION, EXTRA_SIGNATURE_OPTION } from "./extra-signature.ts";
 import { EVENT_HEADER_OPTION } from "./headers.ts";
 import { readSmallFile, readVariable } from "./option-values.ts";
+import { flag, setting, type Setting, unlessZero } from "./setting.ts";
 
 // Each setting of a subscription: the options of `create` and `update` that set it, and how it is shown.
-
-/** An option, and the field of a Subscription that it sets. */
-export interface Setting {
-  /** "destination." at its start stands for any kind of destination, and "push." for any that Weir sends to. */
-  readonly path: string;
-  readonly option: Option;
-  /** Turns the option's value into the field's. Undefined leaves the field empty. */
-  readonly read: (value: never, flag: string) => unknown;
-  /** The help of the option with `--no-` before it, which `update` then has. */
-  readonly off?: string;
-}
-
-function setting(path: string, option: Option, read: Setting["read"] = (value) => value): Setting {
-  return { path, option, read };
-}
-
-function flag(flags: string, help: string, parse?: (text: string, previous: never) => unknown): Option {
-  const option = new Option(flags, help);
-  return parse === undefined ? option : option.argParser(parse as (text: string) => unknown);
-}
 
 function listOf<Item>(parse: (text: string) => Item): (text: string) => Item[] {
   return (text) => (text.trim() === "" ? [] : text.split(",").map((part) => parse(part.trim())));
 }
 
 const pemFile = async (path: string, name: string): Promise<string> => `${await readSmallFile(path, name)}\n`;
-const unlessZero = (ms: number): unknown => (ms === 0 ? undefined : fromMillis(ms));
 const empty = (): undefined => undefined;
 /** For a field that several options make together, in `toSubscription`. */
 const combined = empty;
@@ -78,7 +59,10 @@ export const SETTINGS: readonly Setting[] = [
   ),
   setting(
     "filter",
-    flag("--filter <filter>", "the events to deliver (see docs/reference/filter.md; empty: all events)"),
+    flag(
+      "--filter <filter>",
+      "the events to deliver or to watch (see docs/reference/filter.md; empty: all events)",
+    ),
   ),
   setting("description", flag("--description <text>", "a note for people")),
   setting(
@@ -129,6 +113,7 @@ export const SETTINGS: readonly Setting[] = [
     ),
     unlessZero,
   ),
+  ...EXPECTATION_SETTINGS,
   ...[
     flag(
       "--header <name:value>",

@@ -2,6 +2,7 @@ import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
 import { describeRetried } from "../../lib/frontend/deliveries/backlog.ts";
+import { expectationKindOf } from "../../lib/frontend/deliveries/expectations.ts";
 import { hasNewerSettings } from "../../lib/frontend/deliveries/older-server.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -73,7 +74,7 @@ const ACTIONS = [
 export function define(command: WeirCommand): void {
   defineGroup(
     command,
-    "Manage subscriptions, which deliver matching events to a webhook, an SQS queue or pull clients. See docs/guides/webhooks.md.",
+    "Manage subscriptions, which deliver matching events to a webhook, an SQS queue or pull clients, or warn when expected events do not come. See docs/guides/webhooks.md and docs/guides/expecting.md.",
   );
   const add = (name: string, description: string): WeirCommand =>
     addTenantOption(command.command(name))
@@ -105,7 +106,7 @@ export function define(command: WeirCommand): void {
       .addOption(SOURCE_OPTION)
       .option(
         "--since <time>",
-        "also deliver the stored events from this event time on, such as now-7d or an RFC 3339 time. With --ordered, they come first",
+        "also deliver the stored events from this event time on, such as now-7d or an RFC 3339 time. With --ordered, they come first. With --expect, they are checked",
         timestamp,
       )
       .option("--dry-run", "check the settings, and create nothing"),
@@ -174,7 +175,13 @@ async function list({ client, options, print }: Context<ListOptions>): Promise<v
   const { query = "", state, failing = false, limit } = options;
   const { items, hasMore } = await listSubscriptions(
     client,
-    { parent: await parentOf(client, options), query, state: valueOf(SubscriptionState, state), failing },
+    {
+      parent: await parentOf(client, options),
+      query,
+      state: valueOf(SubscriptionState, state),
+      failing,
+      includeExpectations: true,
+    },
     limit,
   );
   const isFiltered = query !== "" || state !== undefined || failing;
@@ -205,13 +212,17 @@ async function create(
     startTime: options.since,
   };
   const call = (validateOnly: boolean) =>
-    client.subscriptions.createSubscription({ ...request, validateOnly }, ENDPOINT_CALL);
+    client.subscriptions
+      .createSubscription({ ...request, validateOnly }, ENDPOINT_CALL)
+      .catch((error: unknown) => explainUnknownSetting(error, request));
   if (hasNewerSettings(request)) checkSettingsAccepted(request, (await call(true)).subscription!);
   const response = await call(dryRun);
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
   process.stderr.write(describeWarnings(shown.subscription!.name, shown.warnings));
   await warnOfFilter(options, shown.subscription!.name, shown.subscription!.filter);
+  if (kind === "expect")
+    await warnOfFilter(options, shown.subscription!.name, shown.subscription!.expect!.filter);
   await warnOfUnorderedSources(options, shown.subscription!);
   if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
 }
@@ -223,10 +234,11 @@ async function update(
   if (!hasSettings(options)) throw new UsageError("Give at least one setting to change.");
   const current = await client.subscriptions.getSubscription({ name: subscriptionName(id, options) });
   const { name, etag, filter, destination } = current.subscription!;
-  if (destination.case === undefined)
+  const kind = destination.case ?? expectationKindOf(current.subscription!);
+  if (kind === undefined)
     throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
-  const paths = pathsOf(options, destination.case);
-  const changes = await toSubscription(keepSource(options, filter), destination.case, destination);
+  const paths = pathsOf(options, kind);
+  const changes = await toSubscription(keepSource(options, filter), kind, destination);
   const { subscription, warnings } = await client.subscriptions
     .updateSubscription({ subscription: { ...changes, name, etag }, updateMask: { paths } }, ENDPOINT_CALL)
     .catch(explainUnknownSetting);
@@ -236,7 +248,9 @@ async function update(
     await warnOfFilter(options, name, subscription!.filter);
     await warnOfUnorderedSources(options, subscription!);
   }
-  if (paths.includes("delay")) process.stderr.write("Deliveries that already wait keep their times.\n");
+  if (paths.includes("expect.filter")) await warnOfFilter(options, name, subscription!.expect!.filter);
+  if (paths.includes("delay") || paths.includes("expect.within"))
+    process.stderr.write("Deliveries that already wait keep their times.\n");
   process.stderr.write(describeKeptBacklog(current.subscription!, subscription!));
   process.stderr.write(describeMissingCredentials(subscription!));
 }

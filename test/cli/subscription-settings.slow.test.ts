@@ -91,3 +91,71 @@ test.each([
 ])("%s is refused with advice", async (flags, advice) => {
   expect((await weir(`create refused --pull ${flags}`)).stderr).toContain(advice);
 });
+
+test("--expect-every needs no destination, and 0 removes it from a subscription that has one", async () => {
+  const sentence = 'An event that matches `source = "/storage"` should come at least every 10m.';
+  const { stdout } = await weir("create usage --expect-every 10m --filter", 'source = "/storage"');
+  expect(stdout).toContain(sentence);
+  expect(stdout).toMatch(/Last match +none yet/);
+  expect(stdout).not.toMatch(/Circuit|Lane|Consumers|Retry|Backlog/);
+  expect((await weir("list")).stdout).toContain(sentence);
+  expect((await weir("update usage --expect-every 0")).stderr).toContain("Pause or delete it instead.");
+  expect((await weir("update usage --expect-every 2h")).stdout).toContain("at least every 2h.");
+
+  await weir("create metering --pull --expect-every 1h");
+  expect((await weir("update metering --lease 1m")).stdout).toContain(
+    "An event should come at least every 1h.",
+  );
+  expect((await weir("update metering --expect-every 0")).stdout).toMatch(/^Subscription(?!.*Expectation)/s);
+});
+
+test("--expect reads as a sentence, and an update keeps what it does not name", async () => {
+  const start = "Each event that matches `type=made` should be followed within";
+  expect((await weir("create settle --filter type=made --expect type=paid --within 1h")).stdout).toContain(
+    `${start} 1h by one that matches \`type=paid\` with the same subject.`,
+  );
+  expect((await weir("update settle --match subject=data.invoice")).stdout).toContain(
+    `${start} 1h by one that matches \`type=paid\` and whose \`data.invoice\` equals the first event's \`subject\`.`,
+  );
+  await weir("update settle --match cause");
+  expect((await weir("update settle --within 2d")).stdout).toContain(
+    `${start} 2d by one that matches \`type=paid\` and names it as its cause.`,
+  );
+});
+
+test.each([
+  ["--expect type=paid", "give both --expect FILTER and --within DURATION"],
+  ["--expect-every 1h --match cause", "give both --expect FILTER and --within DURATION"],
+  ["--pull --expect type=paid --within 1h", "create a separate subscription"],
+  ["--expect type=paid --within 1h --delay 1h", "--delay does not apply"],
+  ["--expect-every 1h --timeout 5s", "--timeout does not apply"],
+  ["--expect-every 0", "Give a destination"],
+])("%s is a usage error", async (flags, advice) => {
+  expect(await weir(`create refused ${flags}`)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(advice),
+  });
+});
+
+test("a file creates, changes and prunes expectations, and their export changes nothing", async () => {
+  const file = join(folder, "expectations.yaml");
+  const apply = (subscriptions: string, flags = ""): Promise<Run> => {
+    writeFileSync(file, `subscriptions: {${subscriptions}}`);
+    return weir(`apply --yes${flags}`, file);
+  };
+  const both = (follow: string): string =>
+    `beat: {expect_every: 5m}, follow: {expect: {filter: type=paid, ${follow}}}`;
+  await apply(both("within: 1h, match: data.order"));
+  expect((await apply(both("within: 2h"))).stdout).toBe("Changed subscriptions/follow\n");
+  expect((await apply(both("within: 2h"))).stdout).toContain("Nothing to change.");
+  expect((await apply("beat: {pull: {}}")).stderr).toContain("This cannot be changed");
+
+  const { stdout: exported } = await weir("export");
+  expect(exported).toMatch(/beat:\n +expect_every: 5m\n/);
+  expect(exported).toMatch(/follow:\n +expect:\n +filter: type=paid\n +within: 2h\n +match: subject\n/);
+  writeFileSync(file, exported);
+  expect((await weir("apply --yes --prune", file)).stdout).toBe("Nothing to change.\n");
+  expect((await apply("", " --prune")).stdout).toMatch(
+    /Deleted subscriptions\/beat.*Deleted subscriptions\/follow/s,
+  );
+});

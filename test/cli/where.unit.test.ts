@@ -2,6 +2,7 @@ import { stripVTControlCharacters } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
 
 import { describeJourney, journeyAsJson } from "../../cli/journey/format.ts";
@@ -85,4 +86,18 @@ Another event with this name has the time 1969-12-31T23:59:59.123456789Z. Use --
     { unknown: "What the log has: Kafka cannot be reached." },
     { otherTime: "1969-12-31T23:59:59.123456789Z" },
   ]);
+});
+
+test.each([
+  [{ state: DeliveryState.PENDING, scheduleTime: time(60) }, "waiting for its deadline"],
+  [{ state: DeliveryState.PENDING, overdue: true }, "overdue"],
+  [{ state: DeliveryState.DELIVERED }, "followed up"],
+])("shows the deadline of an expectation's delivery (%#)", (delivery, state) => {
+  const value = { ...delivery, name: "subscriptions/a/deliveries/1", deadlineTime: time(60) };
+  const journey = create(GetEventJourneyResponseSchema, {
+    stations: [{ station: { case: "delivery", value } }],
+  });
+  expect(stripVTControlCharacters(describeJourney(journey))).toContain(
+    `${state} (deadline 1970-01-01T00:01:00.123Z)`,
+  );
 });

@@ -167,3 +167,32 @@ test.runIf(hasHistory())(
   },
   150_000,
 );
+
+test.runIf(hasHistory())(
+  "on 0.8.0, an expectation changes nothing, --overdue lists nothing else, and a file without them is applied",
+  async () => {
+    await using installation = await install("0.8.0");
+    const { databaseUrl, env, released } = installation;
+    await using old = await startDeliveryFixture({ databaseUrl, env, root: released.root });
+    const { run, apply } = await subscriptionCommands(old, released.root);
+    await run("create a --pull");
+    expect((await apply("a", "description: Kept")).stdout).toBe("Changed subscriptions/a\n");
+    await (await old.pull()).publish("waiting");
+    const cliEnv = { WEIR_URL: old.weir.baseUrl, WEIR_TOKEN: await old.weir.token() };
+    for (const refused of [
+      await run("create b --pull --expect-every 1h"),
+      await run("create b --expect-every 1h"),
+      await run("create b --expect type=paid --within 1h"),
+      await run("update a --expect-every 1h --description Lost"),
+      await apply("a", "expect_every: 1h"),
+      await apply("b", "expect_every: 1h"),
+      await runWithEnv(cliEnv, ["deliveries", "list", "--overdue"]),
+    ])
+      expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("needs Weir 0.9") as string });
+    expect((await old.clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
+      { description: "Kept" },
+      {},
+    ]);
+  },
+  150_000,
+);

@@ -23,7 +23,10 @@ export interface Outcome {
 /** An owner's subscriptions, without those of `weir listen`. */
 export function listOwned(client: WeirDeliveryClient, parent: string): Promise<Subscription[]> {
   return withinLimit(async () => {
-    const query = { parent: await parentOf(client, { tenant: parent || undefined }) };
+    const query = {
+      parent: await parentOf(client, { tenant: parent || undefined }),
+      includeExpectations: true,
+    };
     return (await listSubscriptions(client, query)).items.filter((each) => !isTemporary(each));
   });
 }
@@ -51,7 +54,11 @@ export async function create(
     startTime,
     validateOnly,
   };
-  return toOutcome(await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL)));
+  return toOutcome(
+    await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL)).catch(
+      (error: unknown) => explainUnknownSetting(error, request),
+    ),
+  );
 }
 
 /** Returns what {@link update} would make of a subscription. */

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { type JsonObject } from "@bufbuild/protobuf";
 
 import { type Subscription } from "../../../sdk/deliveries.ts";
+import { expectationKindOf } from "../../../lib/frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "../../../sdk/tenants.ts";
 import { type ConnectionOptions, isTenant } from "../../command/connection.ts";
 import { toText } from "../../command/layout.ts";
@@ -97,7 +98,7 @@ function toMembers(
   entry: Entry | undefined,
   nameVariable: (path: Path) => string,
 ): JsonObject {
-  const kind = subscription.destination.case;
+  const kind = subscription.destination.case ?? expectationKindOf(subscription);
   if (kind === undefined)
     throw new UsageError(
       `This version of weir does not know the destination of ${subscription.name}. Upgrade it.`,

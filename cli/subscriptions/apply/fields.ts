@@ -11,6 +11,7 @@ import { DurationSchema } from "@bufbuild/protobuf/wkt";
 
 import { field_behavior, FieldBehavior, stored_with } from "../../../sdk/gen/weir/v1/options_pb.ts";
 import {
+  ExpectationSchema,
   PullSchema,
   Signature,
   type Subscription,
@@ -46,6 +47,8 @@ const IDENTITY: readonly DescField[] = [SubscriptionSchema.field.name, Subscript
 const NEWER_FIELDS: readonly DescField[] = [
   SubscriptionSchema.field.delay,
   SubscriptionSchema.field.lateAfter,
+  SubscriptionSchema.field.expectEvery,
+  ...ExpectationSchema.fields,
   PullSchema.field.maxPerSecond,
   PullSchema.field.maxInFlight,
   PullSchema.field.fairBy,

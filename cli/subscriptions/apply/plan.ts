@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isFieldSet } from "@bufbuild/protobuf";
 
+import { expectationKindOf } from "../../../lib/frontend/deliveries/expectations.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
 import { WebhookSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
@@ -215,9 +216,15 @@ function checkFixedSettings(wanted: Subscription, before: Subscription, report: 
       path,
       `This cannot be changed, and ${before.name} has ${stored}. Keep that, or give the subscription a new id. --prune then deletes the old one, and cancels its unfinished deliveries.`,
     );
-  const kind = before.destination.case;
-  if (wanted.destination.case !== kind)
-    return reportFixed([wanted.destination.case!], `the destination ${kind ?? "of a newer version of weir"}`);
+  const expectation = expectationKindOf(before);
+  const kind = wanted.destination.case ?? (wanted.expect ? "expect" : "expect_every");
+  if (kind !== (expectation ?? before.destination.case))
+    return reportFixed(
+      [kind],
+      expectation
+        ? `${expectation === "expect" ? "expect" : "only expect_every"}, and no destination`
+        : `the destination ${before.destination.case ?? "of a newer version of weir"}`,
+    );
   const [was, is] = [settingsOf(before), settingsOf(wanted)];
   for (const [key, { path, field }] of new Map([...was, ...is])) {
     const [fallback = false] = choicesIn(field).keys();

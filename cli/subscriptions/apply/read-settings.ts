@@ -131,10 +131,13 @@ export function readSettings(members: unknown, report: Report): FileSettings {
 
   const json = readMessage(SubscriptionSchema, members, [], [...SIGNING_SECRET, START_TIME]);
   // Zero means that these are not set, as it does for their flags.
-  for (const name of ["delay", "late_after"]) if (json[name] === "0s") delete json[name];
+  for (const name of ["delay", "late_after", "expect_every"]) if (json[name] === "0s") delete json[name];
   const given = isObject(members) ? members : {};
-  if (isObject(members) && !KINDS.some((kind) => kind in given))
-    report([], `Give a destination: ${KINDS.slice(0, -1).join(", ")} or ${KINDS.at(-1)}.`);
+  if (isObject(members) && ![...KINDS, "expect", "expect_every"].some((kind) => kind in json))
+    report(
+      [],
+      `Give a destination: ${KINDS.slice(0, -1).join(", ")} or ${KINDS.at(-1)}. To only expect events, give expect_every or expect.`,
+    );
   const secret = "secret" in given ? readText(given["secret"], SIGNING_SECRET, true) : undefined;
   const startTime = START_TIME in given ? readStartTime(given[START_TIME], report) : undefined;
 

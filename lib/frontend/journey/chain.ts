@@ -2,6 +2,7 @@ import { timestampDate } from "@bufbuild/protobuf/wkt";
 
 import { type Attempt, type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type ChainEvent, type GetEventChainResponse } from "#gen/weir/v1/search_pb.ts";
+import { followUpStateOf } from "../deliveries/expectations.ts";
 
 // How the CLI and the console describe a chain.
 
@@ -25,6 +26,12 @@ const STATES: Partial<Record<DeliveryState, readonly [string, ChainDelivery["pro
   [DeliveryState.CANCELLED]: ["cancelled", "stopped"],
 };
 
+const FOLLOW_UPS = {
+  "followed up": "done",
+  overdue: "stopped",
+  "waiting for its deadline": "scheduled",
+} as const;
+
 /** Whether a chain says more than the event's journey. */
 export function hasLinks({ events, notes, truncated }: GetEventChainResponse): boolean {
   return events.length > 1 || (notes.length > 0 && !truncated);
@@ -36,6 +43,14 @@ export function deliveriesIn({ deliveries, unsuccessfulDeliveries }: ChainEvent)
     ...unsuccessfulDeliveries.map((each) => describe(each.subscription, each.state, each.failureReason)),
     ...deliveries.map((delivery): ChainDelivery => {
       const { name, state, failureReason, attempts, scheduleTime } = delivery;
+      const followUp = followUpStateOf(delivery);
+      if (followUp)
+        return {
+          name,
+          text: `for ${receiverOf(name)}: ${followUp}`,
+          progress: FOLLOW_UPS[followUp],
+          delivery,
+        };
       if (scheduleTime) {
         const text = `to ${receiverOf(name)}: scheduled for ${timestampDate(scheduleTime).toISOString()}`;
         return { name, text, progress: "scheduled", delivery };
