@@ -1,7 +1,10 @@
 import { sign } from "@octokit/webhooks-methods";
 import { expect, test } from "vitest";
 
+import { runWithEnv } from "../cli/command.ts";
+import { queryOnce } from "../faults/query.ts";
 import { button, expectText, goTo, review, rows } from "./admin.ts";
+import { store } from "./events-traffic.ts";
 import { post, useSources } from "./sources.ts";
 import { HOSTILE_HTML } from "./support.ts";
 
@@ -97,4 +100,59 @@ test("ordering a source's events causes a warning, and the source can be given a
   expect(await page.getByRole("dialog").getByLabel("Event type").count()).toBe(0);
   await button(page, "Save changes").click();
   await expectText(page, "body:entry.0.id");
+});
+
+test("an expectation notices a provider's missing webhook, which the console and the CLI list until it is dismissed", async () => {
+  const page = await suite.open("subscriptions?new=1", { pollsOften: true });
+  await page.getByLabel("ID", { exact: true }).fill("settle");
+  await page.getByRole("textbox", { name: "Filter" }).fill('type = "invoice.created"');
+  // This field is hidden next, and must not be sent.
+  await page.getByLabel("Delay", { exact: true }).fill("1h");
+  await button(page, "None").click();
+  await button(page, "Create subscription").click();
+  await expectText(page, "must expect something");
+  await page.getByLabel("Expect a follow-up").check();
+  await page.getByRole("textbox", { name: "Follow-up" }).fill('type = "invoice.paid"');
+  await page.getByLabel("Within").fill("1h");
+  await button(page, "Create subscription").click();
+  await expectText(
+    page,
+    'Each event that matches type = "invoice.created" should be followed within 1h by one that matches type = "invoice.paid" with the same subject.',
+  );
+  await button(page, "Edit").click();
+  await page.getByLabel("Expect an event every").fill("2d");
+  await button(page, "Save changes").click();
+  await expectText(page, "should come at least every 2d.");
+
+  const event = (type: string, subject: string) => ({
+    id: `${type}-${subject}`,
+    type: `invoice.${type}`,
+    subject,
+  });
+  await store(suite.weir, [event("created", "a"), event("created", "b"), event("paid", "a")]);
+  const env = { WEIR_URL: suite.weir.baseUrl, WEIR_TOKEN: await suite.weir.token() };
+  const weir = async (words: string) => (await runWithEnv(env, words.split(" "))).stdout;
+  expect(await weir("deliveries list settle")).toContain("waiting for its deadline");
+  await queryOnce(
+    suite.weir.databaseUrl,
+    `update delivery.delivery set (stored_at, created_at, queued_at, age_from, not_before, due_at) =
+      (select t, t, t, t, t, t from (select now() - interval '1 min' as t) as deadline);
+    notify weir_deliveries`,
+  );
+  await rows(page, "Deliveries").getByText("created-b").waitFor({ timeout: 60_000 });
+  await expectText(page, "1 event has no follow-up");
+  expect(await page.getByRole("main").textContent()).not.toMatch(/Circuit|Lane|Attempts|Backlog|created-a/);
+  await review(page, "expectation");
+  expect(await weir("deliveries list settle --overdue")).toMatch(/^DELIVERY .*\n\S+ +overdue .*created-b\n$/);
+  expect(await weir("deliveries list settle")).toMatch(/followed up .*created-a\n/);
+  expect(await weir("subscriptions get settle")).toMatch(
+    /^Overdue +1\nOldest overdue +subscriptions\/settle\//m,
+  );
+  expect(await weir("where /test created-b")).toMatch(/"deadlineTime":"20.*"overdue":true/);
+
+  await button(page, "Dismiss").click();
+  await button(page.getByRole("dialog"), "Dismiss").click();
+  await expectText(page, "Nothing is overdue");
+  await goTo(page, "Subscriptions");
+  await expectText(rows(page, "Expectations"), "should be followed within 1h");
 });

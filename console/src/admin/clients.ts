@@ -34,13 +34,13 @@ export async function allPages<Page extends { readonly nextPageToken: string }>(
   return pages;
 }
 
-/** The caller's own subscriptions, or those of the tenant `parent`. */
+/** The caller's own subscriptions, or those of the tenant `parent`. Only with `includeExpectations` may they lack a destination. */
 export async function listAllSubscriptions(
   signal: AbortSignal,
-  parent = "",
+  query: { readonly parent?: string; readonly includeExpectations?: true } = {},
 ): Promise<readonly Subscription[]> {
   const pages = await allPages((paging) =>
-    api.subscriptions.listSubscriptions({ ...paging, parent }, { signal }),
+    api.subscriptions.listSubscriptions({ ...paging, ...query }, { signal }),
   );
   return pages.flatMap(({ subscriptions }) => subscriptions);
 }

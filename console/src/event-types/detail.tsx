@@ -33,7 +33,14 @@ const SCHEMA_VIEWS = [
 
 const SUBSCRIPTION_COLUMNS: readonly Column<Subscription>[] = [
   { header: "Subscription", cell: ({ name }) => idOf(name) },
-  { header: "Filter", cell: ({ filter }) => <Text className="mono muted">{filter}</Text> },
+  {
+    header: "Filter",
+    cell: ({ filter, expect }) => (
+      <Text className="mono muted">
+        {expect ? `${filter || "Every event"}, followed by ${expect.filter}` : filter}
+      </Text>
+    ),
+  },
 ];
 
 const edit = (): void => setParams({ edit: "1" });
@@ -141,7 +148,7 @@ function Subscriptions({ type }: { readonly type: string }) {
   const missing = useMissingScope("subscriptions.read");
   const query = useCustomQuery({
     queryKey: ["all subscriptions"],
-    queryFn: ({ signal }) => listAllSubscriptions(signal),
+    queryFn: ({ signal }) => listAllSubscriptions(signal, { includeExpectations: true }),
     enabled: missing === undefined,
   });
   if (missing !== undefined) return null;
@@ -151,7 +158,9 @@ function Subscriptions({ type }: { readonly type: string }) {
         <Table
           label="Subscriptions"
           columns={SUBSCRIPTION_COLUMNS}
-          rows={all.filter(({ filter }) => namesType(filter, type))}
+          rows={all.filter(({ filter, expect }) =>
+            [filter, expect?.filter ?? ""].some((each) => namesType(each, type)),
+          )}
           rowKey={({ name }) => name}
           rowHref={({ name }) => href("/subscriptions", { name })}
           empty={

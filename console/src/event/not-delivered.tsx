@@ -7,6 +7,7 @@ import { Link } from "wouter";
 
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { hasDeliveries } from "#frontend/deliveries/expectations.ts";
 import { attributeOf, type Event, formatTenantName, type GetEventJourneyResponse } from "#sdk/index.ts";
 import { messageOf } from "../api/errors.ts";
 import { useMissingScope } from "../auth/session.ts";
@@ -37,7 +38,7 @@ export function NotDelivered({ event, time, journey }: NotDeliveredProps) {
   );
   const tenant = attributeOf(event.cloudEvent, "tenant");
   const enabled = useMissingScope("subscriptions.read") === undefined;
-  const request = { query, pageSize: reached.length + MAX_SHOWN + 1 };
+  const request = { query, pageSize: reached.length + MAX_SHOWN + 1, includeExpectations: true };
   const own = useQuery(SubscriptionService.method.listSubscriptions, request, {
     enabled,
     placeholderData: keepPreviousData,
@@ -51,6 +52,7 @@ export function NotDelivered({ event, time, journey }: NotDeliveredProps) {
   if (!enabled) return null;
   const names = [ofTenants, own]
     .flatMap(({ data }) => data?.subscriptions ?? [])
+    .filter(hasDeliveries)
     .map(({ name }) => name)
     .filter((name) => !reached.includes(name));
   return (

@@ -1,11 +1,23 @@
 import { toJson } from "@bufbuild/protobuf";
 import { TimestampSchema } from "@bufbuild/protobuf/wkt";
-import { Ban, Check, Clock, Copy, Eraser, type LucideIcon, RotateCw, Split, X } from "lucide-react";
+import {
+  Ban,
+  Check,
+  Clock,
+  Copy,
+  Eraser,
+  type LucideIcon,
+  RotateCw,
+  Split,
+  TriangleAlert,
+  X,
+} from "lucide-react";
 import { type ReactNode } from "react";
 import { Link } from "wouter";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Station_Recorded } from "#gen/weir/v1/search_pb.ts";
+import { followUpStateOf } from "#frontend/deliveries/expectations.ts";
 import { type NotedDelivery, notesOn } from "#frontend/deliveries/notes.ts";
 import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
 import { EventLink } from "../admin/values.tsx";
@@ -176,28 +188,42 @@ const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "ico
   [DeliveryState.COALESCED, ["Replaced by a later event for", { icon: Copy, tone: "neutral" }]],
 ]);
 
+const FOLLOW_UP_STATES = {
+  "waiting for its deadline": ["A follow-up is expected by", WAITING],
+  overdue: ["The follow-up is overdue for", { icon: TriangleAlert, tone: "warning" }],
+  "followed up": ["Followed up, as expected by", DONE],
+} as const;
+
 /** Describes a delivery to a receiver. */
 export function deliveryStep(delivery: NotedDelivery, receiver: ReactNode): Step {
-  const { state, failureReason, nextAttemptTime, scheduleTime, leased, postponeCount = 0 } = delivery;
-  const [verb, look] = scheduleTime
-    ? ["Scheduled for", WAITING]
-    : (DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING]);
+  const { state, failureReason, scheduleTime, postponeCount = 0 } = delivery;
+  const followUp = followUpStateOf(delivery);
+  const [verb, look] = followUp
+    ? FOLLOW_UP_STATES[followUp]
+    : scheduleTime
+      ? ["Scheduled for", WAITING]
+      : (DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING]);
   const title = (
     <>
       {verb} {receiver}
     </>
   );
-  const next = scheduleTime ? (
-    <>
-      Due: <Time value={scheduleTime} />
-    </>
-  ) : (
+  const postponed = postponeCount > 0 && `Postponed ${plural(postponeCount, "time")}`;
+  return { ...look, title, notes: [failureReason, timingOf(delivery), postponed, ...notesOn(delivery)] };
+}
+
+function timingOf({ deadlineTime, scheduleTime, nextAttemptTime, leased }: NotedDelivery): ReactNode {
+  if (deadlineTime ?? scheduleTime)
+    return (
+      <>
+        {deadlineTime ? "Deadline" : "Due"}: <Time value={deadlineTime ?? scheduleTime} />
+      </>
+    );
+  return (
     nextAttemptTime && (
       <>
         {leased ? "Lease ends" : "Next attempt"}: <Time value={nextAttemptTime} relative />
       </>
     )
   );
-  const postponed = postponeCount > 0 && `Postponed ${plural(postponeCount, "time")}`;
-  return { ...look, title, notes: [failureReason, next, postponed, ...notesOn(delivery)] };
 }

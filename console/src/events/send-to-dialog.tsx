@@ -32,7 +32,7 @@ export default function SendToDialog({ view, searchedAt, onClose }: SendToDialog
   const { data: subscriptions = [], error } = useQuery({
     queryKey: ["send-to", tenant],
     queryFn: async ({ signal }) => [
-      ...(tenant === "" ? [] : await listAllSubscriptions(signal, formatTenantName(tenant))),
+      ...(tenant === "" ? [] : await listAllSubscriptions(signal, { parent: formatTenantName(tenant) })),
       ...(await listAllSubscriptions(signal)),
     ],
   });

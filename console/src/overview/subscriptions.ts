@@ -2,6 +2,7 @@ import { createClient } from "@connectrpc/connect";
 import { type UseQueryResult } from "@tanstack/react-query";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { EventTypeService } from "#sdk/event-types.ts";
 import { allPages, api } from "../admin/clients.ts";
 import { transport } from "../api/client.ts";
@@ -40,14 +41,16 @@ export function useTenantSubscriptions(): UseQueryResult<TenantSubscriptions> {
 
 /** The sum of the backlogs, with a plus sign if some deliveries or subscriptions were not counted. */
 export function formatTotalBacklog({ listed, unlisted }: OwnSubscriptions): string {
-  const total = listed.reduce((sum, { health }) => sum + (health?.backlog ?? 0n), 0n);
-  return `${formatCount(total)}${unlisted > 0 || listed.some(({ health }) => health?.backlogCapped) ? "+" : ""}`;
+  const delivering = listed.filter((each) => !isExpectation(each));
+  const total = delivering.reduce((sum, { health }) => sum + (health?.backlog ?? 0n), 0n);
+  return `${formatCount(total)}${unlisted > 0 || delivering.some(({ health }) => health?.backlogCapped) ? "+" : ""}`;
 }
 
 async function readOwn(signal: AbortSignal): Promise<OwnSubscriptions> {
-  const { subscriptions, nextPageToken, totalSize } = await listSubscriptions({ pageSize: 200 }, { signal });
+  const request = { pageSize: 200, includeExpectations: true };
+  const { subscriptions, nextPageToken, totalSize } = await listSubscriptions(request, { signal });
   if (nextPageToken === "") return { listed: subscriptions, unlisted: 0 };
-  const failing = await listSubscriptions({ pageSize: 200, failing: true }, { signal });
+  const failing = await listSubscriptions({ ...request, failing: true }, { signal });
   const byName = new Map([...subscriptions, ...failing.subscriptions].map((each) => [each.name, each]));
   return { listed: [...byName.values()], unlisted: totalSize - byName.size };
 }

@@ -4,6 +4,7 @@ import { useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { describeRetried } from "#frontend/deliveries/backlog.ts";
+import { hasDeliveries, isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
@@ -17,6 +18,7 @@ import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";
 import { CancelDialog } from "./cancel-dialog.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
+import { ExpectationText } from "./expectations/summary.tsx";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
@@ -37,7 +39,7 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
     <>
       <PauseButton subscription={subscription} scope={WRITE} />
       {isPush && <TestButton subscription={subscription} />}
-      {Boolean(subscription.health?.backlog) && (
+      {Boolean(subscription.health?.backlog) && !isExpectation(subscription) && (
         <ActionButton
           icon={FastForward}
           scope={WRITE}
@@ -47,9 +49,11 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
           Retry now
         </ActionButton>
       )}
-      <Button icon={History} scope={WRITE} disabledReason={cannotRead} onClick={() => setDialog("recover")}>
-        Recover…
-      </Button>
+      {hasDeliveries(subscription) && (
+        <Button icon={History} scope={WRITE} disabledReason={cannotRead} onClick={() => setDialog("recover")}>
+          Recover…
+        </Button>
+      )}
       <Button
         icon={Pencil}
         scope={WRITE}
@@ -64,9 +68,11 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
             Rotate signing key…
           </MenuItem>
         )}
-        <MenuItem icon={Ban} scope={WRITE} disabledReason={cannotRead} onSelect={() => setDialog("cancel")}>
-          Cancel deliveries…
-        </MenuItem>
+        {hasDeliveries(subscription) && (
+          <MenuItem icon={Ban} scope={WRITE} disabledReason={cannotRead} onSelect={() => setDialog("cancel")}>
+            Cancel deliveries…
+          </MenuItem>
+        )}
         <MenuItem danger icon={Trash2} scope={WRITE} onSelect={() => setDialog("delete")}>
           Delete…
         </MenuItem>
@@ -91,7 +97,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
   return (
     <ConfirmDialog
       title={`Delete ${idOf(name)}`}
-      description="Its unfinished deliveries are cancelled, and its signing keys are lost. This cannot be undone."
+      description="Its unfinished deliveries are cancelled, and any signing keys are lost. This cannot be undone."
       plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
       phrase={idOf(name)}
       action="Delete subscription"
@@ -106,7 +112,9 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
         subscription && (
           <Details
             items={[
-              ["Destination", <code>{destinationOf(subscription).address}</code>],
+              isExpectation(subscription)
+                ? ["Expectation", <ExpectationText subscription={subscription} />]
+                : ["Destination", <code>{destinationOf(subscription).address}</code>],
               ["Deliveries to cancel", <strong>{formatUnfinished(subscription)}</strong>],
             ]}
           />

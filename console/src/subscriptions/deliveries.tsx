@@ -8,6 +8,7 @@ import {
   DeliveryState,
   type ListDeliveriesRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
+import { followUpStateOf } from "#frontend/deliveries/expectations.ts";
 import { LIVE } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
@@ -51,8 +52,14 @@ const COLUMNS: readonly Column<Delivery>[] = [
 ];
 
 /** A delivery's state. */
-export function DeliveryBadge({ delivery: { state } }: { readonly delivery: Delivery }) {
-  return <Badge tone={TONES[state] ?? "neutral"}>{labelOf(DeliveryState, state)}</Badge>;
+export function DeliveryBadge({ delivery }: { readonly delivery: Delivery }) {
+  const { state, overdue } = delivery;
+  const followUp = followUpStateOf(delivery);
+  return (
+    <Badge tone={overdue ? "warning" : (TONES[state] ?? "neutral")}>
+      {followUp ? humanize(followUp) : labelOf(DeliveryState, state)}
+    </Badge>
+  );
 }
 
 /** Chooses which deliveries are listed. `except` names the states that are not offered. */

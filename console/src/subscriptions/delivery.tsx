@@ -2,7 +2,7 @@ import { toJson } from "@bufbuild/protobuf";
 import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
 import { Ban, RotateCcw } from "lucide-react";
-import { useState } from "react";
+import { type ReactNode, useState } from "react";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { isReceived, notesOn } from "#frontend/deliveries/notes.ts";
@@ -20,6 +20,7 @@ import { Time } from "../ui/time.tsx";
 import { toast } from "../ui/toast.tsx";
 import { AttemptList } from "./attempt.tsx";
 import { DeliveryBadge } from "./deliveries.tsx";
+import { DismissButton } from "./expectations/follow-ups.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
 import { describeQueued, RetryButton } from "./retry-button.tsx";
 
@@ -36,13 +37,18 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
       title={`Delivery ${idOf(name)}`}
       parent={{ label: subscriptionLabel(name), href: useHrefWith()({ name: subscription }) }}
       status={current && <DeliveryBadge delivery={current} />}
-      actions={current && <Actions delivery={current} />}
+      actions={
+        current &&
+        (current.deadlineTime ? <FollowUpActions delivery={current} /> : <Actions delivery={current} />)
+      }
     >
       {notes && <Notice tone="neutral">{notes}</Notice>}
       <div className="admin-split">
-        <Panel title="Attempts" description="Newest first" query={query}>
-          {({ delivery }) => <AttemptList attempts={delivery?.attempts ?? []} />}
-        </Panel>
+        {!current?.deadlineTime && (
+          <Panel title="Attempts" description="Newest first" query={query}>
+            {({ delivery }) => <AttemptList attempts={delivery?.attempts ?? []} />}
+          </Panel>
+        )}
         {current && (
           <Panel title="Delivery">
             <Details
@@ -59,23 +65,39 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
                   current.endTime ? "Ended because" : "Reason",
                   current.failureReason && humanize(current.failureReason),
                 ],
-                ["Attempts used", current.attemptCount],
+                ["Attempts used", current.deadlineTime ? undefined : current.attemptCount],
                 ["Postponed", current.postponeCount > 0 ? plural(current.postponeCount, "time") : undefined],
-                current.scheduleTime
-                  ? ["Scheduled for", <Time value={current.scheduleTime} />]
-                  : [
-                      current.leased ? "Lease ends" : "Next attempt",
-                      current.nextAttemptTime && <Time value={current.nextAttemptTime} relative />,
-                    ],
+                timingOf(current),
                 ["Created", <Time value={current.createTime} precise />],
                 ["Finished", current.endTime && <Time value={current.endTime} precise />],
-                ["Webhook ID", current.webhookId && <code>{current.webhookId}</code>],
+                [
+                  "Webhook ID",
+                  current.deadlineTime ? undefined : current.webhookId && <code>{current.webhookId}</code>,
+                ],
               ]}
             />
           </Panel>
         )}
       </div>
     </DetailPage>
+  );
+}
+
+function timingOf({ deadlineTime, scheduleTime, leased, nextAttemptTime }: Delivery): [string, ReactNode] {
+  if (deadlineTime) return ["Deadline", <Time value={deadlineTime} />];
+  if (scheduleTime) return ["Scheduled for", <Time value={scheduleTime} />];
+  return [
+    leased ? "Lease ends" : "Next attempt",
+    nextAttemptTime && <Time value={nextAttemptTime} relative />,
+  ];
+}
+
+function FollowUpActions({ delivery }: { readonly delivery: Delivery }) {
+  return (
+    <>
+      <DismissButton delivery={delivery} />
+      {!isReceived(delivery) && <RetryButton delivery={delivery} />}
+    </>
   );
 }
 

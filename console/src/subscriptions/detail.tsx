@@ -9,6 +9,7 @@ import {
   SubscriptionService,
   SubscriptionState,
 } from "#gen/weir/v1/subscription_pb.ts";
+import { hasDeliveries, isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage, setListParams } from "../admin/navigation.tsx";
@@ -18,12 +19,14 @@ import { href, useUrlState } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
-import { Loaded } from "../ui/panel.tsx";
+import { Loaded, Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { SubscriptionActions } from "./actions.tsx";
 import { AttemptCharts } from "./charts.tsx";
 import { Deliveries, DeliveryFilters } from "./deliveries.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
+import { ExpectationStats, ExpectationText } from "./expectations/summary.tsx";
+import { FollowUpFilter, FollowUps } from "./expectations/follow-ups.tsx";
 import { subscriptionLabel } from "./names.ts";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
@@ -58,15 +61,20 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
         {({ subscription }) =>
           subscription && (
             <>
+              {(subscription.expect ?? subscription.expectEvery) && (
+                <Panel>
+                  <ExpectationText subscription={subscription} />
+                </Panel>
+              )}
               <Condition subscription={subscription} />
               <Health subscription={subscription} />
               <LiveConsumers subscription={subscription} />
-              <AttemptCharts subscription={subscription} />
+              {!isExpectation(subscription) && <AttemptCharts subscription={subscription} />}
             </>
           )
         }
       </Loaded>
-      {query.error?.code !== Code.NotFound && <Tabs name={name} current={current} />}
+      {!query.isPending && query.error?.code !== Code.NotFound && <Tabs name={name} current={current} />}
     </DetailPage>
   );
 }
@@ -74,6 +82,7 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
 function Tabs({ name, current }: { readonly name: string; readonly current: Subscription | undefined }) {
   const [chosen] = useUrlState("tab");
   const tab = TABS.find(({ value }) => value === chosen)?.value ?? "";
+  if (current && !hasDeliveries(current)) return <Settings subscription={current} />;
   return (
     <>
       <div className="admin-toolbar spread">
@@ -83,9 +92,10 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
           value={tab}
           onChange={(value) => setListParams({ tab: value })}
         />
-        {tab === "" && <DeliveryFilters />}
+        {tab === "" && (current?.expect ? <FollowUpFilter /> : <DeliveryFilters />)}
       </div>
-      {tab === "" && (
+      {tab === "" && current?.expect && <FollowUps parent={name} />}
+      {tab === "" && !current?.expect && (
         <Deliveries parent={name}>
           Each matching event that is stored from now on gets one. Use Recover to backfill older events.
         </Deliveries>
@@ -117,6 +127,10 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
       </Notice>
     );
   }
+  if (state === SubscriptionState.PAUSED && isExpectation(subscription))
+    return (
+      <Notice tone="warning">This subscription is paused. It warns of nothing until you resume it.</Notice>
+    );
   if (state === SubscriptionState.PAUSED)
     return (
       <Notice tone="warning">
@@ -143,7 +157,8 @@ function Health({ subscription }: { readonly subscription: Subscription }) {
   const { circuit, lane } = health;
   return (
     <div className="stats">
-      <DeliveryStats subscription={subscription} health={health} />
+      <ExpectationStats subscription={subscription} health={health} />
+      {!isExpectation(subscription) && <DeliveryStats subscription={subscription} health={health} />}
       {destinationOf(subscription).isPush && (
         <>
           <Stat

@@ -3,10 +3,11 @@ import { Plus, Webhook } from "lucide-react";
 import { lazy } from "react";
 
 import { type Subscription, SubscriptionService, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { formatTenantName } from "#sdk/index.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, usePageToken } from "../admin/navigation.tsx";
-import { Text } from "../admin/values.tsx";
+import { Dash, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { href, setParams, useParams, useUrlState } from "../lib/url-state.ts";
 import { TenantPicker } from "../tenants/picker.tsx";
@@ -20,8 +21,16 @@ import { Time } from "../ui/time.tsx";
 import { DeliveryDetail } from "./delivery.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { SubscriptionDetail } from "./detail.tsx";
+import { ExpectationText } from "./expectations/summary.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
-import { formatBacklog, formatFailed, formatLate, formatScheduled, StatusBadge } from "./status.tsx";
+import {
+  formatBacklog,
+  formatFailed,
+  formatLate,
+  formatOverdue,
+  formatScheduled,
+  StatusBadge,
+} from "./status.tsx";
 
 // Only the form needs the filter parser.
 const SubscriptionForm = lazy(() => import("./form/form.tsx"));
@@ -34,19 +43,27 @@ const LATE: Column<Subscription> = {
   cell: formatLate,
 };
 
+const NAME: Column<Subscription> = {
+  header: "Subscription",
+  cell: ({ name, description }) => (
+    <span title={description}>
+      {subscriptionLabel(name)}{" "}
+      <small className="muted" data-wide-only>
+        {description}
+      </small>
+    </span>
+  ),
+};
+
+const STATUS: Column<Subscription> = {
+  header: "Status",
+  width: 116,
+  cell: (subscription) => <StatusBadge subscription={subscription} />,
+};
+
 const COLUMNS: readonly Column<Subscription>[] = [
-  {
-    header: "Subscription",
-    cell: ({ name, description }) => (
-      <span title={description}>
-        {subscriptionLabel(name)}{" "}
-        <small className="muted" data-wide-only>
-          {description}
-        </small>
-      </span>
-    ),
-  },
-  { header: "Status", width: 116, cell: (subscription) => <StatusBadge subscription={subscription} /> },
+  NAME,
+  STATUS,
   {
     header: "Destination",
     wideOnly: true,
@@ -69,6 +86,30 @@ const COLUMNS: readonly Column<Subscription>[] = [
     width: 124,
     align: "right",
     cell: ({ health }) => <Time value={health?.lastSuccessTime} relative />,
+  },
+];
+
+const EXPECTATION_COLUMNS: readonly Column<Subscription>[] = [
+  NAME,
+  STATUS,
+  {
+    header: "Expectation",
+    wideOnly: true,
+    width: 560,
+    cell: (each) => <ExpectationText subscription={each} />,
+  },
+  {
+    header: "Overdue",
+    width: 90,
+    align: "right",
+    cell: (each) => (each.expect ? formatOverdue(each) : <Dash />),
+  },
+  {
+    header: "Last match",
+    wideOnly: true,
+    width: 124,
+    align: "right",
+    cell: ({ health }) => <Time value={health?.lastMatchTime} relative />,
   },
 ];
 
@@ -105,13 +146,13 @@ function SubscriptionList() {
   const view = VIEWS.find(({ value }) => value === chosen) ?? VIEWS[0];
   const query = useQuery(
     SubscriptionService.method.listSubscriptions,
-    { ...view.request, parent, query: text, pageToken: usePageToken() },
+    { ...view.request, parent, query: text, includeExpectations: true, pageToken: usePageToken() },
     { refetchInterval: 5000 },
   );
   return (
     <Page
       title="Subscriptions"
-      description="Send matching events to a webhook, or let clients pull them."
+      description="Send matching events to a webhook, let clients pull them, or notice when they do not come."
       actions={
         <Button
           variant="primary"
@@ -144,29 +185,45 @@ function SubscriptionList() {
       <Panel flush query={query}>
         {({ subscriptions, nextPageToken }) => (
           <>
-            <Table
-              label="Subscriptions"
-              columns={COLUMNS.filter(
-                (column) => column !== LATE || subscriptions.some(({ health }) => health?.late),
-              )}
-              rows={subscriptions}
-              rowKey={({ name }) => name}
-              rowHref={({ name }) => href("/subscriptions", { name })}
-              empty={
-                text !== "" || tenant !== "" || view.value !== "" ? (
-                  <EmptyState icon={Webhook} title="No subscription matches" />
-                ) : (
-                  <EmptyState icon={Webhook} title="No subscriptions yet">
-                    A subscription gets one delivery for each matching event, with signatures, retries and a
-                    record of every attempt.
-                  </EmptyState>
-                )
-              }
-            />
+            <Tables subscriptions={subscriptions} />
+            {subscriptions.length === 0 &&
+              (text !== "" || tenant !== "" || view.value !== "" ? (
+                <EmptyState icon={Webhook} title="No subscription matches" />
+              ) : (
+                <EmptyState icon={Webhook} title="No subscriptions yet">
+                  A subscription gets one delivery for each matching event, with signatures, retries and a
+                  record of every attempt.
+                </EmptyState>
+              ))}
             <Pager next={nextPageToken} />
           </>
         )}
       </Panel>
     </Page>
+  );
+}
+
+/** Subscriptions without a destination have a table of their own. */
+function Tables({ subscriptions }: { readonly subscriptions: readonly Subscription[] }) {
+  const table = (label: string, columns: readonly Column<Subscription>[], rows: readonly Subscription[]) =>
+    rows.length > 0 && (
+      <Table
+        label={label}
+        columns={columns}
+        rows={rows}
+        rowKey={({ name }) => name}
+        rowHref={({ name }) => href("/subscriptions", { name })}
+      />
+    );
+  const showsLate = subscriptions.some(({ health }) => health?.late);
+  return (
+    <>
+      {table(
+        "Subscriptions",
+        COLUMNS.filter((column) => column !== LATE || showsLate),
+        subscriptions.filter((each) => !isExpectation(each)),
+      )}
+      {table("Expectations", EXPECTATION_COLUMNS, subscriptions.filter(isExpectation))}
+    </>
   );
 }

@@ -1,6 +1,7 @@
 import { Pause, Play } from "lucide-react";
 
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
 import { type Scope } from "../auth/session.ts";
@@ -11,13 +12,14 @@ interface PauseButtonProps {
 }
 
 /** Pauses an active subscription, or resumes any other. */
-export function PauseButton({ subscription: { name, state, health }, scope }: PauseButtonProps) {
+export function PauseButton({ subscription, scope }: PauseButtonProps) {
+  const { name, state, health } = subscription;
   return state === SubscriptionState.ACTIVE ? (
     <ActionButton
       icon={Pause}
       scope={scope}
       run={() => api.subscriptions.pauseSubscription({ name })}
-      done="Paused. Deliveries are still collected."
+      done={isExpectation(subscription) ? "Paused." : "Paused. Deliveries are still collected."}
     >
       Pause
     </ActionButton>

@@ -12,7 +12,7 @@ interface RetryButtonProps extends Pick<ComponentProps<typeof ActionButton>, "si
 
 /** Retries a delivery. It is absent if that would achieve nothing, and asks before it sends a cancelled delivery early. */
 export function RetryButton({ delivery, ...look }: RetryButtonProps) {
-  const { name, canRetry, scheduleTime, cancelledScheduleTime } = delivery;
+  const { name, canRetry, scheduleTime, cancelledScheduleTime, deadlineTime } = delivery;
   if (!canRetry) return null;
   return (
     <ActionButton
@@ -23,12 +23,15 @@ export function RetryButton({ delivery, ...look }: RetryButtonProps) {
       run={() => api.deliveries.retryDelivery({ name })}
       done={describeQueued}
     >
-      {(scheduleTime ?? cancelledScheduleTime) ? "Send now" : "Retry now"}
+      {deadlineTime ? "Check again" : (scheduleTime ?? cancelledScheduleTime) ? "Send now" : "Retry now"}
     </ActionButton>
   );
 }
 
 /** What to tell the user after a retry. */
-export function describeQueued({ warnings }: RetryDeliveryResponse): string {
-  return ["The delivery is queued.", ...warnings].join(" ");
+export function describeQueued({ delivery, warnings }: RetryDeliveryResponse): string {
+  const outcome = delivery?.deadlineTime
+    ? "Weir will look for the follow-up again."
+    : "The delivery is queued.";
+  return [outcome, ...warnings].join(" ");
 }

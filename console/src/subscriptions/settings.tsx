@@ -1,6 +1,7 @@
 import { Link } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { href } from "../lib/url-state.ts";
 import { Details } from "../ui/details.tsx";
@@ -13,8 +14,9 @@ import { ownEvents } from "./names.ts";
 
 /** A subscription's settings, read-only. */
 export function Settings({ subscription }: { readonly subscription: Subscription }) {
-  const { description, filter, ordered, retry, createTime, updateTime } = subscription;
+  const { description, filter, ordered, retry, expect, createTime, updateTime } = subscription;
   const { label, details } = destinationOf(subscription);
+  const hasDestination = !isExpectation(subscription);
   const worker = subscription.health?.worker;
   return (
     <div className="columns">
@@ -30,18 +32,24 @@ export function Settings({ subscription }: { readonly subscription: Subscription
           items={[
             ["Description", description],
             ["Filter", filter === "" ? "Every event" : <code>{filter}</code>],
-            ["Order", ordered ? "In order for each partition key" : "Any order"],
+            ["Order", hasDestination ? (ordered ? "In order for each partition key" : "Any order") : ""],
             ["Delay", formatExact(subscription.delay)],
             ...(retry ? retryDetails(retry) : []),
             ["Late after", formatExact(subscription.lateAfter)],
+            ["Event expected every", formatExact(subscription.expectEvery)],
+            ["Follow-up", expect && <code>{expect.filter}</code>],
+            ["Expected within", formatExact(expect?.within)],
+            ["Matched by", expect && <code>{expect.match}</code>],
             ["Created", <Time value={createTime} />],
             ["Updated", <Time value={updateTime} />],
           ]}
         />
       </Panel>
-      <Panel title={label}>
-        <Details items={[...details(), ["Worker", worker && <code>{worker}</code>]]} />
-      </Panel>
+      {hasDestination && (
+        <Panel title={label}>
+          <Details items={[...details(), ["Worker", worker && <code>{worker}</code>]]} />
+        </Panel>
+      )}
     </div>
   );
 }

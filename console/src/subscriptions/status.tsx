@@ -75,6 +75,11 @@ export function formatScheduled({ health }: Subscription): string {
   return `${formatCount(health?.scheduled ?? 0)}${health?.scheduledCapped ? "+" : ""}`;
 }
 
+/** The number of overdue deliveries, likewise. */
+export function formatOverdue({ health }: Subscription): string {
+  return `${formatCount(health?.overdue ?? 0)}${health?.overdueCapped ? "+" : ""}`;
+}
+
 /** The backlog and the scheduled deliveries together, likewise. */
 export function formatUnfinished(subscription: Subscription): string {
   const { count, isCapped } = countUnfinished(subscription);

@@ -1,17 +1,20 @@
-import { Building2, Ellipsis, type LucideIcon, Server, Webhook } from "lucide-react";
+import { AlarmClock, Building2, Ellipsis, type LucideIcon, Server, Webhook } from "lucide-react";
 import { type ReactNode } from "react";
 
 import { ConditionSeverity, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { describeConsumers } from "../../consumers/live.tsx";
 import { typeHref } from "../../event-types/labels.tsx";
 import { formatCompact, formatCount, plural } from "../../lib/format.ts";
 import { href } from "../../lib/url-state.ts";
 import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
+import { formatExact } from "../../subscriptions/destinations/values.ts";
 import { subscriptionLabel } from "../../subscriptions/names.ts";
 import {
   formatBacklog,
   formatFailed,
   formatLate,
+  formatOverdue,
   formatScheduled,
   statusOf,
 } from "../../subscriptions/status.tsx";
@@ -56,11 +59,30 @@ export function countNodes(
   }));
 }
 
-/** The node of one subscription, with its condition, its consumers or destination, and its backlog. */
+/** The node of one subscription, with its condition, and where its deliveries go or what it expects. */
 export function subscriptionNode(subscription: Subscription): FlowNode {
-  const { name, health } = subscription;
-  const { isPush, address } = destinationOf(subscription);
+  const { name } = subscription;
   const { label, tone } = statusOf(subscription);
+  const summary = isExpectation(subscription)
+    ? summarizeExpectation(subscription)
+    : summarizeDeliveries(subscription);
+  return {
+    name,
+    href: href("/subscriptions", { name }),
+    alarm: needsAttention(subscription) ? tone : undefined,
+    content: (
+      <Card {...summary} title={subscriptionLabel(name)}>
+        <Badge tone={tone}>{label}</Badge>
+      </Card>
+    ),
+  };
+}
+
+type Summary = Required<Pick<CardProps, "icon" | "detail" | "counts">>;
+
+function summarizeDeliveries(subscription: Subscription): Summary {
+  const { health } = subscription;
+  const { isPush, address } = destinationOf(subscription);
   const counts = [
     health?.failed ? `${formatFailed(subscription)} failed` : [],
     health?.scheduled ? `${formatScheduled(subscription)} scheduled` : [],
@@ -68,19 +90,20 @@ export function subscriptionNode(subscription: Subscription): FlowNode {
     `Backlog ${formatBacklog(subscription)}`,
   ];
   return {
-    name,
-    href: href("/subscriptions", { name }),
-    alarm: needsAttention(subscription) ? tone : undefined,
-    content: (
-      <Card
-        icon={isPush ? Webhook : Server}
-        title={subscriptionLabel(name)}
-        detail={isPush ? address.replace(/^https?:\/\//, "") : describeConsumers(subscription)}
-        counts={counts.flat().join(" · ")}
-      >
-        <Badge tone={tone}>{label}</Badge>
-      </Card>
-    ),
+    icon: isPush ? Webhook : Server,
+    detail: isPush ? address.replace(/^https?:\/\//, "") : describeConsumers(subscription),
+    counts: counts.flat().join(" · "),
+  };
+}
+
+function summarizeExpectation(subscription: Subscription): Summary {
+  const { expect, expectEvery, health } = subscription;
+  return {
+    icon: AlarmClock,
+    detail: expect
+      ? `Expects a follow-up within ${formatExact(expect.within)}`
+      : `Expects an event every ${formatExact(expectEvery)}`,
+    counts: health?.overdue ? `${formatOverdue(subscription)} overdue` : "",
   };
 }
 

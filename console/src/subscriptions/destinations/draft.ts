@@ -1,5 +1,6 @@
 import { type SchemeMessage } from "#core/signatures/scheme.ts";
 import { Signature, type Subscription, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { idOf } from "../../admin/values.tsx";
 import { NO_SCHEME } from "./scheme-fields.tsx";
 import { formatExact } from "./values.ts";
@@ -38,6 +39,7 @@ export function draftOf(subscription?: Subscription) {
     id: idOf(name),
     description,
     filter,
+    hasDestination: subscription === undefined || !isExpectation(subscription),
     kind: destination?.case ?? "webhook",
     ordered,
     delay: formatExact(subscription?.delay),
@@ -48,6 +50,13 @@ export function draftOf(subscription?: Subscription) {
     retryStatuses: retry?.retryStatuses.join(", ") ?? "",
     retryAllStatuses: retry?.retryAllStatuses ?? false,
     maxAge: formatExact(retry?.maxAge),
+
+    expectEvery: formatExact(subscription?.expectEvery),
+    /** Counts only without a destination. */
+    expectsFollowUp: subscription?.expect !== undefined,
+    followUp: subscription?.expect?.filter ?? "",
+    within: formatExact(subscription?.expect?.within),
+    match: subscription?.expect?.match ?? "",
 
     url: webhook?.url ?? "",
     secretUrl: webhook?.secretUrl ?? false,

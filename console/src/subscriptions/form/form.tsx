@@ -20,6 +20,7 @@ import { type Kind, KINDS } from "../destinations/kinds.ts";
 import { type Draft, draftOf, type FieldsProps } from "../destinations/draft.ts";
 import { BacklogStays } from "./backlog-stays.tsx";
 import { DroppedSource } from "./dropped-source.tsx";
+import { ExpectationFields } from "./expectations.tsx";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
 import { SaveWarnings } from "./save-warnings.tsx";
@@ -28,7 +29,10 @@ import { UnorderedSources } from "./unordered-sources.tsx";
 import { useSubscriptionForm, type WritableField } from "./use-form.ts";
 import { SecretDialog } from "../secret.tsx";
 
-const CHOICES = Object.entries(KINDS).map(([value, { label }]) => ({ value: value as Kind, label }));
+const CHOICES: readonly { value: Kind | "none"; label: string }[] = [
+  ...Object.entries(KINDS).map(([value, { label }]) => ({ value: value as Kind, label })),
+  { value: "none", label: "None" },
+];
 
 /** The form for a new subscription or, given a name, for an existing one. */
 export default function SubscriptionForm({
@@ -55,25 +59,26 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
   const [draft, setDraft] = useState(props.initial);
   const [, navigate] = useLocation();
   const formId = useId();
-  const { label, Fields, CredentialFields } = KINDS[draft.kind];
   const tenant = original && tenantIdIn(original.name);
   const back = href("/subscriptions", { name: original?.name });
   const open = (name: string): void => navigate(href("/subscriptions", { name }), { replace: true });
-  const paths: Record<WritableField, string | undefined> = {
+  const paths: Record<WritableField, string | string[] | undefined> = {
     description: "description",
     filter: "filter",
     ordered: undefined,
-    retry: "retry",
-    destination: draft.kind,
+    retry: draft.hasDestination ? "retry" : undefined,
+    destination: draft.hasDestination ? draft.kind : undefined,
     // An older server rejects these paths.
     delay: draft.delay || original?.delay ? "delay" : undefined,
     lateAfter: draft.lateAfter || original?.lateAfter ? "late_after" : undefined,
+    expectEvery: draft.expectEvery || original?.expectEvery ? "expect_every" : undefined,
+    expect: original?.expect && ["expect.filter", "expect.within", "expect.match"],
   };
   const { fields, problems, violations, error, warnings, isSaving, saved, onSubmit } = useSubscriptionForm({
     original,
     draft,
     setDraft,
-    paths: Object.values(paths).filter((path) => path !== undefined),
+    paths: Object.values(paths).flatMap((path) => path ?? []),
     done: "Subscription saved.",
     onSaved: open,
   });
@@ -108,29 +113,52 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
       <div className="admin-split">
         <form id={formId} className="stack" onSubmit={onSubmit}>
           <EventFields {...fields} original={original} tenant={tenant} />
-          <Panel
-            title={original ? `${label} destination` : "Destination"}
-            actions={
-              fields.isNew && (
-                <Segmented
-                  label="Kind of destination"
-                  options={CHOICES}
-                  value={draft.kind}
-                  onChange={(kind) => fields.change({ kind })}
-                />
-              )
-            }
-          >
-            <Fields {...fields} />
-          </Panel>
-          {CredentialFields && <CredentialFields {...fields} />}
-          <RetryFields {...fields} />
-          {draft.ordered && <UnorderedSources filter={draft.filter} />}
+          {(fields.isNew || draft.hasDestination) && <DestinationFields {...fields} />}
+          {tenant === undefined && <ExpectationFields {...fields} />}
         </form>
         <Preview draft={draft} tenant={tenant} />
       </div>
       {saved?.newSecret && <SecretDialog secret={saved.newSecret} onDone={() => open(saved.name)} />}
     </Page>
+  );
+}
+
+function DestinationFields(fields: FieldsProps) {
+  const { draft, isNew, change } = fields;
+  const { label, Fields, CredentialFields } = KINDS[draft.kind];
+  return (
+    <>
+      <Panel
+        title={isNew ? "Destination" : `${label} destination`}
+        actions={
+          isNew && (
+            <Segmented
+              label="Kind of destination"
+              options={CHOICES}
+              value={draft.hasDestination ? draft.kind : "none"}
+              onChange={(kind) =>
+                change(kind === "none" ? { hasDestination: false } : { hasDestination: true, kind })
+              }
+            />
+          )
+        }
+      >
+        {draft.hasDestination ? (
+          <Fields {...fields} />
+        ) : (
+          <p className="muted">
+            Nothing is delivered. Weir only warns when the events that you expect do not come.
+          </p>
+        )}
+      </Panel>
+      {draft.hasDestination && (
+        <>
+          {CredentialFields && <CredentialFields {...fields} />}
+          <RetryFields {...fields} />
+          {draft.ordered && <UnorderedSources filter={draft.filter} />}
+        </>
+      )}
+    </>
   );
 }
 
@@ -174,29 +202,31 @@ function EventFields({
         {original && <BacklogStays stored={original} filter={draft.filter} />}
         <FilterWarnings filter={draft.filter} tenant={tenant} />
       </div>
-      {tenant === undefined && (
+      {tenant === undefined && (draft.hasDestination || (isNew && draft.expectsFollowUp)) && (
         <div className="field-row">
           {isNew && (
             <TimeField
               label="Start time"
-              hint="Optional. Also delivers the stored events from then on."
+              hint={`Optional. Also ${draft.hasDestination ? "delivers" : "checks"} the stored events from then on.`}
               value={draft.startTime}
               onChange={(startTime) => change({ startTime })}
               error={errorAt("start_time")}
             />
           )}
-          <TextField
-            label="Delay"
-            placeholder="None"
-            hint={
-              isNew
-                ? "Such as 24h. Each event is delivered this much later."
-                : "Such as 24h. A change affects only new deliveries."
-            }
-            value={draft.delay}
-            onChange={(delay) => change({ delay })}
-            error={errorAt("delay")}
-          />
+          {draft.hasDestination && (
+            <TextField
+              label="Delay"
+              placeholder="None"
+              hint={
+                isNew
+                  ? "Such as 24h. Each event is delivered this much later."
+                  : "Such as 24h. A change affects only new deliveries."
+              }
+              value={draft.delay}
+              onChange={(delay) => change({ delay })}
+              error={errorAt("delay")}
+            />
+          )}
         </div>
       )}
     </Panel>

@@ -20,7 +20,7 @@ import { useDebounced } from "../../lib/use-debounced.ts";
 /** The newest stored events that match the filter, and the request for one of them. Both follow the form. */
 export function Preview({ draft, tenant }: { readonly draft: Draft; readonly tenant: string | undefined }) {
   const debounced = useDebounced(draft.filter);
-  const RequestPreview = KINDS[draft.kind].Preview;
+  const RequestPreview = draft.hasDestination && KINDS[draft.kind].Preview;
   const missing = useMissingScope("events.read");
   const isValid = problemsOf(debounced).length === 0;
   const query = useQuery(

@@ -6,6 +6,7 @@ import {
   describeIgnoredSetting,
   describeRejectedSetting,
   hasNewerSettings,
+  type NewerSettings,
 } from "#frontend/deliveries/older-server.ts";
 import { tenantIdIn, weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
@@ -15,6 +16,7 @@ import { toast } from "../../ui/toast.tsx";
 import { type Draft, type FieldsProps } from "../destinations/draft.ts";
 import { KINDS, webhookOf } from "../destinations/kinds.ts";
 import { createParser } from "../destinations/values.ts";
+import { readExpectations } from "./expectations.tsx";
 import { readRetry } from "./retry.tsx";
 
 type ServerField =
@@ -64,7 +66,9 @@ export function useSubscriptionForm(options: FormOptions) {
       if (original === undefined) {
         const request = { subscriptionId: draft.id, subscription, secret, startTime };
         if (hasNewerSettings(request)) {
-          const validated = await api.subscriptions.createSubscription({ ...request, validateOnly: true });
+          const validated = await api.subscriptions
+            .createSubscription({ ...request, validateOnly: true })
+            .catch((error: unknown) => explainUnknownSetting(error, request));
           const ignored = describeIgnoredSetting(request, validated.subscription!);
           if (ignored !== undefined) throw new Error(ignored);
           if (showWarnings(validated.warnings)) return undefined;
@@ -84,10 +88,7 @@ export function useSubscriptionForm(options: FormOptions) {
       const ignored = validated && describeIgnoredSetting(requested, validated.subscription!);
       if (ignored !== undefined) throw new Error(ignored);
       if (showWarnings(validated?.warnings ?? [])) return undefined;
-      await api.subscriptions.updateSubscription(update).catch((error: unknown) => {
-        const rejected = describeRejectedSetting(error);
-        throw rejected === undefined ? error : new Error(rejected);
-      });
+      await api.subscriptions.updateSubscription(update).catch(explainUnknownSetting);
       return { name: original.name, newSecret: "" };
     },
     onSuccess(saved) {
@@ -133,22 +134,32 @@ export function useSubscriptionForm(options: FormOptions) {
   };
 }
 
+function explainUnknownSetting(error: unknown, creation?: NewerSettings): never {
+  const rejected = describeRejectedSetting(error, creation);
+  throw rejected === undefined ? error : new Error(rejected);
+}
+
 /** Converts a draft to a message. `problems` has the texts that cannot be parsed. All other checks are the server's. */
 function readDraft(draft: Draft) {
   const parser = createParser();
   const kind = KINDS[draft.kind];
+  const { hasDestination } = draft;
   const subscription = {
     description: draft.description,
     filter: draft.filter.trim(),
-    ordered: draft.ordered,
-    delay: parser.optionalDuration("delay", draft.delay),
-    lateAfter: parser.optionalDuration("late_after", draft.lateAfter),
-    retry: readRetry(draft, parser),
-    destination: kind.read(draft, parser),
+    ...readExpectations(draft, parser),
+    // The draft keeps what was typed into fields that are now hidden.
+    ordered: hasDestination && draft.ordered,
+    delay: hasDestination ? parser.optionalDuration("delay", draft.delay) : undefined,
+    lateAfter: hasDestination ? parser.optionalDuration("late_after", draft.lateAfter) : undefined,
+    retry: hasDestination ? readRetry(draft, parser) : undefined,
+    destination: hasDestination ? kind.read(draft, parser) : { case: undefined },
   } satisfies Record<WritableField, unknown>;
-  const startTime = fromTimeInput(draft.startTime);
-  if (draft.startTime !== "" && !startTime) parser.problems.set("start_time", "Enter a valid date and time.");
-  return { subscription, startTime, secret: kind.secretOf?.(draft) ?? "", problems: parser.problems };
+  const typedTime = hasDestination || draft.expectsFollowUp ? draft.startTime : "";
+  const startTime = fromTimeInput(typedTime);
+  if (typedTime !== "" && !startTime) parser.problems.set("start_time", "Enter a valid date and time.");
+  const secret = hasDestination ? (kind.secretOf?.(draft) ?? "") : "";
+  return { subscription, startTime, secret, problems: parser.problems };
 }
 
 /** Whether a field path is `parent` or leads into it. "pull.max_in_flight_per_group" is not within "pull.max_in_flight". */
