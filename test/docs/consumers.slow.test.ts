@@ -1,4 +1,4 @@
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { compileFunction } from "node:vm";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type ConsumeHandler, createWeirClient, type PlainEvent, PostponeDelivery } from "../../sdk/index.ts";
 import { runInProcess } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { queryOnce } from "../faults/query.ts";
 import { type Application, begin, createApplication } from "../outbox/application.ts";
 import { startConsuming } from "../sdk/consuming.ts";
 import { blocksOf, ROOT } from "./markdown.ts";
@@ -143,4 +144,29 @@ test("a debounce handles only the last event of each subject, once its quiet per
   expect(reindex.mock.calls.map(([{ receiveTime }]) => Date.parse(receiveTime) + 3_600_000)).toEqual(
     dueTimes,
   );
+});
+
+test("a monthly run happens once, when metering has caught up, and a missed one is a warning", async () => {
+  const start = new Date(new Date().toISOString().slice(0, 7));
+  const meteredUntil = vi.fn<() => Date>().mockReturnValue(new Date(start.getTime() - 1));
+  const billUsageBefore = vi.fn<() => void>();
+  await weir(recipe("create monthly-billing"));
+  consume(recipe("meteredUntil"), { meteredUntil, billUsageBefore });
+  const publish = execFileSync("sh", ["-c", `weir() { echo weir "$@"; }\n${recipe("MONTH=")}`], {
+    encoding: "utf8",
+  });
+  await weir(`${publish} --wait`);
+  await weir(`${publish} --wait`);
+  await expect.poll(() => deliveriesOf("monthly-billing")).toMatchObject([{ postponeCount: 1 }]);
+  expect(billUsageBefore).not.toHaveBeenCalled();
+
+  meteredUntil.mockReturnValue(start);
+  await weir(`weir deliveries retry ${(await deliveriesOf("monthly-billing"))[0]!.name}`);
+  await expect.poll(() => billUsageBefore.mock.calls).toEqual([[start]]);
+
+  const back = "watched_since, accepted_at".replaceAll(/\w+/g, "$& = $& - interval '33 days'");
+  await queryOnce(fixture.weir.databaseUrl, `update delivery.last_match set ${back}; notify weir_deliveries`);
+  await expect
+    .poll(() => weir("weir subscriptions get monthly-billing"), { timeout: 90_000 })
+    .toMatch(/silent/i);
 });

@@ -172,6 +172,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { has: "create stripe-live", prints: /weir sources rotate-secret stripe-live/ },
     { has: "sources rotate-secret", before: STRIPE_SECRET, prints: /The new secret works now/ },
+    { has: "--expect-every", prints: /\b6h\b/ },
     { has: "weir listen", before: STRIPE_SECRET, isEndless: true, prints: /Ready/ },
   ],
   "docs/reference/sources.md": [{ has: "openssl ecparam", prints: /sendgrid[^]*^MFkw/m }],

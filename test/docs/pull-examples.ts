@@ -32,6 +32,13 @@ export const PULL_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/guides/delivering-later.md": [
     { has: "--delay", after: "weir subscriptions delete reminders --yes", prints: /^Delay +1d$/m },
     ...notRun("It needs the reader's orders, and a day.", "findOrder"),
-    ...runBy("test/docs/consumers.slow.test.ts", "create reindex", "quietAt"),
+    ...runBy(
+      "test/docs/consumers.slow.test.ts",
+      "create monthly-billing",
+      "MONTH=",
+      "meteredUntil",
+      "create reindex",
+      "quietAt",
+    ),
   ],
 };
