@@ -41,7 +41,8 @@ export interface Driver extends Disposable {
 
 /** Starts a driver, and resolves once it takes commands. */
 export async function startDriver([program, ...args]: readonly string[]): Promise<Driver> {
-  const child = spawn(program!, args);
+  // Linux can share the CPU by session, and the tests' session also has every install and compiler. A driver exits when its input ends.
+  const child = spawn(program!, args, { detached: true });
   const listeners = new Map<string, (line: Line) => void>();
   let log = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => (log += text));

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { beforeAll, expect, test, vi } from "vitest";
 
@@ -10,10 +11,10 @@ import { startProxy } from "./proxy.ts";
 import { type Consumer, HOUR_MS, type Scenario, type Step, type TestEvent } from "./scenario.ts";
 
 /** The limits only end a scenario that hangs. Scenarios share the CPU, so each can take long on a busy machine. */
-const POLLING = { timeout: 60_000, interval: 300 };
-const TIMEOUT_MS = 180_000;
-/** Most scenarios wait most of the time. Many more at once would let short leases expire on a busy machine. */
-const CONCURRENCY = 12;
+const WAIT_MS = 120_000;
+const TIMEOUT_MS = 300_000;
+/** Enough to overlap the scenarios that wait. They share a Weir and a driver, so more would only slow each other's calls. */
+const CONCURRENCY = 5;
 
 /** What all the scenarios of a file share. */
 interface Stage {
@@ -108,7 +109,7 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
 
   async function take(step: Step): Promise<unknown> {
     if (typeof step === "object") {
-      if ("until" in step) return vi.waitFor(() => expectOutcome(step.until, observer), POLLING);
+      if ("until" in step) return waitFor(() => expectOutcome(step.until, observer));
       if ("start" in step) return start(step.start);
       if ("lockMark" in step) {
         const other = locks.use(await begin(application.app));
@@ -148,10 +149,10 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
     await take("stop");
     const usesDatabase = scenario.inbox === true || scenario.handler.startsWith("mark");
     if (usesDatabase)
-      await vi.waitFor(async () => {
+      await waitFor(async () => {
         const open = `select state, query ${connections} and xact_start is not null`;
         expect((await application.superuser.query(open, [id])).rows, "open transactions").toEqual([]);
-      }, POLLING);
+      });
     const deliveries = await observer.deliveries();
     const committed = usesDatabase ? await readCommitted(application, source) : undefined;
     await channel.send({ command: "flush" });
@@ -168,6 +169,22 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
   // The counts were right once. Nothing may have been added since.
   await expectOutcome(scenario.outcome, observer);
   await channel.send({ command: "close" });
+}
+
+/**
+ * Repeats a check until it passes. Checks compete with the consumers' calls for Weir's few connections, so the longer
+ * one takes, the longer is the pause after it.
+ */
+async function waitFor(check: () => Promise<void>): Promise<void> {
+  for (const deadline = performance.now() + WAIT_MS; ;) {
+    const began = performance.now();
+    try {
+      return await check();
+    } catch (error) {
+      if (began > deadline) throw error;
+    }
+    await sleep(Math.min(150 + 4 * (performance.now() - began), 1_500));
+  }
 }
 
 const BACKDATE = `
