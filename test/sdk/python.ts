@@ -28,6 +28,8 @@ export const python: Offer<void> = await offer("the Python package", () =>
 export const env: Record<string, string> = {
   WEIR: clone,
   PIP_CONSTRAINT: join(sources, "requirements-dev.txt"),
+  // Python compiles the modules that it imports, which are a small part of those installed.
+  PIP_COMPILE: "false",
 };
 
 /** Runs a script in the project's folder, and returns its standard output. */
