@@ -10,14 +10,24 @@ const SMALL_BYTES = 1_000;
 /**
  * Starts the files that take long first, so that a run does not end with one of them and idle cores. In a fresh clone, vitest
  * orders files by size, which would put some of the longest last.
+ *
+ * The runs with faults each saturate the machine, and together they would starve the other files. So they are spread
+ * evenly among the isolated files, and Python's scenarios, which have short leases, come after them.
  */
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId, project }: TestSpecification): number => {
-      if (project.config.isolate) return 0;
-      if (tierOf(relative(this.ctx.config.root, moduleId)) === "unit") return 3;
-      return statSync(moduleId).size < SMALL_BYTES ? 1 : 2;
+    const sorted = await super.sort(files);
+    const pathOf = ({ moduleId }: TestSpecification): string => relative(this.ctx.config.root, moduleId);
+    const hasFaults = (file: TestSpecification): boolean => pathOf(file).startsWith("test/faults/");
+    const isolated = sorted.filter(({ project }) => project.config.isolate);
+    const rank = (file: TestSpecification): number => {
+      if (tierOf(pathOf(file)) === "unit") return 4;
+      if (!file.project.config.isolate) return statSync(file.moduleId).size < SMALL_BYTES ? 2 : 3;
+      if (pathOf(file).startsWith("test/sdk/python.")) return 1;
+      const alike = isolated.filter((other) => hasFaults(other) === hasFaults(file));
+      return alike.indexOf(file) / alike.length;
     };
-    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
+    const ranks = new Map(sorted.map((file) => [file, rank(file)]));
+    return sorted.toSorted((a, b) => ranks.get(a)! - ranks.get(b)!);
   }
 }
