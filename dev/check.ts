@@ -37,13 +37,21 @@ type Check = () => Promise<string | undefined>;
 
 const sdkBuild = once(async () => await tool("node", "dev/package/build-sdk.ts"));
 
+/** The compiler and the linter's type checker are written in Go. This trades memory for fewer garbage collections. */
+const GO_ENV = { GOGC: "200" };
+
+/** How many threads each of those two may check types with. Threads repeat each other's work, so only idle processors should get one. */
+function threads(): string {
+  return String(Math.min(4, Math.ceil(availableParallelism() / Math.min(2, selected.length))));
+}
+
 // Slowest first. The checks run concurrently, one per processor.
 const CHECKS: Readonly<Record<string, Check>> = {
+  lint: async () => await toolWith({ ...GO_ENV, GOMAXPROCS: threads() }, "oxlint"),
+  types: async () => await toolWith(GO_ENV, "tsc", "-b", "--checkers", threads()),
   "sdk-build": sdkBuild,
-  types: async () => await tool("tsc", "-b"),
   generated: checkGenerated,
   unused: async () => await tool("knip"),
-  lint: async () => await tool("oxlint"),
   "sdk-types": async () => {
     await sdkBuild();
     // `npm pack` would build the SDK again, while publint reads it.
