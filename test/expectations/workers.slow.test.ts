@@ -185,7 +185,10 @@ test("starting in the past checks history", async () => {
   });
   const states = async () =>
     (await fixture.clients.deliveries.listDeliveries({ parent: subscription!.name })).deliveries
-      .map(({ event, state, overdue }) => `${event.at(-1)} ${overdue ? "overdue" : Object.keys(DeliveryState)[state]}`)
+      .map(
+        ({ event, state, overdue }) =>
+          `${event.at(-1)} ${overdue ? "overdue" : Object.keys(DeliveryState)[state]}`,
+      )
       .toSorted();
   await expect.poll(states, { timeout: 90_000 }).toEqual(["i overdue", "j DELIVERED"]);
 }, 180_000);
