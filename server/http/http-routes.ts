@@ -9,7 +9,7 @@ import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { toHttpResponse, methodNotAllowed } from "../rpc/errors.ts";
 import { type HttpResponse, type ServerRequest, type ServerResponse } from "./exchange.ts";
 import { writeResponse } from "./response.ts";
-import { type RequestSpan, startHttpSpan } from "./request-span.ts";
+import { type RequestSpan, NEW_TRACE_HEADER, parentOf, startHttpSpan } from "./request-span.ts";
 import { type OnChunk, readBody, readChunks } from "./request-body.ts";
 import { routeAccess, type Scope } from "../auth/scopes.ts";
 
@@ -144,6 +144,7 @@ function headersOf(request: ServerRequest, trace: TraceContext | undefined): Htt
   const others = headers.filter(([name]) => name !== "traceparent" && name !== "tracestate");
   if (trace.traceParent !== undefined) others.push(["traceparent", trace.traceParent]);
   if (trace.traceState !== undefined) others.push(["tracestate", trace.traceState]);
+  if (parentOf(request).traceParent === undefined) others.push([NEW_TRACE_HEADER, "1"]);
   return others;
 }
 

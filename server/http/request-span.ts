@@ -87,3 +87,6 @@ export function parentOf({ headers }: ServerRequest): TraceContext {
     return typeof value === "string" ? value : undefined;
   });
 }
+
+/** Tells a handler that the traceparent in its headers is of a trace that the server has started, and not the caller. */
+export const NEW_TRACE_HEADER = "weir-new-trace";

@@ -17,11 +17,11 @@ import {
 } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type TraceContext } from "#runtime/telemetry/trace-context.ts";
 
 import { type Failure, failureOf } from "../rpc/errors.ts";
 import { type Acceptance } from "../rpc/mappers.ts";
 import { checkSource, type Publisher } from "./publisher.ts";
+import { type SentTrace, traceToStore } from "./trace-contexts.ts";
 
 /** Options of {@link createAdmission}. */
 export interface AdmissionOptions {
@@ -46,7 +46,7 @@ export interface Submission {
   /** Maps a violation's field to its path in the sender's request. */
   readonly path: (field: string) => string;
   readonly publisher: Publisher;
-  readonly trace: TraceContext;
+  readonly trace: SentTrace;
   readonly protocol: "rpc" | "http";
 }
 
@@ -126,7 +126,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     const event = decoded.value;
     const acceptTime = now();
     const { principal } = publisher;
-    const { traceParent, traceState } = trace;
+    const { traceParent, traceState } = traceToStore(trace, event);
     const record = encodeRecord({ event, acceptTime, principal, traceParent, traceState }, topic, partitions);
     return { ok: true, event, key: partitionKey(event), acceptTime, record };
   };

@@ -2,7 +2,6 @@ import { type DescMessage, type MessageShape, toJson } from "@bufbuild/protobuf"
 import { Code } from "@connectrpc/connect";
 import { errorToJson } from "@connectrpc/connect/protocol-connect";
 import { EventResultSchema, ValidateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
-import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
 import { throwIfInvalid, DETAIL_TYPES, type Failure, toHttpResponse, toConnectError } from "../rpc/errors.ts";
 import { type Arrival, decodeBatch, decodeEvent, isBatch } from "./event-formats.ts";
@@ -16,6 +15,7 @@ import { warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
 import { publisherOf } from "./publisher.ts";
 import { receiptJson } from "./receipt-json.ts";
 import { batchDoc, handshakeDoc, publishDoc, validateDoc } from "./route-docs.ts";
+import { traceOfRequest } from "./trace-contexts.ts";
 
 /** Options of {@link createEventRoutes}. */
 export interface EventRoutesOptions {
@@ -95,7 +95,7 @@ function handshake(call: HttpCall): HttpResponse {
 
 /** Returns a function that adds the sender to the request's events. */
 function submissionsOf(call: HttpCall): (arrival: Arrival) => Submission {
-  const trace = traceContextOf((name) => headerOf(call, name));
+  const trace = traceOfRequest((name) => headerOf(call, name));
   const publisher = publisherOf(call.caller);
   return ({ decoded, path }) => ({ decoded, path, publisher, trace, protocol: "http" });
 }

@@ -20,9 +20,14 @@ import { publisherOf } from "./publisher.ts";
 import { waitTime } from "./receipts.ts";
 import { type StageWatch } from "./stage-watch.ts";
 import { streamResponses } from "./stream-events.ts";
-import { type Batch, readValidBatch, traceCountViolations, traceOfEvent } from "./trace-contexts.ts";
+import {
+  type Batch,
+  readValidBatch,
+  traceCountViolations,
+  traceOfEvent,
+  traceOfRequest,
+} from "./trace-contexts.ts";
 import { type Validate } from "./validate.ts";
-import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
 import { fromCloudEventMessage, type Reached, readValidEvents, toReceipt } from "../rpc/mappers.ts";
 
 /** Options of {@link createIngest}. */
@@ -168,7 +173,7 @@ function senderOf(context: HandlerContext): Omit<Submission, "decoded"> {
   return {
     path: requestPath,
     publisher: publisherOf(callerOf(context)),
-    trace: traceContextOf((name) => requestHeader.get(name)),
+    trace: traceOfRequest((name) => requestHeader.get(name)),
     protocol: "rpc",
   };
 }

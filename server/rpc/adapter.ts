@@ -3,7 +3,8 @@ import { Code, type ConnectError, type ContextValues, createContextValues } from
 import { type UniversalHandler, type UniversalServerRequest } from "@connectrpc/connect/protocol";
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type TraceContext } from "#runtime/telemetry/trace-context.ts";
+import { type TraceContext, traceContextOf } from "#runtime/telemetry/trace-context.ts";
+import { NEW_TRACE_HEADER } from "../http/request-span.ts";
 import { callerKey, shareOf } from "../auth/auth.ts";
 import { markCallEnded } from "../http/stalled-responses.ts";
 import { type BodyBudget, createByteCount, createFrameCount, type Reservation } from "../http/body-budget.ts";
@@ -138,6 +139,7 @@ function universalRequestOf(
 
 /** Passes the trace context to the handler in the headers, which is far cheaper than AsyncLocalStorage. */
 export function setTraceHeaders({ traceParent, traceState }: TraceContext, header: Headers): void {
+  if (traceContextOf((name) => header.get(name)).traceParent === undefined) header.set(NEW_TRACE_HEADER, "1");
   if (traceParent !== undefined) header.set("traceparent", traceParent);
   if (traceState === undefined) header.delete("tracestate");
   else header.set("tracestate", traceState);

@@ -273,6 +273,65 @@ it("records no spans for unsampled requests or unauthenticated routes", async ()
   expect(sink.spans.filter(({ traceId }) => !callers.has(traceId))).toEqual([]);
 });
 
+const storeSpanOf = ({ traceId }: Caller): Promise<ReceivedSpan> =>
+  sink.until((spans) => spans.find((span) => span.traceId === traceId && span.kind === "INTERNAL"));
+
+it("gives each event of a batch a span for storing it, with its outcome, in its producer's trace", async () => {
+  const { ingest } = createClients(weir.baseUrl, token, "Connect binary");
+  const fresh = Array.from({ length: 18 }, () => sketch({ source: "/batch", subject: "one" }));
+  const [first] = fresh;
+  const events = [...fresh, first!, sketch({ ...first!.attributes, type: "changed" })].map(toMessage);
+  const callers = events.map(() => createCaller());
+  await ingest.batchCreateEvents({ events, traceContexts: callers.map(({ headers }) => headers) });
+
+  const spans = await Promise.all(callers.map(storeSpanOf));
+  expect(spans.map(({ attributes }) => attributes["weir.store.outcome"])).toEqual([
+    ...fresh.map(() => "written"),
+    "duplicate",
+    "conflict",
+  ]);
+  expect(spans.map(({ attributes }) => attributes["cloudevents.event_id"])).toEqual(
+    events.map(({ id }) => id),
+  );
+  const publish = await sink.until((all) => all.find(({ spanId }) => spanId === spans[0]!.parentSpanId));
+  expect(publish).toMatchObject({ kind: "PRODUCER", parentSpanId: callers[0]!.spanId });
+});
+
+it(
+  "continues the trace in an event's extension, unless its request names one",
+  { tags: "slow" },
+  async () => {
+    await using sampling = await startWeir({
+      env: { WEIR_OTLP_ENDPOINT: `${sink.url}/`, WEIR_TRACE_SAMPLING: "1" },
+    });
+    const key = await sampling.token();
+    const [overHttp, overRpc, ofRequest, ignored] = [
+      createCaller(),
+      createCaller(),
+      createCaller(),
+      createCaller(),
+    ];
+    const eventOf = ({ headers }: Caller) => sketch({ traceparent: headers["traceparent"] });
+    for (const [event, own] of [
+      [eventOf(overHttp), {}],
+      [eventOf(ignored), ofRequest.headers],
+    ] as const) {
+      const { headers, body } = toStructured(event);
+      await fetch(`${sampling.baseUrl}/v1/events`, {
+        method: "POST",
+        headers: { ...headers, ...own, authorization: `Bearer ${key}` },
+        body,
+      });
+    }
+    await createClients(sampling.baseUrl, key).ingest.createEvent({ event: toMessage(eventOf(overRpc)) });
+
+    const traces = (await readLog(sampling, sampling.topic)).map(
+      ({ headers }) => headerOf(headers, "traceparent")!.split("-")[1],
+    );
+    expect(new Set(traces)).toEqual(new Set([overHttp, overRpc, ofRequest].map(({ traceId }) => traceId)));
+  },
+);
+
 it("counts the spans", async () => {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   expect(Number(/^weir_trace_spans_total\{outcome="exported"\} (\d+)$/m.exec(page)?.[1])).toBeGreaterThan(0);

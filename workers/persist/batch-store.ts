@@ -11,7 +11,7 @@ import { type ReceivedRecord, type TopicPartition } from "#event-log/log.ts";
 import { decodeRecord } from "#event-log/record.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { type Claim } from "#postgres/consumers/claims.ts";
-import { type Batch, NewConflictsError, type PersistResult } from "#postgres/persist/commit.ts";
+import { NewConflictsError, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type LocalReceivers } from "#postgres/deliveries/fan-out.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
@@ -20,10 +20,13 @@ import { type ProgressHints } from "#postgres/log/progress-hints.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+import { type Tracer } from "#runtime/telemetry/tracing.ts";
 
 import { createConflictCheck, describeConflict } from "./conflicts.ts";
+import { startEventSpans } from "./event-spans.ts";
 import { FencedError } from "./fenced.ts";
 import { type Rejected, toIndexEntry } from "./index-entry.ts";
+import { gapsOf, halve, type Item, type Part } from "./parts.ts";
 
 /** Options for {@link createBatchStore}. */
 export interface BatchStoreOptions extends LocalReceivers {
@@ -35,21 +38,8 @@ export interface BatchStoreOptions extends LocalReceivers {
   /** Notified whenever a checkpoint advances. */
   readonly hints: ProgressHints;
   readonly telemetry: Telemetry;
+  readonly tracer?: Tracer | undefined;
   readonly log: Logger;
-}
-
-/** A record and its decoded event. */
-interface Item {
-  readonly record: ReceivedRecord;
-  readonly event: StoredEvent;
-}
-
-/** An offset range: its events, its records that are already dead-lettered, and its offsets without a record. */
-interface Part {
-  readonly items: readonly Item[];
-  readonly deadLetters: readonly DeadLetteredRecord[];
-  readonly skips: Batch["skips"];
-  readonly nextOffset: bigint;
 }
 
 /** The outcome of a transaction, and how many of its conflicts became dead letters. */
@@ -100,6 +90,7 @@ export function createBatchStore({
   prepare,
   hints,
   telemetry,
+  tracer,
   log,
 }: BatchStoreOptions): BatchStore {
   const writer = createBatchWriter(db, store, { scheduler, pulls });
@@ -161,13 +152,18 @@ export function createBatchStore({
    * lock while it waits for the log.
    */
   async function persist(claim: Claim, part: Part, signal?: AbortSignal): Promise<Persisted> {
-    const { items, ...rest } = part;
+    const { items, spans, ...rest } = part;
     const events = items.map(({ event }) => event);
     const conflicts = new Map<bigint, DeadLetteredRecord | undefined>();
     // Each round adds a conflict, so it ends.
     for (;;) {
       try {
-        const result = await writer.persist(claim, { ...rest, events, conflicts });
+        const result = await writer.persist(claim, {
+          ...rest,
+          events,
+          conflicts,
+          listsRepeats: spans !== undefined,
+        });
         return { result, conflictLetters: [...conflicts.values()].filter(Boolean).length };
       } catch (error) {
         if (!(error instanceof NewConflictsError) || signal === undefined) throw error;
@@ -271,11 +267,15 @@ export function createBatchStore({
 
   function recordResult(
     claim: Claim,
-    { items, deadLetters, skips }: Part,
+    { items, deadLetters, skips, spans }: Part,
     { result, conflictLetters }: Persisted,
   ): void {
     if (result.outcome === "fenced") throw new FencedError(claim);
-    const { written, duplicates, conflicts, redelivered } = result;
+    const { written, duplicates, conflicts, redelivered, repeats } = result;
+    if (spans !== undefined) {
+      for (const { record } of items) spans.end(record.offset, repeats?.get(record.offset) ?? "written");
+      for (const { position } of deadLetters) spans.end(position.offset, "dead_lettered");
+    }
     if (items.length + deadLetters.length > 0)
       telemetry.record("weir.persist.batch.size", {}, items.length + deadLetters.length);
     telemetry.count("weir.persist.records", { outcome: "written" }, written);
@@ -308,10 +308,21 @@ export function createBatchStore({
           unreadable.push({ record, reason: reasonOf(violations), detail: detailOf(violations) });
         }
       }
-      const deadLetters = await deadLetterAll(claim, unreadable, signal);
-      await prepare?.(items.map(({ event }) => event));
+      const events = items.map(({ event }) => event);
+      const spans = tracer && startEventSpans(tracer, records, events);
       const nextOffset = records[records.length - 1]!.offset + 1n;
-      await storePart(claim, { items, deadLetters, skips: gapsOf(from, records), nextOffset }, signal);
+      try {
+        const deadLetters = await deadLetterAll(claim, unreadable, signal);
+        await prepare?.(events);
+        await storePart(
+          claim,
+          { items, deadLetters, skips: gapsOf(from, records), nextOffset, spans },
+          signal,
+        );
+      } catch (error) {
+        spans?.fail(error);
+        throw error;
+      }
       pending.delete(keyOf(claim));
       return nextOffset;
     },
@@ -329,36 +340,6 @@ export function createBatchStore({
 /** A map key for a partition. */
 export function keyOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
-}
-
-/** The offsets before and between the records. The consumer delivers every record, so the log has none for these. */
-function gapsOf(from: bigint, records: readonly ReceivedRecord[]): Batch["skips"] {
-  const gaps: Batch["skips"][number][] = [];
-  let expected = from;
-  for (const { offset } of records) {
-    if (offset > expected) gaps.push({ from: expected, to: offset, kind: "NO_RECORD" });
-    expected = offset + 1n;
-  }
-  return gaps;
-}
-
-/** Splits a range in two, with half of the events in each. */
-function halve({ items, deadLetters, skips, nextOffset }: Part): readonly [Part, Part] {
-  const middle = items.length >> 1;
-  const boundary = items[middle]!.record.offset;
-  const left: Part = {
-    items: items.slice(0, middle),
-    deadLetters: deadLetters.filter(({ position }) => position.offset < boundary),
-    skips: skips.filter(({ from }) => from < boundary),
-    nextOffset: boundary,
-  };
-  const right: Part = {
-    items: items.slice(middle),
-    deadLetters: deadLetters.filter(({ position }) => position.offset > boundary),
-    skips: skips.filter(({ from }) => from > boundary),
-    nextOffset,
-  };
-  return [left, right];
 }
 
 /** Seconds since the oldest event was accepted. */

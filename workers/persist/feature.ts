@@ -33,6 +33,7 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
     owner: workerId,
     prepare: (batch) => context.maintenance.prepare(batch),
     telemetry,
+    tracer,
     log,
   });
   const createConsumer = (): Consumer =>

@@ -14,7 +14,10 @@ import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
 import { createFindStart } from "./starting-offset.ts";
 
 /** Options for {@link createPersist}. */
-export interface PersistOptions extends Pick<BatchStoreOptions, "store" | "scheduler" | "pulls" | "prepare"> {
+export interface PersistOptions extends Pick<
+  BatchStoreOptions,
+  "store" | "scheduler" | "pulls" | "prepare" | "tracer"
+> {
   readonly db: Database;
   readonly writeDeadLetter: DeadLetterWriter;
   /** By default, every hint is sent. */

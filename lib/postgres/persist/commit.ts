@@ -41,6 +41,8 @@ export interface Batch {
   readonly skips: readonly Skip<"NO_RECORD">[];
   /** The end of the range (exclusive). */
   readonly nextOffset: bigint;
+  /** Asks for {@link StoredCounts.repeats}. */
+  readonly listsRepeats?: boolean;
 }
 
 /** A batch and the claim on its partition. */
@@ -67,6 +69,8 @@ export interface StoredCounts {
   readonly conflicts: number;
   /** The same record was already stored, and may have expired since: the batch, or part of it, was delivered again. */
   readonly redelivered: number;
+  /** The outcomes of the events that were not written, by offset. Absent if there is none, or the batch does not ask for it. */
+  readonly repeats?: ReadonlyMap<bigint, "duplicate" | "conflict" | "redelivered">;
 }
 
 /** Nothing was committed, because the checkpoint must not pass a conflict before its dead letter is durable (invariant 6). */
@@ -281,7 +285,10 @@ async function accountForRest(
   const ofConflicts = [...(batch.conflicts?.values() ?? [])].filter((each) => each !== undefined);
   await insertDeadLetters(tx, claim.group, [...batch.deadLetters, ...ofConflicts], claim.logSince);
   await insertSkips(tx, claim, batch.skips);
-  const known = [...repeated, ...batch.events.flatMap((event) => past.get(event) ?? [])];
+  const known = [
+    ...repeated,
+    ...batch.events.flatMap((event) => (past.has(event) ? { ...past.get(event)!, event } : [])),
+  ];
   const duplicates = known.filter(({ isSamePosition }) => !isSamePosition);
   const conflicts = duplicates.filter(({ differs }) => differs).length;
   return {
@@ -289,7 +296,16 @@ async function accountForRest(
     duplicates: duplicates.length - conflicts,
     conflicts,
     redelivered: known.length - duplicates.length,
+    ...(batch.listsRepeats &&
+      known.length > 0 && {
+        repeats: new Map(known.map((each) => [each.event.position.offset, outcomeOf(each)])),
+      }),
   };
+}
+
+function outcomeOf({ isSamePosition, differs }: Duplicate): "duplicate" | "conflict" | "redelivered" {
+  if (isSamePosition) return "redelivered";
+  return differs ? "conflict" : "duplicate";
 }
 
 /** Returns false if any claim is fenced. The other checkpoints have then advanced and must be rolled back. */

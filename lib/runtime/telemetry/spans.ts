@@ -46,6 +46,11 @@ export interface SpanAttributes {
     readonly "messaging.batch.message_count": number;
     readonly "kafka.offset": number;
   };
+  readonly store: {
+    readonly "cloudevents.event_id": string;
+    readonly "cloudevents.event_type": string;
+    readonly "weir.store.outcome": "written" | "duplicate" | "conflict" | "redelivered" | "dead_lettered";
+  };
   readonly transaction: {
     readonly "db.system.name": "postgresql";
     readonly "db.namespace": string;
@@ -80,7 +85,7 @@ interface AttemptAttributes {
 
 /** The documentation of a kind of span. */
 export interface SpanKindOf<K extends keyof SpanAttributes> {
-  readonly kind: "SERVER" | "PRODUCER" | "CONSUMER" | "CLIENT";
+  readonly kind: "SERVER" | "PRODUCER" | "CONSUMER" | "CLIENT" | "INTERNAL";
   /** What the span is named after. */
   readonly name: string;
   /** What the span measures and what its parent is, for operators. */
@@ -172,6 +177,17 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
       "messaging.consumer.group.name": "The consumer group.",
       "messaging.batch.message_count": "Records in the batch.",
       "kafka.offset": "The first record's offset.",
+    },
+  },
+  store: {
+    kind: "INTERNAL",
+    name: "store and the topic",
+    help: "One try to store an event, from the start of its batch until its outcome is committed. It is a child of the event's publish span, whatever else is in the batch. A conflict or a dead letter is an error. Only the first 500 sampled events of a batch have one.",
+    attributes: {
+      "cloudevents.event_id": "The event's id, if its record can be decoded.",
+      "cloudevents.event_type": "The event's type, likewise.",
+      "weir.store.outcome":
+        "written, duplicate, conflict, redelivered or dead_lettered, as in weir.persist.records. A try that failed has none.",
     },
   },
   transaction: {

@@ -101,13 +101,14 @@ If an endpoint is set, every process sends spans to it over OTLP. One trace lead
 answer. A request names that span in its W3C \`traceparent\` and \`tracestate\` headers, and an [outbox](../guides/outbox.md) entry in the
 extensions of the same names.
 
-    request ─────→ rpc or http ─┐            ┌→ consume → transaction
-                                ├→ publish ──┤
+    request ─────→ rpc or http ─┐            ┌→ store, for each event
+                                ├→ publish ──┼→ consume → transaction, for each batch
     outbox entry → relay ───────┘            ├→ webhook or sqs, for each attempt → receiver
                                              └→ process in an SDK, for each attempt → handler
 
 - In \`BatchCreateEvents\` and \`StreamEvents\`, each event can have its own context, in \`trace_contexts\` or \`trace_context\`. It replaces the
   headers for that event, and an empty one means no trace. [The SDK](../../sdk/README.md#traces) uses this when callers share a batch.
+- If neither the request nor that context names a trace, an event continues the one in its \`traceparent\` extension, as from an outbox.
 - By default, a request with a traceparent is recorded if its sampled flag is set. \`WEIR_TRACE_SAMPLING\` or
   \`OTEL_TRACES_SAMPLER\` decides for the others. The relay, Weir's attempts and a consumer's calls only continue a trace, and never start one.
 - An attempt joins its event's trace however late it is made, also in a recovery. A test request has no attempt span. The span of a
