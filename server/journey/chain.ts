@@ -18,6 +18,8 @@ type Response = MessageInitShape<typeof GetEventChainResponseSchema>;
 
 /** The limit on the deliveries of each event. */
 const MAX_DELIVERIES = 20;
+/** The time for a whole chain, unless half of the time until the call's deadline is less. */
+const MAX_MS = 10_000;
 
 /** Implements SearchService/GetEventChain. */
 export function createGetEventChain({
@@ -28,6 +30,8 @@ export function createGetEventChain({
 }: Pick<JourneyOptions, "database" | "store" | "runRead" | "viewerOf">) {
   return async (request: GetEventChainRequest, context: HandlerContext): Promise<Response> => {
     const { signal } = context;
+    const [startedAt, limitMs] = [performance.now(), Math.min(MAX_MS, (context.timeoutMs() ?? Infinity) / 2)];
+    const isWithin = (ms: number): boolean => performance.now() - startedAt < ms;
     const viewer = await viewerOf(context);
     const visibility = requireFull(viewer.visibility);
     const { tenant } = visibility;
@@ -36,16 +40,19 @@ export function createGetEventChain({
     return runRead({ method: "journey", share: viewer.share, signal }, async () => {
       const [start] = await store.findByName(target, 1, visibility, signal);
       if (start === undefined) throw notStored(request);
-      const chain = await findChain(createLinks(store, visibility, signal), start.event);
+      // The other half of the time is for the deliveries.
+      const chain = await findChain(createLinks(store, visibility, signal), start.event, () =>
+        isWithin(limitMs / 2),
+      );
       const events = [];
       const shortened: string[] = [];
+      let unread = 0;
       for (const { event, cause, ...place } of chain.events) {
-        const facts = await deliveriesOf(
-          database,
-          { ...event.event, time: occurredAt(event) },
-          visibility,
-          signal,
-        );
+        const isRead = event === start.event || isWithin(limitMs);
+        if (!isRead) unread += 1;
+        const facts = isRead
+          ? await deliveriesOf(database, { ...event.event, time: occurredAt(event) }, visibility, signal)
+          : { deliveries: [], unsuccessful: [] };
         if (Math.max(facts.deliveries.length, facts.unsuccessful.length) > MAX_DELIVERIES)
           shortened.push(`${nameOf(event)} has more deliveries than are listed. See its journey.`);
         events.push({
@@ -56,6 +63,10 @@ export function createGetEventChain({
           ...listDeliveries(facts, showsText),
         });
       }
+      if (unread > 0)
+        shortened.push(
+          `Time ran out, so the deliveries of the last events are not listed. Events without them: ${unread}.`,
+        );
       return {
         events,
         truncated: chain.truncated || shortened.length > 0,
@@ -65,7 +76,10 @@ export function createGetEventChain({
   };
 }
 
-function listDeliveries({ deliveries, unsuccessful }: DeliveryFacts, showsText: boolean) {
+function listDeliveries(
+  { deliveries, unsuccessful }: Pick<DeliveryFacts, "deliveries" | "unsuccessful">,
+  showsText: boolean,
+) {
   return {
     deliveries: deliveries
       .map((delivery) => toShortDelivery({ ...delivery, attempts: delivery.attempts.slice(-1) }, showsText))

@@ -89,6 +89,14 @@ export function testChains(subject: StoreUnderTest): void {
     return { ...rest, tree: lines.join(" "), length: events.length };
   }
 
+  test("a chain has what was found when the time ran out, and says so", async () => {
+    const [start] = await subject.store.findByName(identityOf("long:52"), 1, ALL_EVENTS);
+    let steps = 0;
+    const chain = await findChain(createLinks(subject.store, ALL_EVENTS), start!.event, () => ++steps < 3);
+    expect(chain.events.map(({ event: { event } }) => event.id)).toEqual(["49", "50", "51", "52"]);
+    expect(chain).toMatchObject({ truncated: true, notes: [expect.stringContaining("Time ran out")] });
+  });
+
   test.each([
     ["all effects, although they share an id", "shop:1", "shop:1 >billing:1 >>mail:1 >depot:1", ""],
     [

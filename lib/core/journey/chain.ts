@@ -34,6 +34,7 @@ interface Node {
 /** The state of one search. */
 interface Walk {
   readonly links: Links;
+  readonly hasTime: () => boolean;
   /** The events that are in a tree, by {@link keyOf}. None is added twice, which ends a loop. */
   readonly nodes: Map<string, Node>;
   readonly notes: Set<string>;
@@ -47,9 +48,13 @@ interface Root {
   readonly doubt?: string | undefined;
 }
 
-/** Finds the chain of a stored event, with a bounded number of queries. */
-export async function findChain(links: Links, event: EventSummary): Promise<Chain> {
-  const walk: Walk = { links, nodes: new Map(), notes: new Set(), truncated: false };
+/** Finds the chain of a stored event, with a bounded number of queries. Once `hasTime` returns false, it returns what it has. */
+export async function findChain(
+  links: Links,
+  event: EventSummary,
+  hasTime: () => boolean = () => true,
+): Promise<Chain> {
+  const walk: Walk = { links, hasTime, nodes: new Map(), notes: new Set(), truncated: false };
   const start = add(walk, event);
   const root = await addCauses(walk, start);
   await addEffects(walk, start);
@@ -79,12 +84,14 @@ async function addCauses(walk: Walk, start: Node): Promise<Root> {
       return { node };
     }
     node = add(walk, event, [node]);
+    if (isOutOfTime(walk)) return { node };
   }
 }
 
 async function addEffects(walk: Walk, start: Node): Promise<void> {
   let room = MAX_EFFECTS;
   for (let level = [start]; level.length > 0;) {
+    if (isOutOfTime(walk)) return;
     const causes = new Map(level.map((node) => [nameOf(node.event), node]));
     const { events, next } = await walk.links.possibleEffectsOf(
       level.map(({ event }) => event),
@@ -93,6 +100,7 @@ async function addEffects(walk: Walk, start: Node): Promise<void> {
     level = [];
     for (const effect of events.slice(0, room)) {
       if (walk.nodes.has(keyOf(effect))) continue;
+      if (isOutOfTime(walk)) return;
       const { event, doubt } = await walk.links.causeOf(effect);
       if (doubt !== undefined) walk.notes.add(doubt);
       const cause = event && causes.get(nameOf(event));
@@ -122,6 +130,7 @@ async function findUnattached(walk: Walk, main: Root): Promise<readonly Root[]> 
     );
   const roots: Root[] = [];
   for (const node of events.filter((each) => !walk.nodes.has(keyOf(each))).map((each) => add(walk, each))) {
+    if (isOutOfTime(walk)) return [];
     const { event, doubt } = await walk.links.causeOf(node.event);
     const cause = event && walk.nodes.get(keyOf(event));
     if (event === undefined) roots.push({ node, doubt });
@@ -141,6 +150,12 @@ function add({ nodes }: Walk, event: EventSummary, effects: Node[] = []): Node {
   const node = { event, effects };
   nodes.set(keyOf(event), node);
   return node;
+}
+
+function isOutOfTime(walk: Walk): boolean {
+  if (walk.hasTime()) return false;
+  truncate(walk, "Time ran out, so this is only a part of the chain. Search by ext.correlationid for all.");
+  return true;
 }
 
 function truncate(walk: Walk, note: string): void {
