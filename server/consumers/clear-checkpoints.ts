@@ -64,6 +64,7 @@ export function createClearCheckpoints({
       const entry = context.values.get(auditKey);
       if (entry !== undefined) entry.outcome = { checkpoints: cleared.length };
       return {
+        dryRun: dryRun !== false,
         cleared: cleared.map(({ topic, partition, nextOffset: stored }) => {
           const offset = committed.get(topic)?.get(partition);
           return {

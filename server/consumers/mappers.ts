@@ -201,5 +201,6 @@ export function toSeekMessage(seek: Seek): MessageInitShape<typeof SeekSchema> {
     logStart,
     logEnd,
     ...distanceOf(seek),
+    summary: `Partition ${partition} resumes at offset ${to}${from === undefined ? "" : `, and was at ${from}`}.`,
   };
 }

@@ -51,6 +51,7 @@ export function createRestartConsumer(
     };
     const respond = async (seeks: readonly Seek[]): Promise<RestartResponse> => ({
       seeks: seeks.map(toSeekMessage),
+      dryRun: request.dryRun !== false,
       consumer: await withPermit(context, (signal) => describe(group, signal)),
     });
     const plan = async (): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> => {

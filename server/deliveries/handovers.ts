@@ -29,7 +29,12 @@ export interface OpenWait extends Disposable {
 /** Brings this process's waits and its storing transactions together. */
 export interface Handovers {
   /** Offers a wait to storing, for up to `count` deliveries. `wakeup` is notified when it is over. */
-  open(wait: WaitRef, count: number, signal: AbortSignal, wakeup: Pick<Wakeup, "notify">): OpenWait;
+  open(
+    wait: WaitRef & { readonly holder?: string },
+    count: number,
+    signal: AbortSignal,
+    wakeup: Pick<Wakeup, "notify">,
+  ): OpenWait;
   /** Sets the longest wait of a subscription aside. */
   reserve(key: number, terms: HandoverTerms): ReservedWait | undefined;
   /** Gives up on a wait that is open, has been answered, or has yet to arrive. */
@@ -44,6 +49,7 @@ const COMMIT_WAIT_MS = 250;
 const MAX_USED_IDS = 10_000;
 
 interface Wait extends WaitRef {
+  readonly holder: string | undefined;
   readonly count: number;
   readonly signal: AbortSignal;
   readonly wakeup: Pick<Wakeup, "notify">;
@@ -83,7 +89,7 @@ export function createHandovers(): Handovers {
   }
 
   function reserve(wait: Wait, terms: HandoverTerms): ReservedWait {
-    const { queue, waitId, count } = wait;
+    const { queue, waitId, holder, count } = wait;
     const reservedAt = performance.now();
     const { promise, resolve } = Promise.withResolvers<void>();
     wait.storing = promise;
@@ -106,12 +112,12 @@ export function createHandovers(): Handovers {
       wait.handedOver = { leased, leaseMs: terms.leaseMs, isMoreDue, reservedAt };
       wait.wakeup.notify();
     }
-    return { ...terms, waitId, count, committed, failed };
+    return { ...terms, waitId, holder, count, committed, failed };
   }
 
   return {
-    open({ queue, waitId }, count, signal, wakeup) {
-      const wait: Wait = { queue, waitId, count, signal, wakeup, isClosed: false };
+    open({ queue, waitId, holder }, count, signal, wakeup) {
+      const wait: Wait = { queue, waitId, holder, count, signal, wakeup, isClosed: false };
       if (!used.has(`${queue.key} ${waitId}`))
         waits.set(queue.key, (waits.get(queue.key) ?? new Set()).add(wait));
       return {

@@ -11,6 +11,7 @@ import { readPageSize } from "../rpc/fields/page-size.ts";
 import { readTimeRange } from "../rpc/fields/time-range.ts";
 import { type Parents, readParents } from "../subscriptions/names.ts";
 import { type Viewer } from "../tenants/viewer.ts";
+import { readSelection, selectionOfCaller } from "./selection.ts";
 
 /** A checked ListDeliveriesRequest. */
 export interface ListRequest {
@@ -32,15 +33,15 @@ export function readListRequest(
   violations.addAll(size.violations);
   const eventType = request.eventType || undefined;
   const isOverdue = request.overdue;
-  // A page token is not tied to `since` and `until`, because a client may compute "an hour ago" afresh for each page.
+  const selection = readSelection(request.selection, violations);
+  // A page token is not tied to any times, because a client may compute "an hour ago" afresh for each page.
+  const narrowed = [
+    ...(eventType ? [eventType] : []),
+    ...(isOverdue ? [true] : []),
+    ...(selection ? [selection.error, selection.consumer, selection.consumerVersion] : []),
+  ];
   const tokenQuery = {
-    filter: JSON.stringify([
-      request.parent,
-      request.state,
-      request.event,
-      ...(eventType ? [eventType] : []),
-      ...(isOverdue ? [true] : []),
-    ]),
+    filter: JSON.stringify([request.parent, request.state, request.event, ...narrowed]),
     order: "deliveries",
   };
   const parents = violations.take(readParents(context, request.parent), "parent");
@@ -65,7 +66,16 @@ export function readListRequest(
   return valueOf(
     violations.result(() => ({
       parents: parents!,
-      query: { state, isOverdue, event, webhookId, eventType, ...range, before },
+      query: {
+        state,
+        isOverdue,
+        event,
+        webhookId,
+        eventType,
+        selection: selection && selectionOfCaller(context, selection),
+        ...range,
+        before,
+      },
       size: size.value,
       tokenAfter: (last: DeliveryView) =>
         encrypt(encodePageToken({ time: last.createdAt, partition: 0, offset: last.id }, tokenQuery)),

@@ -76,5 +76,8 @@ export function toAttemptMessage(attempt: Attempt): AttemptMessage {
     error: attempt.error ?? "",
     probe: attempt.probe,
     textRemoved: attempt.textRemoved ?? false,
+    consumer: attempt.consumer ?? "",
+    consumerVersion: attempt.consumerVersion ?? "",
+    principal: attempt.principal ?? "",
   });
 }

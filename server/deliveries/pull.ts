@@ -1,6 +1,11 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { MAX_BACKOFF_MS } from "#core/deliveries/delivery.ts";
-import { CONSUMER_TEXT_RULE, INSTANCE_HEADER, isConsumerText } from "#core/subscriptions/consumer.ts";
+import {
+  CONSUMER_TEXT_RULE,
+  formatLeaseholder,
+  INSTANCE_HEADER,
+  isConsumerText,
+} from "#core/subscriptions/consumer.ts";
 import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
 import { MAX_DELAY_MS } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -24,7 +29,7 @@ import {
 import { handsOut, type LockedPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
-import { requireScope, tenantIdOf } from "../auth/auth.ts";
+import { callerOf, requireScope, tenantIdOf } from "../auth/auth.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { readTimeRange } from "../rpc/fields/time-range.ts";
@@ -181,7 +186,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
 }
 
 function readPull(request: PullDeliveriesRequest, context: HandlerContext): PullRequest {
-  const { maxCount, prefetchCount, acceptsRuns, maxRunLength, waitOnly, waitId } = request;
+  const { maxCount, prefetchCount, acceptsRuns, maxRunLength, waitOnly, waitId, consumerVersion } = request;
   const violations = createViolationCollector();
   if (maxCount < 0)
     violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
@@ -200,8 +205,12 @@ function readPull(request: PullDeliveriesRequest, context: HandlerContext): Pull
         maxRunLength: acceptsRuns ? maxRunLength || MAX_COUNT : 1,
       };
   const consumer = readConsumer(request, context, violations);
+  if (!isConsumerText(consumerVersion))
+    violations.add("consumer_version", "INVALID_REQUEST", `Must be ${CONSUMER_TEXT_RULE}.`);
+  const { principal } = callerOf(context);
+  const holder = formatLeaseholder({ consumer: consumer.name, consumerVersion, principal });
   const handover = waitId === 0n ? undefined : { waitId, count: Math.min(count + prefetchCount, MAX_COUNT) };
-  return valueOf(violations.result(() => ({ demand, acks, waitMs, consumer, handover })));
+  return valueOf(violations.result(() => ({ demand, acks, waitMs, consumer, holder, handover })));
 }
 
 function readConsumer(

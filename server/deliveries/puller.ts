@@ -41,6 +41,8 @@ export interface PullRequest {
   readonly acks: readonly PullLease[];
   readonly waitMs: number;
   readonly consumer: Consumer;
+  /** What its leases keep of the caller, from `formatLeaseholder`. */
+  readonly holder: string;
   /** Lets storing answer the wait with up to `count` new deliveries. */
   readonly handover: { readonly waitId: bigint; readonly count: number } | undefined;
 }
@@ -147,13 +149,13 @@ export function createPuller({
   async function pullOnce(
     queue: PullQueue,
     context: HandlerContext,
-    demand: Demand,
+    { demand, holder }: PullRequest,
     acks: readonly PullLease[],
   ): Promise<Pulled> {
     let pulled: Pulled;
     try {
       workOf(context).charge();
-      pulled = await memory.remember(queue, () => pull(database, store, queue, demand, acks));
+      pulled = await memory.remember(queue, () => pull(database, store, queue, demand, acks, holder));
     } catch (error) {
       // The pull can fail on a tenant's limit or an outage of the event store. Its
       // acknowledgements are still recorded, or the client would have to handle those events again.
@@ -175,8 +177,9 @@ export function createPuller({
   async function pullOrWait(
     ref: SubscriptionRef,
     context: HandlerContext,
-    { demand, acks, waitMs, consumer, handover }: PullRequest,
+    request: PullRequest,
   ): Promise<PullResult> {
+    const { demand, acks, waitMs, consumer, holder, handover } = request;
     const started = performance.now();
     const limitMs = Math.min(
       (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS,
@@ -189,7 +192,7 @@ export function createPuller({
     async function recallOrPull(queue: PullQueue, leases: readonly PullLease[]): Promise<Pulled> {
       // A call that cannot wait any longer reads the queue, because a notification may still be on its way.
       const mayRecall = demand.isWaitOnly && leases.length === 0 && remaining(waitMs) > 0;
-      return (mayRecall ? memory.recall(queue.key) : undefined) ?? pullOnce(queue, context, demand, leases);
+      return (mayRecall ? memory.recall(queue.key) : undefined) ?? pullOnce(queue, context, request, leases);
     }
 
     using resources = new DisposableStack();
@@ -205,7 +208,7 @@ export function createPuller({
       if (waitMs > 0) waiter = resources.use(waiters.join(queue.key, demand.isWaitOnly === true));
       if (waiter && handover)
         open = resources.use(
-          handovers?.open({ queue, waitId: handover.waitId }, handover.count, context.signal, waiter),
+          handovers?.open({ queue, waitId: handover.waitId, holder }, handover.count, context.signal, waiter),
         );
       return recallOrPull(queue, acks);
     });

@@ -11,20 +11,23 @@ import {
 } from "#gen/weir/v1/delivery_pb.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { findObstacle } from "#postgres/subscriptions/obstacle.ts";
-import { type LockedQueue, retryAllNow, withQueue } from "#postgres/subscriptions/queue.ts";
+import { type LockedQueue, retryAllNow, retryListedNow, withQueue } from "#postgres/subscriptions/queue.ts";
 import {
   type DeliveryView,
+  getDeliveries,
   getDelivery,
   listDeliveries,
   readAttempts,
   readKeptSince,
 } from "#postgres/deliveries/read.ts";
 import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
+import { type CallerSelection, findSelectedRetries } from "#postgres/deliveries/summary/selection.ts";
+import { summarizeDeliveries } from "#postgres/deliveries/summary/summary.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
-import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
+import { type ChildRef, type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { fetchKeptEvents } from "#postgres/retention/kept-events.ts";
-import { requireScope } from "../auth/auth.ts";
+import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { RETRY_OUT_OF_ORDER, warnOfLosingEvents, warnOfRetry } from "../recoveries/warnings.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
@@ -36,16 +39,20 @@ import { workOf } from "../tenants/work.ts";
 import { explain, readQuestion } from "./explain.ts";
 import { readListRequest } from "./list-request.ts";
 import { toDeliveryMessage, visibleTo } from "./mappers.ts";
+import { readRetryRequest, readSummaryRequest } from "./selection.ts";
 
 type Methods =
   | "listDeliveries"
+  | "summarizeDeliveries"
   | "getDelivery"
   | "explainDelivery"
   | "retryDelivery"
   | "retryWaitingDeliveries"
+  | "retrySelectedDeliveries"
   | "cancelDelivery";
 
 const NARROW_SEARCH = "Name one subscription, or narrow the search with since and until.";
+const NARROW_SUMMARY = "Narrow the summary with since and until.";
 const OVER_BUDGET = "The tenant has used up its allowance, so retries wait until it has some again.";
 
 /** The methods of DeliveryService that show, explain and repair deliveries without a recovery. */
@@ -71,6 +78,7 @@ export function createRecordMethods(
     const attempts = await readAttempts(
       database,
       views.map(({ id }) => id),
+      { tenant: tenantIdOf(context) },
       options,
     );
     // A tenant's deliveries have their types.
@@ -114,6 +122,23 @@ export function createRecordMethods(
     });
   }
 
+  function retryNow(ref: SubscriptionRef, selection: CallerSelection | undefined, context: HandlerContext) {
+    return withPermit(context, async (signal) => {
+      const { key } = found(await findSubscription(database, ref, signal), ref);
+      // Comparing errors is slow, so it must not hold up the queue.
+      const ids = selection && (await findSelectedRetries(database, key, selection, signal));
+      const response = await withQueue(database, key, async (locked) => {
+        const { count, truncated, isOverBudget } = await (ids
+          ? retryListedNow(locked, ids)
+          : retryAllNow(locked));
+        const waitingFor = describeObstacle(await findObstacle(locked)) || (isOverBudget ? OVER_BUDGET : "");
+        return { count, truncated, waitingFor };
+      });
+      wakeQueues(database, [key]);
+      return found(response, ref);
+    });
+  }
+
   return {
     async listDeliveries(request, context) {
       const { parents, query, size, tokenAfter } = readListRequest(request, context, await viewerOf(context));
@@ -125,16 +150,43 @@ export function createRecordMethods(
           store,
           { ...query, ...set, subscription, limit: size + 1 },
           signal,
-        ).catch((error: unknown) => {
-          throw error instanceof QueryTimeoutError ? toReadError(error, undefined, NARROW_SEARCH)! : error;
-        });
+        ).catch(adviseOnTimeout(NARROW_SEARCH));
         const page = rows.slice(0, size);
         const deliveries = await describe(page, context, { limit: 1, signal });
         const endsPeriod = rows.length <= size && subscription !== undefined && query.since !== undefined;
         return {
           deliveries: deliveries.map((delivery) => ({ ...delivery, attempts: [] })),
           nextPageToken: rows.length > size ? tokenAfter(page.at(-1)!) : "",
+          selectionApplied: query.selection !== undefined,
           ...(endsPeriod && { keptSince: fromMicros(await readKeptSince(database, subscription, signal)) }),
+        };
+      });
+    },
+
+    summarizeDeliveries(request, context) {
+      const { ref, query } = readSummaryRequest(request, context);
+      return withPermit(context, async (signal) => {
+        const subscription = found(await findSubscription(database, ref, signal), ref).key;
+        const { groups, ...rest } = await summarizeDeliveries(
+          database,
+          { ...query, subscription },
+          signal,
+        ).catch(adviseOnTimeout(NARROW_SUMMARY));
+        const views = await getDeliveries(
+          database,
+          groups.map(({ sample }) => sample),
+          signal,
+        );
+        const described = await describe(views, context, { limit: 1, signal });
+        const samples = new Map(views.map(({ id }, index) => [id, { ...described[index]!, attempts: [] }]));
+        return {
+          ...rest,
+          groups: groups.map(({ firstAt, lastAt, sample, ...counts }) => ({
+            ...counts,
+            firstTime: fromMicros(firstAt),
+            lastTime: fromMicros(lastAt),
+            sample: samples.get(sample),
+          })),
         };
       });
     },
@@ -167,17 +219,12 @@ export function createRecordMethods(
 
     retryWaitingDeliveries({ subscription }, context) {
       const ref = valueOf(readSubscriptionName(context, subscription, "subscription"));
-      return withPermit(context, async (signal) => {
-        const { key } = found(await findSubscription(database, ref, signal), ref);
-        const response = await withQueue(database, key, async (locked) => {
-          const { count, truncated, isOverBudget } = await retryAllNow(locked);
-          const waitingFor =
-            describeObstacle(await findObstacle(locked)) || (isOverBudget ? OVER_BUDGET : "");
-          return { count, truncated, waitingFor };
-        });
-        wakeQueues(database, [key]);
-        return found(response, ref);
-      });
+      return retryNow(ref, undefined, context);
+    },
+
+    retrySelectedDeliveries(request, context) {
+      const { ref, selection } = readRetryRequest(request, context);
+      return retryNow(ref, selection, context);
     },
 
     async cancelDelivery({ name }, context) {
@@ -192,6 +239,12 @@ export function createRecordMethods(
       );
       return { delivery, warnings };
     },
+  };
+}
+
+function adviseOnTimeout(advice: string): (error: unknown) => never {
+  return (error) => {
+    throw error instanceof QueryTimeoutError ? toReadError(error, undefined, advice)! : error;
   };
 }
 

@@ -17,7 +17,7 @@ const MAX_TEXT_BYTES = 256;
  * The stations that follow storing: the fan-out, the removed deliveries that did not succeed, and each delivery with
  * its attempts.
  *
- * @param showsText whether the caller may read what endpoints and pull clients said.
+ * @param showsText whether the caller may read what endpoints and pull clients said, and who those clients were.
  */
 export function deliveryStations(
   { fanOut, deliveries, unsuccessful }: DeliveryFacts,
@@ -33,7 +33,7 @@ export function deliveryStations(
   return [{ time: fromMicros(fanOut.time), station: { case: "fannedOut", value } }, ...stations];
 }
 
-/** A delivery with the text of its attempts shortened, or removed unless `showsText` is set. */
+/** A delivery with the text of its attempts shortened. Unless `showsText` is set, it has neither that text nor who pulled it. */
 export function toShortDelivery(
   delivery: DeliveryFacts["deliveries"][number],
   showsText: boolean,
@@ -45,6 +45,7 @@ export function toShortDelivery(
     responsePreview: shown(attempt.responsePreview),
     location: shown(attempt.location),
     error: shown(attempt.error),
+    ...(!showsText && { consumer: undefined, consumerVersion: undefined, principal: undefined }),
   });
   return toDeliveryMessage(delivery, delivery.attempts.map(shorten));
 }

@@ -45,6 +45,13 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
     mode: "RECOVERY_MODE_ALL",
     filter: FILTER,
   },
+  SummarizeDeliveries: { subscription: SUBSCRIPTION, by: "DELIVERY_GROUPING_ERROR" },
+  RetrySelectedDeliveries: { subscription: SUBSCRIPTION, selection: { consumerVersion: "3f2a9c1" } },
+  RecoverSelectedDeliveries: {
+    subscription: SUBSCRIPTION,
+    selection: { consumerVersion: "3f2a9c1" },
+    mode: "RECOVERY_MODE_ALL",
+  },
   CancelDeliveries: { subscription: SUBSCRIPTION, filter: FILTER },
   StartRecovery: { subscription: SUBSCRIPTION, since: "2026-01-01T00:00:00Z", mode: "RECOVERY_MODE_FAILED" },
   AckDeliveries: LEASES,

@@ -76,6 +76,7 @@ async function findLateness(
     severity: "warning",
     resource: formatOutboxName(id),
     title: `Outbox ${id}: entries have waited for over ${formatMillis(LATE_AFTER_MS)}`,
+    since: check.oldestPendingTime,
     detail:
       `Entries pending: ${check.pending.toLocaleString("en")}. The oldest was recorded at ${formatTime(check.oldestPendingTime!)}. ` +
       "If a relay is running, look for a long transaction or a lock in the application's database, or add workers. " +

@@ -21,7 +21,7 @@ export async function checkCatchUps(
   };
 }
 
-function toFinding({ subscriptionId: id, state, since, updatedAt, error }: RecoveryView): Finding {
+function toFinding({ subscriptionId: id, state, since, updatedAt, endedAt, error }: RecoveryView): Finding {
   const resource = formatSubscriptionName(id);
   if (state === "RUNNING")
     return {
@@ -29,6 +29,7 @@ function toFinding({ subscriptionId: id, state, since, updatedAt, error }: Recov
       severity: "problem",
       resource,
       title: `Subscription ${id}: its catch-up is stuck`,
+      since: updatedAt,
       detail: `It has made no progress since ${formatTime(updatedAt)}. An ordered subscription sends nothing meanwhile. To see why, run: weir deliveries recoveries ${id}`,
       ...(error !== null && { lastError: error }),
     };
@@ -37,6 +38,7 @@ function toFinding({ subscriptionId: id, state, since, updatedAt, error }: Recov
     severity: "warning",
     resource,
     title: `Subscription ${id}: its catch-up was stopped in the last day`,
+    since: endedAt ?? undefined,
     detail: `The past events that it had not queued are not delivered. If their order matters, create the subscription again. Otherwise run: weir deliveries recover ${id} --mode missing --since ${formatTime(since)}`,
   };
 }

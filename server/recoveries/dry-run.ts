@@ -28,16 +28,17 @@ export async function planRecovery(
     const page: PlanPage = await transaction(db, (tx) =>
       planPage(tx, store, subscription, range, from, searched),
     );
-    counts = addToCounts(counts, page.items);
+    counts = addToCounts(range.mode, counts, page.items);
     for (const { occurredAt } of page.items) if (occurredAt < oldest) oldest = occurredAt;
     if (range.mode === "UNDO_CANCEL") undone.push(...page.items.map(({ sequence }) => sequence));
     cursor = page.next;
   } while (cursor !== undefined && performance.now() < endsAt);
   const truncated = cursor !== undefined;
   const mayChange = truncated || Object.values(counts).some((count) => count > 0n);
+  const mayResend = counts.replayed > 0n || (truncated && range.mode === "ALL");
   return {
     counts,
     truncated,
-    warnings: await warnOfPlan(db, subscription, range, { mayChange, oldest, undone }),
+    warnings: await warnOfPlan(db, subscription, range, { mayChange, mayResend, oldest, undone }),
   };
 }

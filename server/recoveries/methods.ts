@@ -34,18 +34,21 @@ import { lockSubscription } from "#postgres/subscriptions/store.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
+import { toSelectionMessage } from "../deliveries/selection.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/fields/page-size.ts";
+import { requireFeature } from "../rpc/version-gate.ts";
 import { failedPrecondition, found, requireDeliveries } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { planRecovery } from "./dry-run.ts";
-import { EARLIEST, readCancel, readRecover, type RecoveryRequest } from "./requests.ts";
+import { EARLIEST, readCancel, readRecover, readRecoverSelected, type RecoveryRequest } from "./requests.ts";
 import { CATCH_UP_GAP, warnOfCancellation, warnOfWaitingRetries } from "./warnings.ts";
 
 type Methods =
   | "recoverDeliveries"
+  | "recoverSelectedDeliveries"
   | "cancelDeliveries"
   | "startRecovery"
   | "getRecovery"
@@ -117,6 +120,8 @@ export function createRecoveryMethods(
     range: RecoveryRange,
     context: HandlerContext,
   ): Promise<Recovery> {
+    if (range.selection)
+      await requireFeature(server, "a recovery by error, consumer, version or time of finishing", context);
     const tenant = ownerOf(ref.id);
     const limit = tenant === undefined ? Infinity : (await tenantLimits(tenant, context.signal)).recoveries;
     const started = await transaction(database, async (tx) => {
@@ -136,8 +141,8 @@ export function createRecoveryMethods(
   }
 
   /** The advice names the console and the CLI, so it is not for tenants, who read it in the portal. */
-  async function adviseRetryNow(ref: SubscriptionRef, { mode }: RecoveryRange): Promise<string[]> {
-    if ((mode !== "FAILED" && mode !== "ALL") || ref.restriction.tenant !== undefined) return [];
+  async function adviseRetryNow(ref: SubscriptionRef, { mode, selection }: RecoveryRange): Promise<string[]> {
+    if ((mode !== "FAILED" && mode !== "ALL") || selection || ref.restriction.tenant !== undefined) return [];
     const { key, destination } = found(await findSubscription(database, ref), ref);
     if (destination.kind === "follow-up") return [];
     return (await hasWaitingRetries(database, key)) ? [warnOfWaitingRetries(ref.id)] : [];
@@ -173,6 +178,7 @@ export function createRecoveryMethods(
 
   return {
     recoverDeliveries: (request, context) => run(readRecover, request, context),
+    recoverSelectedDeliveries: (request, context) => run(readRecoverSelected, request, context),
     cancelDeliveries: (request, context) => run(readCancel, request, context),
     startRecovery: (request, context) => run(readRecover, request, context),
 
@@ -221,13 +227,15 @@ export function createRecoveryMethods(
   };
 }
 
-function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTime, filter }: RecoveryRange) {
-  const start = mode === "CANCEL" && since === EARLIEST ? undefined : fromMicros(since);
+function toRangeFields(subscriptionId: string, range: RecoveryRange) {
+  const { mode, since, until, byFailureTime, filter, selection } = range;
+  const start = (mode === "CANCEL" || selection) && since === EARLIEST ? undefined : fromMicros(since);
   return {
     subscription: formatSubscriptionName(subscriptionId),
     mode: RecoveryMode[mode],
     ...(byFailureTime ? { failedSince: start } : { since: start }),
     filter,
+    ...(selection && { selection: toSelectionMessage(selection) }),
     until: fromOptionalMicros(until),
   };
 }

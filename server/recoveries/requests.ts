@@ -6,11 +6,13 @@ import { createViolationCollector, type ViolationCollector } from "#core/violati
 import {
   type CancelDeliveriesRequest,
   type RecoverDeliveriesRequest,
+  type RecoverSelectedDeliveriesRequest,
   RecoveryMode,
   type StartRecoveryRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
+import { requireSelection } from "../deliveries/selection.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
 import { readTimeRange } from "../rpc/fields/time-range.ts";
@@ -36,7 +38,7 @@ export function readRecover(
   const violations = createViolationCollector();
   const invalid = (field: string, description: string): void =>
     violations.add(field, "INVALID_REQUEST", description);
-  const { ref, filter } = readSelection(request, context, violations);
+  const { ref, filter } = readTarget(request, context, violations);
   const byFailureTime = request.failedSince !== undefined;
   const bounds = { since: request.failedSince ?? request.since, until: request.until };
   const { since, until = null } = readTimeRange(bounds, violations, byFailureTime ? "failed_since" : "since");
@@ -61,9 +63,40 @@ export function readRecover(
 }
 
 /** @throws ConnectError listing every violation in the request. */
+export function readRecoverSelected(
+  request: RecoverSelectedDeliveriesRequest,
+  context: HandlerContext,
+): RecoveryRequest {
+  const violations = createViolationCollector();
+  const { ref, filter } = readTarget(request, context, violations);
+  const selection = requireSelection(request.selection, violations);
+  const { since = EARLIEST, until = null } = readTimeRange(request, violations);
+  const modes = MODES.filter((each) => each !== "MISSING");
+  const mode = modes.find((each) => RecoveryMode[each] === request.mode);
+  if (mode === undefined)
+    violations.add(
+      "mode",
+      "INVALID_REQUEST",
+      `Use one of ${modes.map((each) => `RECOVERY_MODE_${each}`).join(", ")}.`,
+    );
+  if (mode === "UNDO_CANCEL" && selection.error !== undefined)
+    violations.add(
+      "selection.error",
+      "INVALID_REQUEST",
+      "Cancelled deliveries are in no error's group. Select them in another way.",
+    );
+  return valueOf(
+    violations.result(() => ({
+      ref: ref!,
+      range: { mode: mode!, since, until, byFailureTime: false, filter, selection },
+    })),
+  );
+}
+
+/** @throws ConnectError listing every violation in the request. */
 export function readCancel(request: CancelDeliveriesRequest, context: HandlerContext): RecoveryRequest {
   const violations = createViolationCollector();
-  const { ref, filter } = readSelection(request, context, violations);
+  const { ref, filter } = readTarget(request, context, violations);
   const { since = EARLIEST, until = null } = readTimeRange(request, violations);
   const isNarrowed = filter !== "" || request.since !== undefined || request.until !== undefined;
   if (request.all && isNarrowed)
@@ -83,7 +116,7 @@ export function readCancel(request: CancelDeliveriesRequest, context: HandlerCon
 }
 
 /** A blank filter becomes "". That of a tenant's subscription has the tenant's limits, whoever calls. */
-function readSelection(
+function readTarget(
   { subscription, filter = "" }: { readonly subscription: string; readonly filter?: string },
   context: HandlerContext,
   violations: ViolationCollector,

@@ -1,4 +1,5 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { isExpectation } from "#core/subscriptions/subscription.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mayExpireBehindDelay } from "#postgres/deliveries/behind-delay.ts";
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
@@ -12,6 +13,8 @@ const DAY_MS = 86_400_000;
 export interface Planned {
   /** It has found something, or has stopped early. */
   readonly mayChange: boolean;
+  /** It may send delivered events again. */
+  readonly mayResend: boolean;
   /** The earliest event time among its deliveries. */
   readonly oldest: bigint;
   /** For an undo, the ids of its deliveries. */
@@ -22,14 +25,18 @@ export interface Planned {
 export async function warnOfPlan(
   db: Database,
   subscription: SubscriptionRow,
-  { mode, since }: RecoveryRange,
-  { mayChange, oldest, undone }: Planned,
+  { mode, since, selection }: RecoveryRange,
+  { mayChange, mayResend, oldest, undone }: Planned,
 ): Promise<string[]> {
   if (mode === "UNDO_CANCEL") return undone.length === 0 ? [] : warnOfUndo(db, subscription, undone);
   if (mode === "CANCEL") return warnOfLosingEvents(db, oldest);
-  const warnings = mode === "FAILED" ? [] : await warnOfShortHistory(db, since);
+  const isBackfill = mode !== "FAILED" && !selection;
+  const warnings = isBackfill ? await warnOfShortHistory(db, since) : [];
+  // A tenant reads this in the portal, and has no runbook.
+  if (mayResend && subscription.tenant === null && !isExpectation(subscription.destination))
+    warnings.push(INBOX_SKIPS);
   if (!subscription.ordered || !mayChange) return warnings;
-  warnings.push(mode === "FAILED" ? OUT_OF_ORDER : BACKFILL_OUT_OF_ORDER);
+  warnings.push(isBackfill ? BACKFILL_OUT_OF_ORDER : OUT_OF_ORDER);
   // Even if nothing is scheduled yet, an event can be stored before the recovery has queued its deliveries.
   const isDelayLonger = (subscription.delayMs ?? 0) > (subscription.retry.maxAgeMs ?? Infinity);
   if (isDelayLonger || (await mayExpireBehindDelay(db.pool, subscription, { newDelayMs: 0 })))
@@ -105,6 +112,9 @@ const OUT_OF_ORDER =
   "These join the end of the queue, so they arrive after any later event of their key that is queued or was sent.";
 
 const BACKFILL_OUT_OF_ORDER = `${OUT_OF_ORDER} To get past events in order, create a new subscription with a start time (weir subscriptions create --ordered --since).`;
+
+const INBOX_SKIPS =
+  "A receiver with an inbox skips the events that it has marked as handled, and they count as delivered again. To have them handled again, first delete their marks. See docs/operating/runbook.md#a-handler-did-the-wrong-thing.";
 
 const CANNOT_UNDO =
   "This affects events that are past their retention, or will be within a day. Once their deliveries are cancelled, nothing keeps them, so an undo may not bring them back.";

@@ -10,6 +10,8 @@ export interface Finding {
   readonly detail: string;
   /** What another system said, such as a receiver. Only operators see it. */
   readonly lastError?: string;
+  /** Since when it has been so, in microseconds since 1970, if Weir knows. */
+  readonly since?: bigint | undefined;
   /** Its row in `weir status`. The default is `resource`, or else the name of its check. */
   readonly part?: string;
   /** How bad it is within its severity, from 0, which is the default. Alerts announce a lasting change, so keep it coarse. */

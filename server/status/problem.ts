@@ -7,6 +7,11 @@ export function formatWait(ms: number): string {
   return ms < 7_200_000 ? `${Math.floor(ms / 60_000)} min` : `${Math.floor(ms / 3_600_000)} h`;
 }
 
+/** The time so many milliseconds ago, in microseconds since 1970. */
+export function ago(ms: number): bigint {
+  return BigInt(Math.round(Date.now() - ms)) * 1_000n;
+}
+
 /** A time in microseconds since 1970, in RFC 3339. */
 export function formatTime(micros: bigint): string {
   return new Date(Number(micros / 1_000n)).toISOString();

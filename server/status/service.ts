@@ -7,6 +7,7 @@ import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { callerOf, hasScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { capacityReached, createLimiter } from "../rpc/admin-limiter.ts";
+import { fromOptionalMicros } from "../rpc/mappers.ts";
 import { type Check } from "./checks.ts";
 import { rejectsWrites } from "./dependencies.ts";
 import { type Finding } from "./finding.ts";
@@ -45,7 +46,11 @@ export function createStatusService(
         hasScope(call, checks.find(({ name }) => name === check)?.scope ?? "admin.read");
       const findings = [...status.findings]
         .flatMap(([check, found]) => withParts(check, showsErrors(check) ? found : found.map(withoutError)))
-        .map((each) => ({ ...each, severity: SEVERITIES[each.severity] }))
+        .map((each) => ({
+          ...each,
+          severity: SEVERITIES[each.severity],
+          since: fromOptionalMicros(each.since ?? null),
+        }))
         .toSorted((a, b) => a.severity - b.severity);
       // Nothing was checked, so an empty list would mislead.
       if (unconfirmed && findings.length === 0) throw unconfirmed;

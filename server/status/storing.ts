@@ -9,7 +9,7 @@ import { type GroupSnapshot, type SnapshotSources, takeSnapshot } from "../consu
 import { abortable } from "../http/deadlines.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
 import { type Finding, type Report } from "./finding.ts";
-import { formatTime, formatWait, STOPPED_AFTER_MS } from "./problem.ts";
+import { ago, formatTime, formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
 /** What {@link checkStoring} reads. */
 export interface StoringSources extends SnapshotSources {
@@ -115,6 +115,7 @@ function findStalls({ group, control, log }: GroupSnapshot, ages: ReadonlyMap<nu
       severity: "problem",
       resource: "",
       title: "Events are not being stored",
+      since: ago(waitMs),
       detail:
         `The oldest has waited ${formatWait(waitMs)}, and no progress is made in ${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")}. ` +
         `Read the workers' /readyz, and run: ${weirCommand(`consumers show ${group}`)}`,

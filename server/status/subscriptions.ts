@@ -12,7 +12,7 @@ import { EVERY_TENANT } from "#postgres/subscriptions/restriction.ts";
 
 import { describeExpectation } from "../expectations/describe.ts";
 import { describeCondition } from "../subscriptions/condition.ts";
-import { lastErrorOf } from "../subscriptions/mappers.ts";
+import { failingSinceOf, lastErrorOf } from "../subscriptions/mappers.ts";
 import { type Finding, levelOfCount, type Report, type Summary } from "./finding.ts";
 
 const MAX_LISTED = 50;
@@ -135,6 +135,7 @@ function toFinding(view: SubscriptionView): Finding | [] {
     severity,
     resource: formatSubscriptionName(subscription.id),
     title: `Subscription ${subscription.id}: ${title.toLowerCase()}`,
+    since: sinceOf(view) ?? undefined,
     isWorking: isWorking(condition),
   };
   const expected = describeExpectation(view);
@@ -157,6 +158,19 @@ function toFinding(view: SubscriptionView): Finding | [] {
     ...(lastError !== "" && { lastError }),
     level: levelOf(view),
   };
+}
+
+function sinceOf(view: SubscriptionView): bigint | null {
+  const { subscription, condition, lateness } = view;
+  const reported = REPORTED_AS[condition] ?? condition;
+  if (reported === "DISABLED") return subscription.disabledAt;
+  if (reported === "NO_CONSUMER") return view.vanishedAt;
+  if (reported === "SILENT") return view.lastMatchAt ?? view.watchedSince;
+  if (reported === "OVERDUE") return BigInt(view.overdue!.since);
+  if (reported === "FAILING") return isWorking(condition) ? null : failingSinceOf(view);
+  return lateness && (reported === lateness.code || reported === "NOT_PULLED")
+    ? BigInt(lateness.since)
+    : null;
 }
 
 function levelOf({ condition, backlog, failed }: SubscriptionView): number {

@@ -6,7 +6,7 @@ import { findUnattended, MAX_UNATTENDED } from "#postgres/deliveries/push/unatte
 import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 
 import { type Finding } from "./finding.ts";
-import { formatWait, STOPPED_AFTER_MS } from "./problem.ts";
+import { ago, formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
 /** Time for a worker to claim a backlog that was just resumed, or that another worker has just handed over. */
 const CLAIM_MS = 2_000;
@@ -32,6 +32,7 @@ export async function checkWebhooks(database: Database, signal: AbortSignal): Pr
       severity: "problem",
       resource: "",
       title: "No worker is sending due webhooks",
+      since: ago(oldest.overdueMs),
       detail: `${formatSubscriptionName(oldest.id)} has waited ${formatWait(oldest.overdueMs)}. Waiting subscriptions: ${count}. ${remedy}`,
     },
   ];

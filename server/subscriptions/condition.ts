@@ -1,4 +1,5 @@
 import { hasLimits } from "#core/deliveries/pull-limits.ts";
+import { formatRate } from "#core/deliveries/trend.ts";
 import { formatMillis } from "#core/duration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
 import { describeLimits, type Sharing, sharingOf } from "#core/subscriptions/sharing.ts";
@@ -17,12 +18,19 @@ const PLACES: Readonly<Record<LatePlace, string>> = {
   waiting: "waiting",
 };
 
+/** A rate limit sets the pace if the measured rate is at least this share of it. */
+const NEAR_LIMIT = 0.8;
+
 /** What a subscription's condition means, and which of its deliveries are late. Tenants read it too. */
 export function describeCondition(view: SubscriptionView): string {
   const expected = describeExpectation(view);
   if (expected !== undefined) return expected.detail;
-  const { subscription, condition, lateness, vanishedAt } = view;
-  const sharing = sharingOf(subscription.destination);
+  const { subscription, condition, lateness, vanishedAt, finishedPerSecond } = view;
+  const settings = sharingOf(subscription.destination);
+  const { maxPerSecond = 0, ...withoutRate } = settings;
+  // A rate limit that is far from the measured rate is not to blame, even if it holds a delivery back at this moment.
+  const isBelowRate = Boolean(finishedPerSecond) && finishedPerSecond! < NEAR_LIMIT * maxPerSecond;
+  const sharing: Sharing = isBelowRate ? withoutRate : settings;
   const isBehind = condition === "FALLING_BEHIND";
   // With a limit, the receiver may well be fast enough.
   const mayWaitForLimit = isBehind && hasLimits(sharing);
@@ -33,6 +41,9 @@ export function describeCondition(view: SubscriptionView): string {
     !mayWaitForLimit && CONDITIONS[condition].detail,
     condition === "NO_CONSUMER" && `The consumer was last seen at ${formatTime(vanishedAt!)}.`,
     lateness && describeLateness(lateness, subscription.lateAfterMs ?? DEFAULT_LATE_AFTER_MS),
+    isBehind &&
+      Boolean(finishedPerSecond) &&
+      `In the last minute, deliveries finished at ${formatRate(finishedPerSecond!)}${isBelowRate ? `, which is below the limit of ${maxPerSecond}` : ""}.`,
     (isBehind || condition === "LATE") && adviseOnLimits(sharing, lateness!),
     isBehind &&
       sharing.fairBy !== undefined &&
@@ -51,7 +62,7 @@ export function describeCondition(view: SubscriptionView): string {
 }
 
 function adviseOnLimits(sharing: Sharing, { code, reachedLimit, isUngrouped }: Lateness): string {
-  if (reachedLimit !== null) {
+  if (reachedLimit !== null && sharing[reachedLimit] !== undefined) {
     const remedy =
       reachedLimit === "maxPerSecond" ? "Raise it if you can." : "Raise it, or make the handler faster.";
     const cause =

@@ -157,8 +157,11 @@ function toHealthMessage(
   };
 }
 
-/** The queue has the time at which the first failed attempt began, and other requests can succeed while that one waits. */
-function failingSinceOf({ queue, backlog, failed }: SubscriptionView): bigint | null {
+/**
+ * Since when every attempt has failed. The queue has the time at which the first failed attempt began, and other requests can
+ * succeed while that one waits.
+ */
+export function failingSinceOf({ queue, backlog, failed }: SubscriptionView): bigint | null {
   const { failingSince, lastSuccessAt, circuit } = queue;
   // What failed has been cancelled or is gone, and no attempt is left that could succeed.
   if (backlog + failed === 0 && (circuit?.state ?? "CLOSED") === "CLOSED") return null;

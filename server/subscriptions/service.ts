@@ -48,6 +48,7 @@ import { readOwner, readSubscriptionName } from "./names.ts";
 import { createPreviewWebhook } from "./preview.ts";
 import { createReportMethods } from "./reports.ts";
 import { type FindSample } from "./sample-events.ts";
+import { readTrend } from "./trend.ts";
 import { applyUpdateMask } from "./update-mask.ts";
 import {
   checkDisabledReason,
@@ -83,12 +84,13 @@ export function createSubscriptionService(
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
 
-  const show = async (ref: SubscriptionRef, context: HandlerContext): Promise<Subscription> => {
-    return toSubscriptionMessage(
-      found(await withPermit(context, (signal) => getSubscription(database, ref, signal)), ref),
-      context,
-    );
-  };
+  const show = (ref: SubscriptionRef, context: HandlerContext): Promise<Subscription> =>
+    withPermit(context, async (signal) => {
+      const view = found(await getSubscription(database, ref, signal), ref);
+      const subscription = toSubscriptionMessage(view, context);
+      subscription.health!.backlogTrend = await readTrend(database, view, signal);
+      return subscription;
+    });
 
   /** Makes a change and reads the result under one permit, so that a committed change is not reported as rejected. */
   const change = <T>(

@@ -68,6 +68,9 @@ const LEASE_CALLS = new Set<DescMethod>([
 /** Besides searches, the calls that can keep PostgreSQL reading until a time limit. */
 const LONG_READS: ReadonlySet<DescMethod> = new Set([
   DeliveryService.method.listDeliveries,
+  DeliveryService.method.summarizeDeliveries,
+  DeliveryService.method.retrySelectedDeliveries,
+  DeliveryService.method.recoverSelectedDeliveries,
   DeliveryService.method.startRecovery,
   DeliveryService.method.recoverDeliveries,
   DeliveryService.method.cancelDeliveries,

@@ -36,6 +36,7 @@ export const PUBLIC_TYPE = "order.placed";
 export const OWN = { hook: "subscriptions/hook", queue: "subscriptions/queue" } as const;
 
 const RECOVER = { since: "2020-01-01T00:00:00Z", mode: "RECOVERY_MODE_FAILED" };
+const SELECTED = { selection: { consumer: "*" } };
 const EVERY_TYPE = { filter: 'type != "none"' };
 const WEBHOOK = { format: "WEBHOOK_FORMAT_JSON" };
 
@@ -115,6 +116,10 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
   CancelDelivery: delivery,
   RetryDelivery: delivery,
   RetryWaitingDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue]),
+  SummarizeDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue]),
+  RetrySelectedDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue], SELECTED),
+  RecoverSelectedDeliveries: (r) =>
+    each("subscription", [r.queue, r.operatorQueue], { ...SELECTED, mode: "RECOVERY_MODE_ALL" }),
   GetRecovery: recovery,
   ListRecoveries: (r) => [
     ...each("parent", [r.queue, r.operatorQueue, `tenants/${r.tenant}/subscriptions/-`]),

@@ -1,3 +1,4 @@
+import { type Leaseholder } from "../subscriptions/consumer.ts";
 import { type Attempt, type DeliveryState, type FailureReason } from "./delivery.ts";
 
 /** A committed change to a delivery, as it waits to be published to the delivery topics. It must survive JSON. */
@@ -15,7 +16,7 @@ export interface DeliveryChange {
   readonly delayMs?: number | undefined;
   /** The attempt that caused the change. Its `time` is in milliseconds since 1970. */
   readonly attempt?:
-    | (Omit<Attempt, "time" | "responsePreview" | "location"> & { readonly time: number })
+    | (Omit<Attempt, "time" | "responsePreview" | "location" | keyof Leaseholder> & { readonly time: number })
     | undefined;
 }
 

@@ -1,3 +1,4 @@
+import { type Leaseholder } from "../subscriptions/consumer.ts";
 import { type RetryPolicy } from "../subscriptions/subscription.ts";
 
 export const DELIVERY_STATES = [
@@ -54,7 +55,7 @@ export const EXPIRED = { state: "FAILED", failureReason: "EXPIRED" } as const;
 export type AttemptOutcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED" | "THROTTLED" | "GONE";
 
 /** One webhook request or pull lease, after it ended. */
-export interface Attempt {
+export interface Attempt extends Leaseholder {
   /** When it began, in microseconds since 1970. It identifies the attempt within its delivery. */
   readonly time: bigint;
   readonly durationMs: number;

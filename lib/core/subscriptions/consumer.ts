@@ -16,7 +16,34 @@ export const CLI_CONSUMER = "weir deliveries pull";
 /** What {@link isConsumerText} requires, to follow "must be". */
 export const CONSUMER_TEXT_RULE = "at most 100 characters, without control characters";
 
-/** Whether a text can be a consumer's name, its instance's id, or the name of its client library. */
+/** Whether a text can be a consumer's name or version, its instance's id, or the name of its client library. */
 export function isConsumerText(text: string): boolean {
   return /^[^\p{Cc}\p{Cf}\p{Cs}]{0,100}$/u.test(text);
+}
+
+/** Who pulled a delivery. A member is absent if it is not known. */
+export interface Leaseholder {
+  readonly consumer?: string | undefined;
+  readonly consumerVersion?: string | undefined;
+  readonly principal?: string | undefined;
+}
+
+/** The one text that a lease keeps of its holder. The name and the version must pass {@link isConsumerText}. */
+export function formatLeaseholder({
+  consumer = "",
+  consumerVersion = "",
+  principal = "",
+}: Leaseholder): string {
+  return `${consumer}\t${consumerVersion}\t${principal}`;
+}
+
+/** Reverses {@link formatLeaseholder}. */
+export function parseLeaseholder(text: string | null): Leaseholder {
+  if (text === null) return {};
+  const [consumer, version, ...principal] = text.split("\t");
+  return {
+    consumer: consumer || undefined,
+    consumerVersion: version || undefined,
+    principal: principal.join("\t"),
+  };
 }

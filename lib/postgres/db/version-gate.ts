@@ -15,6 +15,7 @@ export const MINIMUM = { version: "0.8.0", level: 26 } as const;
  */
 const FEATURES = [
   "expectations", // level 27
+  "a recovery by error, consumer, version or time of finishing", // level 28
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -7,6 +7,7 @@ import { transaction } from "../db/tx.ts";
 import { notices } from "../schema/tables/deliveries.ts";
 import { publishers } from "../schema/tables/recoveries.ts";
 import { countAttempts } from "../subscriptions/attempt-counts.ts";
+import { countFinished } from "../subscriptions/rates.ts";
 
 // Ids are not in commit order, so published rows are deleted one by one rather than up to a cursor. The notices of one
 // subscription are written under its queue lock, so among them the ids are in commit order.
@@ -85,7 +86,10 @@ export function completeNotices(db: Database, batch: NoticeBatch): Promise<boole
     await orm(tx)
       .delete(notices)
       .where(and(eq(notices.kind, batch.lease.id), inArray(notices.id, ids)));
-    if (batch.lease.id === "changes") await countAttempts(tx, batch.notices);
+    if (batch.lease.id === "changes") {
+      countFinished(tx, batch.notices);
+      await countAttempts(tx, batch.notices);
+    }
     return true;
   });
 }

@@ -1,6 +1,7 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
 import { hasLimits } from "#core/deliveries/pull-limits.ts";
+import { selectableStates } from "#core/deliveries/selection.ts";
 import { type Circumstances, type Obstacle } from "#core/deliveries/wait.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
@@ -33,6 +34,7 @@ import { OBSTACLE } from "../subscriptions/obstacle.ts";
 import { readReachedLimits } from "../subscriptions/reached-limits.ts";
 import { MAX_ATTEMPTS_KEPT } from "./attempt-history.ts";
 import { FIRST_AHEAD } from "./ordering.ts";
+import { type CallerSelection, isSelected } from "./summary/selection.ts";
 
 /** A delivery, with what is shown of its subscription. */
 export type DeliveryView = typeof deliveries.$inferSelect &
@@ -56,6 +58,7 @@ export interface DeliveryQuery extends SubscriptionSet {
   readonly webhookId?: string | undefined;
   /** Only tenants' deliveries have a type. */
   readonly eventType?: string | undefined;
+  readonly selection?: CallerSelection | undefined;
   /** The range of creation times. `until` is exclusive. */
   readonly since?: bigint | undefined;
   readonly until?: bigint | undefined;
@@ -77,7 +80,8 @@ export async function listDeliveries(
   signal?: AbortSignal,
 ): Promise<readonly DeliveryView[]> {
   const { owner, restriction, subscription, before, limit } = query;
-  const { state, isOverdue, event, webhookId, eventType, since, until } = query;
+  const { state, isOverdue, event, webhookId, eventType, selection, since, until } = query;
+  if (selection && state && !selectableStates(selection).includes(state)) return [];
   const { createdAt } = deliveries;
   const isListed = and(
     shownBy(restriction),
@@ -85,6 +89,7 @@ export async function listDeliveries(
     eventType === undefined ? undefined : eq(deliveries.eventType, eventType),
     since === undefined ? undefined : sql`${createdAt} >= ${sql.param(since, createdAt)}`,
     until === undefined ? undefined : lt(createdAt, until),
+    selection && isSelected(selection),
     before &&
       sql`(${createdAt}, ${deliveries.id}) < (${sql.param(before.createdAt, createdAt)}, ${before.id})`,
   );
@@ -135,7 +140,7 @@ export async function listDeliveries(
   }
   if (
     owner === EVERY_TENANT &&
-    [subscription, state, webhookId, eventType, since, until].every((each) => each === undefined)
+    [subscription, state, webhookId, eventType, selection, since, until].every((each) => each === undefined)
   ) {
     // Sorts by id, which is close enough to the order of creation. Sorting by `created_at` takes a lookup in every subscription.
     const condition = and(
@@ -156,7 +161,7 @@ export async function listDeliveries(
   // At most one delivery has a webhook-id, so the search ends there. It tries the states with few deliveries first.
   const ids =
     webhookId === undefined
-      ? sql`${inEachState(DELIVERY_STATES)} order by newest.created_at desc, newest.id desc limit ${limit}`
+      ? sql`${inEachState(selection ? selectableStates(selection) : DELIVERY_STATES)} order by newest.created_at desc, newest.id desc limit ${limit}`
       : sql`${inEachState(["FAILED", "RETRYING", "CANCELLED", "DELIVERED", "COALESCED", "PENDING"])} limit 1`;
   return selectViews(db, sql`${deliveries.id} = any(array(${ids}))`, limit, signal);
 }
@@ -189,6 +194,15 @@ export async function getDelivery(
   return view;
 }
 
+/** Returns those of these deliveries that still exist. The caller must have found their ids under its restriction. */
+export async function getDeliveries(
+  db: Database,
+  ids: readonly bigint[],
+  signal: AbortSignal,
+): Promise<readonly DeliveryView[]> {
+  return ids.length === 0 ? [] : selectViews(db, inArray(deliveries.id, ids), ids.length, signal);
+}
+
 /** Returns the delivery of an event to the subscription with this key. `time` is the event time. */
 export async function findDeliveryOf(
   db: Database,
@@ -207,10 +221,11 @@ export async function findDeliveryOf(
   return (await selectViews(db, condition!, 1, signal))[0];
 }
 
-/** Returns the latest attempts of each delivery, oldest first. A delivery without attempts has no entry. */
+/** Returns the latest attempts of each delivery, oldest first. A delivery without attempts has no entry. A tenant gets no principals. */
 export async function readAttempts(
   db: Database,
   ids: readonly bigint[],
+  { tenant }: Restriction,
   { limit = MAX_ATTEMPTS_KEPT, signal }: { readonly limit?: number; readonly signal?: AbortSignal } = {},
 ): Promise<ReadonlyMap<bigint, readonly Attempt[]>> {
   const reader = ormRead(db, signal);
@@ -233,6 +248,9 @@ export async function readAttempts(
     responsePreview: attempt.responsePreview ?? undefined,
     location: attempt.location ?? undefined,
     error: attempt.error ?? undefined,
+    consumer: attempt.consumer ?? undefined,
+    consumerVersion: attempt.consumerVersion ?? undefined,
+    principal: tenant === undefined ? (attempt.principal ?? undefined) : undefined,
   }));
   return Map.groupBy(found, ({ delivery }) => delivery);
 }

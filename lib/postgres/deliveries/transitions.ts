@@ -37,9 +37,10 @@ returning delivery.id, ${HAS_HELD_KEY} as has_held_key`;
 // A queue has been failing since the first attempt after its last success.
 const RECORD_ATTEMPTS = `
 with inserted as (
-  insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe, location)
+  insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe, location,
+    consumer, consumer_version, principal)
   select * from unnest($1::int8[], $2::timestamptz[], $3::float8[], $4::text[], $5::int2[], $6::text[], $7::text[], $8::bool[],
-    $12::text[])
+    $12::text[], $13::text[], $14::text[], $15::text[])
   on conflict do nothing
 )
 update delivery.queue
@@ -220,6 +221,9 @@ function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): void {
   const previews = column(({ responsePreview }) => storable(responsePreview));
   const errors = column(({ error }) => storable(error));
   const locations = column(({ location }) => storable(location));
+  const consumers = column(({ consumer }) => consumer);
+  const versions = column(({ consumerVersion }) => consumerVersion);
+  const principals = column(({ principal }) => principal);
   const failingTimes = health.map(({ failingSince }) => failingSince);
   tx.defer({
     // Prepared only for a single queue. With many, a plan that was made for a few would compare every queue with every other.
@@ -238,6 +242,9 @@ function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): void {
       health.map(({ hasSucceeded }) => hasSucceeded),
       encodeArray("timestamptz", failingTimes),
       encodeArray("text", locations),
+      encodeArray("text", consumers),
+      encodeArray("text", versions),
+      encodeArray("text", principals),
     ],
   });
 }

@@ -60,7 +60,7 @@ export async function deliveriesOf(
 
   const shown = await toViews(db, rows.slice(0, MAX_ROWS), signal);
   const ids = shown.map(({ id }) => id);
-  const attempts = await readAttempts(db, ids, { limit: MAX_ATTEMPTS + 1, signal });
+  const attempts = await readAttempts(db, ids, restriction, { limit: MAX_ATTEMPTS + 1, signal });
   return {
     deliveries: shown.map((view) => ({
       ...view,

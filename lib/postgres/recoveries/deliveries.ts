@@ -1,10 +1,12 @@
 import { type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type QueueTimes } from "#core/deliveries/eligibility.ts";
+import { selectableStates } from "#core/deliveries/selection.ts";
 import { type EventRef, withinStep } from "#core/store/steps.ts";
 
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
+import { isSelected, readStatesWhere } from "../deliveries/summary/selection.ts";
 import { leasesOf } from "../schema/delivery-lookups.ts";
 import { IS } from "../schema/delivery-states.ts";
 import { contains } from "../subscriptions/cancellations.ts";
@@ -14,15 +16,29 @@ import { SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { type PlanCursor } from "./listing.ts";
 import { type RecoveryRange } from "./store.ts";
 
-/**
- * The states of the deliveries that each mode changes. MISSING and ALL are absent, because they go through the stored
- * events, which may have no delivery yet.
- */
-export const STATES_OF_MODE: Readonly<Partial<Record<RecoveryRange["mode"], readonly DeliveryState[]>>> = {
+type StatesByMode = Readonly<Partial<Record<RecoveryRange["mode"], readonly DeliveryState[]>>>;
+
+const STATES: StatesByMode = {
   FAILED: ["FAILED"],
   UNDO_CANCEL: ["CANCELLED"],
   CANCEL: ["PENDING", "RETRYING"],
 };
+
+const SELECTED_STATES: StatesByMode = {
+  FAILED: ["RETRYING", "FAILED"],
+  ALL: ["RETRYING", "FAILED", "DELIVERED"],
+  UNDO_CANCEL: ["CANCELLED"],
+};
+
+/**
+ * The states of the deliveries that a recovery changes. It is undefined for one that goes through the stored events, which may
+ * have no delivery yet.
+ */
+export function statesOf({ mode, selection }: RecoveryRange): readonly DeliveryState[] | undefined {
+  return selection
+    ? selectableStates(selection).filter((state) => SELECTED_STATES[mode]?.includes(state))
+    : STATES[mode];
+}
 
 /** A delivery, with the key of its event. */
 export interface ListedDelivery extends EventRef, QueueTimes {
@@ -87,17 +103,25 @@ export async function listDeliveries(
   const isCancel = range.mode === "CANCEL";
   const limit = isCancel || (needsEvent(range) && tenant !== null) ? SMALL_STEP_ROWS : STEP_ROWS;
   const [time = -INFINITE_MICROS, id = "0"] = cursor ?? [];
-  const times = [
-    BigInt(time),
-    (isCancel ? (range.passStartedAt ?? range.startedAt) : undefined) ?? INFINITE_MICROS,
-  ];
+  const { selection } = range;
+  // A delivery is created before it finishes.
+  const createdBy = isCancel ? (range.passStartedAt ?? range.startedAt) : selection?.finishedUntil;
+  const times = [BigInt(time), BigInt(createdBy ?? INFINITE_MICROS)];
   const [after, latest] = times.map(encodeTimestamptz);
   const { rows } = await tx.query<Row>({
     text: PAGE,
-    values: [key, STATES_OF_MODE[range.mode], after, id, latest, limit],
+    values: [key, statesOf(range), after, id, latest, limit],
   });
-  // The range is applied here, because in SQL one page could read any number of rows outside it.
+  // The range and the selection are applied to the page, which could otherwise read any number of rows outside them.
+  const selected =
+    selection &&
+    (await readStatesWhere(
+      tx,
+      rows.map((row) => BigInt(row.id)),
+      isSelected(selection),
+    ));
   const inRange = rows.filter((row) => {
+    if (selected?.has(BigInt(row.id)) === false) return false;
     const rowTimes = range.byFailureTime ? [row.finished, row.cancelled] : [row.occurred];
     return row.is_eligible && rowTimes.some((each) => each !== null && contains(range, BigInt(each)));
   });

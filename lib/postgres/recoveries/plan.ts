@@ -8,7 +8,7 @@ import { readCutoff } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { fetchStoredOrKept } from "../retention/kept-events.ts";
-import { listDeliveries, type ListedDelivery, needsEvent, STATES_OF_MODE } from "./deliveries.ts";
+import { listDeliveries, type ListedDelivery, needsEvent, statesOf } from "./deliveries.ts";
 import { isReadable, loadRecoverable, type Recoverable } from "./events.ts";
 import { listAllEvents, type Listed, listTenantEvents, type PlanCursor } from "./listing.ts";
 import { keepMatching } from "./matching.ts";
@@ -42,7 +42,7 @@ export async function searchPage(
   range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<Listed | undefined> {
-  if (range.mode in STATES_OF_MODE) return undefined;
+  if (statesOf(range) !== undefined) return undefined;
   const visibility = await readVisibility(orm(db.pool), tenant ?? undefined);
   return visibility.tenant === undefined ? undefined : listTenantEvents(store, visibility, range, cursor);
 }
@@ -60,20 +60,21 @@ export function planPage(
   cursor: PlanCursor,
   searched: Listed | undefined,
 ): Promise<PlanPage> {
-  return range.mode in STATES_OF_MODE
+  return statesOf(range) !== undefined
     ? planDeliveries(tx, store, subscription, range, cursor)
     : planEvents(tx, store, subscription, range, cursor, searched);
 }
 
 /** Returns the counts after these deliveries have been queued or cancelled. */
 export function addToCounts(
+  mode: RecoveryRange["mode"],
   before: RecoveryCounts,
   items: readonly Pick<PlanPage["items"][number], "existing" | "mayRepeat">[],
 ): RecoveryCounts {
   let { retried, replayed, created, mayRepeat, cancelled } = before;
   for (const item of items) {
     const state = item.existing?.state;
-    if (state === "PENDING" || state === "RETRYING") cancelled += 1n;
+    if (mode === "CANCEL") cancelled += 1n;
     else if (state !== undefined) retried += 1n;
     else if (item.mayRepeat) mayRepeat += 1n;
     else created += 1n;

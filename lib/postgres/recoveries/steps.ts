@@ -4,21 +4,23 @@ import { type EventStore } from "#core/store/store.ts";
 import { BYTES_PER_REQUEST, type TenantLimits } from "#core/tenants/limits.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { microsSql } from "../db/encoding/columns.ts";
-import { and, eq, inArray, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
+import { and, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { createDeliveries } from "../deliveries/create.ts";
 import { readCutoff } from "../subscriptions/cancellations.ts";
-import { type LockedQueue, lockQueue, type SubscriptionRow } from "../subscriptions/queue.ts";
+import { type LockedQueue, lockQueue, retryListedNow, type SubscriptionRow } from "../subscriptions/queue.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { cancelUnlessRetried } from "../deliveries/repair.ts";
+import { isSelected, readStatesWhere } from "../deliveries/summary/selection.ts";
 import { reinstate, requeue, stopCancelling } from "../deliveries/transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { readVisibility } from "../event-types/public-types.ts";
-import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import { subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
 import { isOverBudget, spendBudgets } from "../tenants/budget.ts";
-import { STATES_OF_MODE } from "./deliveries.ts";
+import { statesOf } from "./deliveries.ts";
 import { loadRecoverable, SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { type Listed } from "./listing.ts";
 import { addToCounts, type PlanItem, planPage, searchPage } from "./plan.ts";
@@ -234,7 +236,7 @@ async function queue(tx: Tx, store: EventStore<Tx>, recovery: RecoveryRow): Prom
     .where(isOwn)
     .orderBy(storedAt, sequence, id)
     .limit(locked.subscription.tenant === null ? STEP_ROWS : SMALL_STEP_ROWS);
-  const isRetry = recovery.mode in STATES_OF_MODE;
+  const isRetry = statesOf(recovery) !== undefined;
   const items = isRetry ? front : withinStep(front);
   const last = items.at(-1);
   if (last === undefined) return COMPLETED;
@@ -246,24 +248,27 @@ async function queue(tx: Tx, store: EventStore<Tx>, recovery: RecoveryRow): Prom
 
 async function retry(
   locked: LockedQueue,
-  { mode, retried }: RecoveryRow,
+  recovery: RecoveryRow,
   items: readonly PlanItem[],
 ): Promise<Progress> {
+  const { mode, selection, retried, replayed } = recovery;
   const ids = items.map(({ sequence }) => sequence);
-  const current = await orm(locked.tx)
-    .select({ id: deliveries.id, state: deliveries.state })
-    .from(deliveries)
-    .where(inArray(deliveries.id, ids));
   // Some may have been retried by hand, and delivered, since they were planned.
-  const unchanged = new Set(
-    current.flatMap(({ id, state }) => (STATES_OF_MODE[mode]!.includes(state) ? id : [])),
+  const states = await readStatesWhere(
+    locked.tx,
+    ids,
+    and(sql.raw(`not is_erased and not ${IS_PRIVATE}`), selection ? isSelected(selection) : undefined),
   );
-  const count = await (mode === "UNDO_CANCEL" ? reinstate : requeue)(
-    locked,
-    ids.filter((id) => unchanged.has(id)),
-  );
+  const wanted = statesOf(recovery)!;
+  const unchanged = ids.filter((id) => wanted.some((state) => state === states.get(id)));
+  const retrying = unchanged.filter((id) => states.get(id) === "RETRYING");
+  if (retrying.length > 0) await retryListedNow(locked, retrying);
+  const count = await (mode === "UNDO_CANCEL" ? reinstate : requeue)(locked, unchanged);
   const leased = mode === "UNDO_CANCEL" ? await stopCancelling(locked, ids) : 0;
-  return { retried: retried + BigInt(count + leased) };
+  return {
+    retried: retried + BigInt(count + leased + retrying.length),
+    replayed: replayed + BigInt(unchanged.filter((id) => states.get(id) === "DELIVERED").length),
+  };
 }
 
 async function send(
@@ -287,7 +292,7 @@ async function send(
         run.map(({ stored, storedAt }) => ({ stored, storedAt, firstSince, recipients: [subscription] })),
       );
   }
-  return addToCounts(recovery, found);
+  return addToCounts(recovery.mode, recovery, found);
 }
 
 /** Splits a list wherever the result of `test` changes. */

@@ -13,7 +13,7 @@ export type RecoveryRow = typeof recoveries.$inferSelect;
 
 /** What to recover or cancel. The range is of event times or times of failure, and a null `until` means no limit. */
 export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFailureTime" | "filter"> &
-  Partial<Pick<RecoveryRow, "startedAt" | "logEnds" | "passStartedAt" | "isCatchUp">>;
+  Partial<Pick<RecoveryRow, "startedAt" | "logEnds" | "passStartedAt" | "isCatchUp" | "selection">>;
 
 /** See RecoveryCounts in proto/weir/v1/delivery.proto. */
 export type RecoveryCounts = Pick<
@@ -49,7 +49,7 @@ export async function startRecovery(
     .where(and(eq(recoveries.subscription, key), IS_RUNNING));
   if (running !== undefined) return { recovery: { ...running, subscriptionId }, isNew: false };
   if (tenant !== null && (await countRunning(tx, tenant)) >= limit) return "limit";
-  const mode = range.filter === "" ? range.mode : sql`${range.mode + FILTERED}`;
+  const mode = range.filter === "" && !range.selection ? range.mode : sql`${range.mode + FILTERED}`;
   const [row] = await orm(tx)
     .insert(recoveries)
     .values({ ...range, mode, subscription: key, startedBy })

@@ -39,6 +39,9 @@ export const IS_LEASE_EXPIRED: string = `(${IS.leased} and ${unindexed("due_at <
 /** SQL: when a delivery's age starts. Weir 0.6 and earlier wrote `age_from` only if there was a maximum age. */
 export const AGE_START = "coalesce(age_from, created_at)";
 
+/** SQL: who holds a leased delivery, for `parseLeaseholder`. Null if Weir 0.8 leased it, which leaves an earlier holder in the row. */
+export const LEASEHOLDER = "case when leased_by_at = leased_at then leased_by end";
+
 /** Hides a condition from the planner, so that it cannot choose an index for it. */
 export function unindexed(condition: string): string {
   return `case when ${condition} then true else false end`;
@@ -54,6 +57,7 @@ const leaseEnd = (ms: string): string => `statement_timestamp() + ${ms}::float8 
 const notEarly = (time: string): string => `greatest(${time}, not_before)`;
 
 const RELEASE = `leased_at = null, due_at = ${notEarly("queued_at")}`;
+const NO_HOLDER = "leased_by = null, leased_by_at = null";
 const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
 const UNCANCEL = "failure_reason = null, cancelled_at = null";
 const REOPEN = `state = 'PENDING', ${UNCANCEL}, schedule_start = attempt_count, due_at = ${notEarly("now()")}, finished_at = null,
@@ -80,18 +84,19 @@ export const CHANGE = {
    */
   lease: (
     ids: string,
-    { time, leaseMs, isInRun }: Readonly<Record<"time" | "leaseMs" | "isInRun", string>>,
+    { time, leaseMs, isInRun, holder }: Readonly<Record<"time" | "leaseMs" | "isInRun" | "holder", string>>,
   ): string =>
     update(
       ids,
       `${IS.waiting} or ${IS.parked}`,
-      `leased_at = ${time}, due_at = ${leaseEnd(leaseMs)}, wait_id = null,
+      `leased_at = ${time}, due_at = ${leaseEnd(leaseMs)}, wait_id = null, leased_by = ${holder}, leased_by_at = ${time},
       suspicion = case when ${isInRun} then 'IN_RUN' else ${LEAVE_RUN} end`,
     ),
 
-  /** Leases deliveries that this transaction has created. `table` has their `id`, and each one's `wait` and `lease_ms`. */
+  /** Leases deliveries that this transaction has created. `table` has their `id`, and each one's `wait`, `holder` and `lease_ms`. */
   handOver: (table: string): string => `
-    update delivery.delivery set leased_at = now(), due_at = ${leaseEnd(`${table}.lease_ms`)}, wait_id = ${table}.wait
+    update delivery.delivery set leased_at = now(), due_at = ${leaseEnd(`${table}.lease_ms`)}, wait_id = ${table}.wait,
+      leased_by = ${table}.holder, leased_by_at = now()
     from ${table} where ${isListedIn(table)} and ${unindexed(IS.waiting)}`,
 
   acknowledge: (ids: string): string =>
@@ -99,7 +104,7 @@ export const CHANGE = {
       ids,
       IS.leased,
       `state = 'DELIVERED', attempt_count = attempt_count + 1, failure_reason = null, suspicion = null, leased_at = null,
-      due_at = null, finished_at = clock_timestamp()`,
+      ${NO_HOLDER}, due_at = null, finished_at = clock_timestamp()`,
     ),
 
   extendLease: (ids: string, leaseMs: string): string =>
@@ -159,7 +164,7 @@ export const CHANGE = {
     with new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start, suspicion)
       as materialized (select * from ${rows} as given)
     update delivery.delivery
-    set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
+    set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null, ${NO_HOLDER},
       suspicion = case when new.delay_ms is not null then new.suspicion end,
       due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
       finished_at = case when new.delay_ms is null then clock_timestamp() end

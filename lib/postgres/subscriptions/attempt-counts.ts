@@ -4,6 +4,7 @@ import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { DELETE_OLD_FINISH_COUNTS } from "./rates.ts";
 
 /** In place of a subscription's key, selects the sums over all subscriptions. No subscription has this key. */
 export const ALL_SUBSCRIPTIONS = 0;
@@ -39,6 +40,7 @@ where subscription = $1 and time >= to_timestamp($2::float8 / 1000) and time < t
 group by 1, 2`;
 
 const DELETE_OLD = `
+with finish_counts as (${DELETE_OLD_FINISH_COUNTS})
 delete from delivery.attempt_count where ctid = any(array(
   select ctid from delivery.attempt_count where time < now() - interval '${RETENTION}'
   limit ${DELETE_BATCH} for update skip locked))`;
@@ -80,7 +82,7 @@ export function readAttemptCounts(
   return read<BinCount>(db, { text: READ, values: [key, fromMs, toMs, intervalMs] }, signal);
 }
 
-/** Deletes a batch of the counts that are older than a month. Returns whether more may be left. */
+/** Deletes a batch of the counts that are older than a month, and the old counts of finished deliveries. Returns whether more may be left. */
 export async function deleteOldAttemptCounts(db: Database): Promise<boolean> {
   const { rowCount } = await db.pool.query(DELETE_OLD);
   return rowCount === DELETE_BATCH;

@@ -2,7 +2,7 @@ import { eq, type SQL, sql } from "../db/drizzle.ts";
 import { prepared } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
-import { CHANGE, IS } from "../schema/delivery-states.ts";
+import { CHANGE, IS, unindexed } from "../schema/delivery-states.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { isNamed, type SubscriptionRef } from "./restriction.ts";
 
@@ -88,20 +88,28 @@ export function withQueue<T>(
 }
 
 /** Keeps the statement well below its timeout. The others keep their schedule. */
-const MAX_RETRIED_AT_ONCE = 50_000;
+export const MAX_RETRIED_AT_ONCE = 50_000;
 
 const EARLIEST = "greatest(now(), (select spent_until from admin.tenant_budget where tenant = $2))";
 
 /**
- * SQL: the deliveries of the subscription $1 whose retry comes after `time`. For an overdue delivery, that is the next look for its
- * follow-up. A postponed delivery is due at its `not_before`.
+ * SQL: the retry of the row `delivery` comes after `time`. For an overdue delivery, that is the next look for its follow-up. A
+ * postponed delivery is due at its `not_before`.
  */
-const retriesAfter = (time: string): string => `
-  select id from delivery.delivery where subscription = $1 and due_at > ${time} and ${IS.waiting}
-    and (state = 'RETRYING' or ${IS.overdue}) and due_at is distinct from not_before`;
+export function waitsForRetry(time: string): string {
+  return `due_at > ${time} and ${IS.waiting} and (delivery.state = 'RETRYING' or ${IS.overdue})
+    and due_at is distinct from not_before`;
+}
 
-const RETRY_ALL = `
-with found as (select array(${retriesAfter(EARLIEST)} order by due_at desc limit $3::int4 + 1) as ids),
+const retriesAfter = (time: string): string =>
+  `select id from delivery.delivery where subscription = $1 and ${waitsForRetry(time)}`;
+
+const ALL_RETRIES = `${retriesAfter(EARLIEST)} order by due_at desc limit $3::int4 + 1`;
+const LISTED_RETRIES = `select id from delivery.delivery
+  where id = any($4::int8[]) and ${unindexed(`subscription = $1 and ${waitsForRetry(EARLIEST)}`)}`;
+
+const retrying = (found: string): string => `
+with found as (select array(${found}) as ids),
   changed as (${CHANGE.bringForward("(select ids[:$3] from found)::int8[]", EARLIEST)} returning 1)
 select (select count(*)::int4 from changed) as count, cardinality(ids) > $3 as truncated, ${EARLIEST} > now() as "isOverBudget"
 from found`;
@@ -121,7 +129,16 @@ export async function retryAllNow(
   limit: number = MAX_RETRIED_AT_ONCE,
 ): Promise<RetryResult> {
   const values = [subscription.key, subscription.tenant, limit];
-  return (await tx.query<RetryResult>({ text: RETRY_ALL, values })).rows[0]!;
+  return (await tx.query<RetryResult>({ text: retrying(ALL_RETRIES), values })).rows[0]!;
+}
+
+/** Like {@link retryAllNow}, but only among these deliveries. */
+export async function retryListedNow(
+  { tx, subscription }: LockedQueue,
+  ids: readonly bigint[],
+): Promise<RetryResult> {
+  const values = [subscription.key, subscription.tenant, MAX_RETRIED_AT_ONCE, ids];
+  return (await tx.query<RetryResult>({ text: retrying(LISTED_RETRIES), values })).rows[0]!;
 }
 
 /** Whether the subscription with this key has a delivery that waits for the time of its retry. */

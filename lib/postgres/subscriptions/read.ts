@@ -12,6 +12,7 @@ import { LATE_CODE, type Lateness, selectLateness } from "./lateness.ts";
 import { MISSING_KEY, type MissingKey } from "./missing-keys.ts";
 import { type Overdue, selectOverdue } from "./overdue.ts";
 import { type SubscriptionRow } from "./queue.ts";
+import { FINISHED_PER_SECOND } from "./rates.ts";
 import { IS_SILENT, LAST_MATCH_AT, WATCHED_SINCE } from "./silence.ts";
 import { IS_EXPECTATION } from "../schema/destination.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
@@ -55,6 +56,8 @@ export interface SubscriptionView extends UnfinishedCounts {
   /** With `expectEveryMs`, when the last matching event was accepted, and since when Weir has been watching. */
   readonly lastMatchAt: bigint | null;
   readonly watchedSince: bigint | null;
+  /** How fast deliveries have finished in the last minute. It is measured only if some are late. */
+  readonly finishedPerSecond: number | null;
 }
 
 /** How far a subscription has caught up from its start time. The numbers are in decimal. */
@@ -124,6 +127,7 @@ export function withoutDeliveries(
     isSilent: false,
     lastMatchAt: null,
     watchedSince: null,
+    finishedPerSecond: null,
     failures: null,
     worker: null,
     missingKey: null,
@@ -318,6 +322,9 @@ async function selectViews(
       isSilent: sql<boolean>`${sql.raw(IS_SILENT)}`,
       lastMatchAt: sql.raw(LAST_MATCH_AT).mapWith(deliveries.createdAt),
       watchedSince: sql.raw(WATCHED_SINCE).mapWith(deliveries.createdAt),
+      finishedPerSecond: sql<
+        number | null
+      >`case when judged.lateness is not null then ${sql.raw(FINISHED_PER_SECOND)} end`,
       oldestPending: sql.raw(BACKLOG_SINCE).mapWith(deliveries.createdAt),
       failed,
       lastFailure: lastFailure(restriction).mapWith(deliveries.createdAt),

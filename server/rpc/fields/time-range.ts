@@ -7,6 +7,7 @@ export function readTimeRange(
   request: { readonly since?: Timestamp | undefined; readonly until?: Timestamp | undefined },
   violations: ViolationCollector,
   sinceField = "since",
+  untilField = "until",
 ): { readonly since: bigint | undefined; readonly until: bigint | undefined } {
   const read = (field: string, time: Timestamp | undefined): bigint | undefined => {
     const micros = time && toMicros(time);
@@ -18,8 +19,8 @@ export function readTimeRange(
       );
     return micros;
   };
-  const [since, until] = [read(sinceField, request.since), read("until", request.until)];
+  const [since, until] = [read(sinceField, request.since), read(untilField, request.until)];
   if (since !== undefined && until !== undefined && until <= since)
-    violations.add("until", "INVALID_REQUEST", `Must be later than ${sinceField}.`);
+    violations.add(untilField, "INVALID_REQUEST", `Must be later than ${sinceField}.`);
   return { since, until };
 }

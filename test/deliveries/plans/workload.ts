@@ -1,7 +1,7 @@
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { expect, vi } from "vitest";
 
-import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { DeliveryGrouping, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readOverview } from "#postgres/deliveries/statistics.ts";
 
@@ -56,8 +56,14 @@ export async function runWorkload(fixture: DeliveryFixture, db: Database, count:
   await recover(RecoveryMode.UNDO_CANCEL);
   await consume(fixture, subscription, KEYS, "releaseDeliveries");
   await consume(fixture, subscription, 1, "nackDeliveries");
+  const selected = { subscription, selection: { consumer: "test" } };
+  await deliveries.retrySelectedDeliveries(selected);
   await deliveries.retryWaitingDeliveries({ subscription });
   await consume(fixture, subscription, count - KEYS, "rejectDeliveries");
+  const [group] = (await deliveries.summarizeDeliveries({ subscription })).groups;
+  await deliveries.summarizeDeliveries({ ...selected, by: DeliveryGrouping.VERSION });
+  await deliveries.listDeliveries({ parent: subscription, selection: { error: group!.key } });
+  await deliveries.recoverSelectedDeliveries({ ...selected, mode: RecoveryMode.ALL });
   await recover(RecoveryMode.FAILED);
   await consume(fixture, subscription, count - KEYS, "ackDeliveries");
   await recover(RecoveryMode.ALL);
@@ -159,6 +165,7 @@ async function inspect(
   const { status } = createWeirAdminClient({ baseUrl: weir.baseUrl, token: await weir.token() });
   expect((await status.getStatus({})).findings.map(({ resource }) => resource)).toContain(subscription);
   await clients.subscriptions.listSubscriptions({});
+  await clients.subscriptions.getSubscription({ name: subscription });
   await clients.deliveries.listDeliveries({ parent: subscription });
   const { event } = await webhook.delivery("0");
   await clients.deliveries.explainDelivery({ subscription, event });

@@ -226,7 +226,9 @@ describe("recording attempts", () => {
     await claim("second");
     expect(await record(2n, 1)).toBe(false);
     expect(await rowsOf(key)).toMatchObject([{ attemptCount: 1 }]);
-    expect((await readAttempts(suite.db, [delivery!.id])).get(delivery!.id)).toHaveLength(1);
+    expect(
+      (await readAttempts(suite.db, [delivery!.id], { tenant: undefined })).get(delivery!.id),
+    ).toHaveLength(1);
   });
 
   it("leaves alone a delivery that was given the same id and position after a failover", async () => {
@@ -252,7 +254,7 @@ describe("recording attempts", () => {
       recordDispatches(tx, [{ lease, release: false, updates: [update] }], options),
     );
     expect(await rowsOf(key)).toMatchObject([{ id: lost.id, eventId: "other", state: "PENDING" }]);
-    expect((await readAttempts(suite.db, [lost.id])).get(lost.id) ?? []).toEqual([]);
+    expect((await readAttempts(suite.db, [lost.id], { tenant: undefined })).get(lost.id) ?? []).toEqual([]);
   });
 });
 

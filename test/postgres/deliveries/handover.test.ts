@@ -7,6 +7,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { beginFanOut } from "#postgres/deliveries/fan-out.ts";
 import { pull } from "#postgres/deliveries/pull/pull.ts";
+import { readAttempts } from "#postgres/deliveries/read.ts";
 import { commitBatches, commitNewEvents } from "#postgres/persist/commit.ts";
 import { lockRecipients } from "#postgres/subscriptions/recipients.ts";
 import { pauseSubscription, updateSubscription } from "#postgres/subscriptions/store.ts";
@@ -36,7 +37,7 @@ beforeAll(async () => {
 /** An empty queue, with a consumer that waits for up to three deliveries. */
 async function startWaiting(options: QueueOptions = {}) {
   const [queue, store, call] = [await createQueue(db, options), createEventStore(db), new AbortController()];
-  const ref = { queue: queue.pullQueue, waitId: -7n };
+  const ref = { queue: queue.pullQueue, waitId: -7n, holder: "billing-1\tv2\talice" };
   await pulls.memory.remember(ref.queue, () => pull(db, store, ref.queue, { count: 1, isWaitOnly: true }));
   const open = () => pulls.handovers.open(ref, 3, call.signal, { notify() {} });
   const wait = open();
@@ -88,6 +89,10 @@ it.each([commitNewEvents, commitBatches])(
     expect([leased.map(({ stored }) => stored.event.id), isMoreDue]).toEqual([["a", "b", "c"], true]);
     expect(await queue.pull({}, leased)).toMatchObject([{ eventId: "d" }]);
     expect(await queue.states()).toEqual(["a DELIVERED", "b DELIVERED", "c DELIVERED", "d PENDING"]);
+    const attempts = await readAttempts(db, [leased[0]!.id], { tenant: undefined });
+    expect([...attempts.values()]).toMatchObject([
+      [{ consumer: "billing-1", consumerVersion: "v2", principal: "alice" }],
+    ]);
   },
 );
 

@@ -242,3 +242,23 @@ test("with turns, a pause's backlog and the events behind it are late only once 
   await pass(16);
   expect((await queue.view()).lateness).toMatchObject({ count: 2 });
 });
+
+test("falling behind gives the measured rate, says since when, and blames a rate limit only if that sets the pace", async () => {
+  const queue = await start({ destination: { ...PULL, maxPerSecond: 5 } });
+  await queue.store({ waits: 0 });
+  await pass(20);
+  await run(`update delivery.subscription set created_at = now() - interval '1 h';
+    update delivery.queue set last_success_at = now(), next_lease_at = now() + interval '1 min';
+    delete from delivery.notice; insert into delivery.finish_count values (${queue.key}, now(), 75)`);
+  const [slow] = await findings();
+  expect(slow!.detail).toMatch(
+    /does not keep up.* finished at 1\.[1-4] a second, which is below the limit of 5\./,
+  );
+  expect(slow!.detail).not.toMatch(/wait for the limit|is limited to/);
+  expect((Date.now() - Number(slow!.since) / 1_000) / MINUTE).toBeCloseTo(5, 0);
+
+  await run("update delivery.finish_count set count = 300");
+  expect((await findings())[0]!.detail).toMatch(
+    /finished at [45](\.\d)? a second\. Deliveries wait for the limit of 5 per second/,
+  );
+});

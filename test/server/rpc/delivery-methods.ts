@@ -95,6 +95,18 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     { recovery: { dryRun: true, filter: 'type = "none"' } },
   ],
   "weir.v1.DeliveryService/RetryWaitingDeliveries": [{ subscription: HOOK }, {}],
+  "weir.v1.DeliveryService/SummarizeDeliveries": [
+    { subscription: QUEUE, by: "DELIVERY_GROUPING_CONSUMER" },
+    {},
+  ],
+  "weir.v1.DeliveryService/RetrySelectedDeliveries": [
+    { subscription: QUEUE, selection: { consumer: "a" } },
+    {},
+  ],
+  "weir.v1.DeliveryService/RecoverSelectedDeliveries": [
+    { subscription: QUEUE, selection: { consumer: "a" }, mode: "RECOVERY_MODE_ALL" },
+    { recovery: { dryRun: true, selection: { consumer: "a" } } },
+  ],
   "weir.v1.DeliveryService/CancelDeliveries": [
     { subscription: QUEUE, all: true },
     { recovery: { dryRun: true, mode: "RECOVERY_MODE_CANCEL" } },

@@ -1,11 +1,12 @@
 import type pg from "pg";
 
 import { limitsInFlight } from "#core/deliveries/pull-limits.ts";
+import { parseLeaseholder } from "#core/subscriptions/consumer.ts";
 
 import { encodeArray, encodeTimestamptzs } from "../../db/encoding/binary-format.ts";
 import { microsSql } from "../../db/encoding/columns.ts";
 import { type Statement } from "../../db/pipeline.ts";
-import { CHANGE, unindexed } from "../../schema/delivery-states.ts";
+import { CHANGE, LEASEHOLDER, unindexed } from "../../schema/delivery-states.ts";
 import { IS_ISOLATED } from "../gate.ts";
 import { HAS_HELD_KEY, passOnSchedules, unparkFirstOf } from "../ordering.ts";
 import { recordUpdates } from "../transitions.ts";
@@ -29,7 +30,7 @@ const ACKNOWLEDGE = `
 with current as materialized (
   select found.* from unnest($2::int8[], $3::timestamptz[]) as lease (delivery, time), lateral (
     select ${QUEUED_COLUMNS}, ${IS_ISOLATED} as is_isolated, ${HAS_HELD_KEY} as has_held_key,
-      ${microsSql("leased_at")} as leased_at, ${LEASE_DURATION_MS} as duration_ms
+      ${microsSql("leased_at")} as leased_at, ${LEASE_DURATION_MS} as duration_ms, ${LEASEHOLDER} as holder
     from delivery.delivery where id = lease.delivery and ${unindexed("subscription = $1 and leased_at = lease.time")} offset 0
   ) as found
 ), changed as (${CHANGE.acknowledge("array(select delivery from current)")})
@@ -43,6 +44,7 @@ interface Row extends QueuedRow {
   readonly has_held_key: boolean;
   readonly leased_at: string;
   readonly duration_ms: number;
+  readonly holder: string | null;
 }
 
 /** The statements that mark the deliveries of these leases as delivered. {@link recordAcks} must follow in their transaction. */
@@ -91,6 +93,12 @@ function toUpdate(row: Row): DeliveryUpdate {
   return {
     delivery: toQueuedDelivery(row),
     transition: { state: "DELIVERED", attemptCount: row.attempt_count + 1 },
-    attempt: { time: BigInt(row.leased_at), durationMs: row.duration_ms, outcome: "SUCCEEDED", probe: false },
+    attempt: {
+      time: BigInt(row.leased_at),
+      durationMs: row.duration_ms,
+      outcome: "SUCCEEDED",
+      probe: false,
+      ...parseLeaseholder(row.holder),
+    },
   };
 }

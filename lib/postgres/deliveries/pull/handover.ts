@@ -21,6 +21,8 @@ import { PULL_SETTINGS } from "./queue.ts";
 /** A waiting pull that is set aside for one storing transaction. Exactly one of its methods must be called. */
 export interface ReservedWait extends HandoverTerms {
   readonly waitId: bigint;
+  /** Who waits, from `formatLeaseholder`. */
+  readonly holder?: string | undefined;
   /** The most deliveries that it takes. */
   readonly count: number;
   /** Gives it what was leased, which may be nothing. */
@@ -59,9 +61,9 @@ const HAS_BACKLOG = `(
 const LEASE = `
 with offered as materialized (
   select found.* from unnest((select $1::int4[]), (select $2::text[]), (select $3::int4[]), (select $4::timestamptz[]),
-      (select $5::int8[]), (select $6::int4[]), (select $7::timestamptz[]), (select $8::text[]))
-    with ordinality as offer (key, uid, known_revision, since, wait, lease_ms, time, hash, number), lateral (
-    select id, wait, lease_ms, number::int4, ${GATE_COLUMNS} from delivery.delivery, (${selectRules("offer.key")}) as rules
+      (select $5::int8[]), (select $6::int4[]), (select $7::timestamptz[]), (select $8::text[]), (select $9::text[]))
+    with ordinality as offer (key, uid, known_revision, since, wait, lease_ms, time, hash, holder, number), lateral (
+    select id, wait, holder, lease_ms, number::int4, ${GATE_COLUMNS} from delivery.delivery, (${selectRules("offer.key")}) as rules
     where ${isDeliveryOf("offer.time", "offer.hash::uuid", "offer.key")} and ${unindexed(`stored_at = now() and ${IS_DUE}`)}
       and revision = known_revision and recovery is null offset 0
   ) as found
@@ -135,6 +137,7 @@ function leasing(offers: readonly Offer[]): Statement {
   const revisions = offers.map(({ wait }) => wait.revision);
   const searchStarts = offers.map(({ wait }) => wait.readAt - COMMIT_MARGIN_MICROS);
   const waitIds = offers.map(({ wait }) => wait.waitId);
+  const holders = offers.map(({ wait }) => wait.holder);
   const leases = offers.map(({ wait }) => Math.ceil(wait.leaseMs));
   const times = offers.map(({ stored }) => occurredAt(stored));
   const hashes = offers.map(({ stored }) => eventHash(stored.event));
@@ -150,6 +153,7 @@ function leasing(offers: readonly Offer[]): Statement {
       encodeArray("int4", leases),
       encodeArray("timestamptz", times),
       encodeArray("text", hashes),
+      encodeArray("text", holders),
     ],
   };
 }

@@ -7,11 +7,12 @@ import {
 } from "#core/deliveries/delivery.ts";
 import { expireLateRetry, isTooOld } from "#core/deliveries/eligibility.ts";
 import { afterExpiry } from "#core/deliveries/isolation.ts";
+import { parseLeaseholder } from "#core/subscriptions/consumer.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { and, eq, type SQL, sql } from "../../db/drizzle.ts";
 import { type Orm, prepared } from "../../db/orm.ts";
-import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
+import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED, LEASEHOLDER } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { type QueueLock } from "../../subscriptions/queue.ts";
 import { type EventSource } from "../due.ts";
@@ -260,6 +261,7 @@ function selectLeased(db: Orm, condition: SQL) {
       isInRun: sql<boolean>`${sql.raw(IS.inRun)}`,
       isHandedOver: sql<boolean>`${sql.raw(IS.handedOver)}`,
       suspicion: deliveries.suspicion,
+      holder: sql<string | null>`${sql.raw(LEASEHOLDER)}`,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
       ageFrom: sql<number>`date_part('epoch', ${sql.raw(AGE_START)}) * 1000`,
       now: sql<number>`date_part('epoch', statement_timestamp()) * 1000`,
@@ -293,6 +295,7 @@ async function endLeases(
       outcome,
       error,
       probe: false,
+      ...parseLeaseholder(delivery.holder),
     };
     const { transition, suspicion } = decide(delivery);
     const next = delivery.isCancelling ? { ...CANCELLED, attemptCount: transition.attemptCount } : transition;

@@ -67,6 +67,7 @@ const OTHERS_TURN_MS = 1_000;
 
 const LEASE = CHANGE.lease("$1::int8[]", {
   time: "$2",
+  holder: "$5",
   leaseMs: "$3",
   isInRun: "id in (select unnest($4::int8[]))",
 });
@@ -88,6 +89,8 @@ export function acknowledge(
 /**
  * Acknowledges leases, and then leases due deliveries, in one transaction. The first round trip locks, acknowledges and reads,
  * and the second records, leases and commits. Only clearing the queue takes more, as after expired leases or to coalesce.
+ *
+ * @param holder who pulls, from `formatLeaseholder`.
  */
 export function pull(
   db: Database,
@@ -95,6 +98,7 @@ export function pull(
   queue: PullQueue,
   demand: Demand,
   acks: readonly PullLease[] = [],
+  holder?: string,
 ): Promise<Pulled> {
   const ackStatements = acknowledging(queue, acks);
   const read = readingQueue(store, queue, demand);
@@ -114,7 +118,7 @@ export function pull(
       ...acknowledged,
       ...permissions,
       hasFound,
-      leased: hasFound && !demand.isWaitOnly ? lease(locked, queue, choice) : [],
+      leased: hasFound && !demand.isWaitOnly ? lease(locked, queue, choice, holder) : [],
       nextDueMs: hasFound && demand.isWaitOnly ? 0 : (choice?.nextDueMs ?? Infinity),
       isRateLimited: choice?.isRateLimited === true,
       leaseMs,
@@ -132,6 +136,7 @@ function lease(
   { tx, subscription }: LockedPullQueue,
   queue: PullQueue,
   { runs, usage }: Choice,
+  holder: string | undefined,
 ): readonly LeasedDelivery[] {
   const { leaseMs, maxPerSecond, fairBy } = subscription.destination;
   const time = BigInt(usage.now);
@@ -139,7 +144,13 @@ function lease(
   tx.defer({
     name: "pull.lease",
     text: LEASE,
-    values: [idsOf(runs), encodeTimestamptz(time), leaseMs, idsOf(runs.filter((run) => run.length > 1))],
+    values: [
+      idsOf(runs),
+      encodeTimestamptz(time),
+      leaseMs,
+      idsOf(runs.filter((run) => run.length > 1)),
+      holder,
+    ],
   });
   // An isolated delivery comes out of turn. Going on from its group would pass over the groups in between.
   if (maxPerSecond !== undefined || fairBy !== undefined)

@@ -128,6 +128,8 @@ export const deliveries = schema.table("delivery", {
   waitId: int8("wait_id"),
   overdue: text().$type<OverdueReason>(),
   postponeCount: integer("postpone_count").notNull().default(0),
+  leasedBy: text("leased_by"),
+  leasedByAt: timestampMicros("leased_by_at"),
 });
 
 const outcome = customType<{ data: Outcome }>({ dataType: () => "delivery.outcome" });
@@ -164,6 +166,9 @@ export const attempts = schema.table(
     error: text(),
     probe: boolean().notNull(),
     textRemoved: boolean("text_removed").notNull().default(false),
+    consumer: text(),
+    consumerVersion: text("consumer_version"),
+    principal: text(),
   },
   (table) => [primaryKey({ columns: [table.delivery, table.time] })],
 );
@@ -194,6 +199,12 @@ export const attemptCounts = schema.table(
     totalMs: doublePrecision("total_ms").notNull(),
   },
   (table) => [primaryKey({ columns: [table.subscription, table.time, table.durationBin] })],
+);
+
+export const finishCounts = schema.table(
+  "finish_count",
+  { subscription: integer().notNull(), time: timestampMicros().notNull(), count: integer().notNull() },
+  (table) => [primaryKey({ columns: [table.subscription, table.time] })],
 );
 
 /** An outbox for the log. See lib/postgres/subscriptions/notices.ts for the bodies. */

@@ -1,3 +1,5 @@
+import { type DeliverySelection } from "#core/deliveries/selection.ts";
+
 import { boolean, customType, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
@@ -13,7 +15,7 @@ const defaultNow = (name: string) =>
 
 type Mode = "FAILED" | "MISSING" | "ALL" | "UNDO_CANCEL" | "CANCEL";
 
-/** The stored mode of a recovery with a filter ends in this, so that Weir 0.4 takes it for no mode that it knows. */
+/** The stored mode of a recovery with a filter or a selection ends in this, so that Weir 0.4 takes it for no mode that it knows. */
 export const FILTERED = "_FILTERED";
 
 const mode = customType<{ data: Mode; driverData: string }>({
@@ -33,6 +35,7 @@ export const recoveries = schema.table("recovery", {
   subscription: integer().notNull(),
   mode: mode().notNull(),
   filter: text().notNull().default(""),
+  selection: jsonb().$type<DeliverySelection>(),
   state: text().$type<"RUNNING" | "COMPLETED" | "CANCELLED">().notNull().default("RUNNING"),
   since: timestampMicros().notNull(),
   until: timestampMicros(),

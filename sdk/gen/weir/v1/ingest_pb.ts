@@ -129,7 +129,7 @@ export const BatchCreateEventsRequestSchema: GenMessage<BatchCreateEventsRequest
  */
 export type TraceContext = Message<"weir.v1.TraceContext"> & {
   /**
-   * If it is empty or invalid, the event is accepted and belongs to no trace.
+   * If it is empty or invalid, the event is accepted and belongs to no trace, unless its extension traceparent names one.
    *
    * @generated from field: string traceparent = 1;
    */

@@ -1552,7 +1552,8 @@ export const SearchService: GenService<{
   /**
    * Returns the events that led to a stored event and all that followed from it, each with its deliveries. An event names
    * its cause in the extensions causationid and weircausationsource; see docs/guides/chains.md. The call examines up to
-   * 50 causes, 100 effects, and 150 events with the same correlationid.
+   * 50 causes, 100 effects, and 150 events with the same correlationid. If half of the time until its deadline is not
+   * enough, it returns the part that it has found, as truncated.
    *
    * A tenant gets only its own deliveries, and an event that it cannot see is a missing link.
    *

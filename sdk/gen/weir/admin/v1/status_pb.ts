@@ -4,6 +4,8 @@
 
 import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
+import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import { file_weir_v1_options } from "../../v1/options_pb.ts";
 import type { Message, UnknownEnum } from "@bufbuild/protobuf";
 
@@ -11,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/status.proto.
  */
 export const file_weir_admin_v1_status: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkinAEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIwCghzZXZlcml0eRgCIAEoDjIeLndlaXIuYWRtaW4udjEuRmluZGluZ1NldmVyaXR5EhAKCHJlc291cmNlGAMgASgJEg0KBXRpdGxlGAQgASgJEg4KBmRldGFpbBgFIAEoCRISCgpsYXN0X2Vycm9yGAYgASgJEgwKBHBhcnQYByABKAkiPAoLUGFydFN1bW1hcnkSDAoEcGFydBgBIAEoCRIOCgZkZXRhaWwYAiABKAkSDwoHc2tpcHBlZBgDIAEoCCIVChNMaXN0UHJvYmxlbXNSZXF1ZXN0IkAKFExpc3RQcm9ibGVtc1Jlc3BvbnNlEigKCHByb2JsZW1zGAEgAygLMhYud2Vpci5hZG1pbi52MS5Qcm9ibGVtIjYKB1Byb2JsZW0SDAoEcGFydBgBIAEoCRINCgV0aXRsZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkqigEKD0ZpbmRpbmdTZXZlcml0eRIgChxGSU5ESU5HX1NFVkVSSVRZX1VOU1BFQ0lGSUVEEAASHAoYRklORElOR19TRVZFUklUWV9QUk9CTEVNEAESHAoYRklORElOR19TRVZFUklUWV9XQVJOSU5HEAISGQoVRklORElOR19TRVZFUklUWV9OT1RFEAMyiQIKDVN0YXR1c1NlcnZpY2USiwEKCUdldFN0YXR1cxIfLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVzcG9uc2UiO5ACAYrnGAphZG1pbi5yZWFk6ucYEnN1YnNjcmlwdGlvbnMucmVhZOrnGAxzb3VyY2VzLnJlYWTw5xgBEmoKDExpc3RQcm9ibGVtcxIiLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkixwEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIwCghzZXZlcml0eRgCIAEoDjIeLndlaXIuYWRtaW4udjEuRmluZGluZ1NldmVyaXR5EhAKCHJlc291cmNlGAMgASgJEg0KBXRpdGxlGAQgASgJEg4KBmRldGFpbBgFIAEoCRISCgpsYXN0X2Vycm9yGAYgASgJEgwKBHBhcnQYByABKAkSKQoFc2luY2UYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjwKC1BhcnRTdW1tYXJ5EgwKBHBhcnQYASABKAkSDgoGZGV0YWlsGAIgASgJEg8KB3NraXBwZWQYAyABKAgiFQoTTGlzdFByb2JsZW1zUmVxdWVzdCJAChRMaXN0UHJvYmxlbXNSZXNwb25zZRIoCghwcm9ibGVtcxgBIAMoCzIWLndlaXIuYWRtaW4udjEuUHJvYmxlbSI2CgdQcm9ibGVtEgwKBHBhcnQYASABKAkSDQoFdGl0bGUYAiABKAkSDgoGZGV0YWlsGAMgASgJKooBCg9GaW5kaW5nU2V2ZXJpdHkSIAocRklORElOR19TRVZFUklUWV9VTlNQRUNJRklFRBAAEhwKGEZJTkRJTkdfU0VWRVJJVFlfUFJPQkxFTRABEhwKGEZJTkRJTkdfU0VWRVJJVFlfV0FSTklORxACEhkKFUZJTkRJTkdfU0VWRVJJVFlfTk9URRADMokCCg1TdGF0dXNTZXJ2aWNlEosBCglHZXRTdGF0dXMSHy53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1Jlc3BvbnNlIjuQAgGK5xgKYWRtaW4ucmVhZOrnGBJzdWJzY3JpcHRpb25zLnJlYWTq5xgMc291cmNlcy5yZWFk8OcYARJqCgxMaXN0UHJvYmxlbXMSIi53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of GetStatus.
@@ -112,6 +114,13 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
    * @generated from field: string part = 7;
    */
   part: string;
+
+  /**
+   * Since when it has been so. Absent if Weir does not know.
+   *
+   * @generated from field: google.protobuf.Timestamp since = 8;
+   */
+  since?: Timestamp | undefined;
 };
 
 /**
@@ -300,7 +309,8 @@ export const StatusService: GenService<{
     output: typeof GetStatusResponseSchema;
   },
   /**
-   * Lists what has stopped, or may have lost events:
+   * Lists only a part of what GetStatus finds, so call that to learn whether anything is wrong. This lists what has stopped, or
+   * may have lost events:
    *
    * - The database is read-only.
    * - `weir restore` has put tenants' access, webhooks, pulls and retention on hold.

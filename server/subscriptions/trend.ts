@@ -1,0 +1,26 @@
+import { create } from "@bufbuild/protobuf";
+import { trendOf } from "#core/deliveries/trend.ts";
+import { isExpectation } from "#core/subscriptions/subscription.ts";
+import { type BacklogTrend, BacklogTrendSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { readBacklogRates } from "#postgres/subscriptions/rates.ts";
+import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
+import { toDuration } from "../rpc/mappers.ts";
+
+/** Measures how a subscription's backlog moves. Returns undefined if it has none, or if that cannot be known. */
+export async function readTrend(
+  database: Database,
+  { subscription: { key, destination }, backlog }: SubscriptionView,
+  signal: AbortSignal,
+): Promise<BacklogTrend | undefined> {
+  // Nothing counts the deliveries that coalescing or a follow-up removes.
+  const isUncounted = isExpectation(destination) || (destination.kind === "pull" && destination.coalesce);
+  if (backlog === 0 || isUncounted) return undefined;
+  const rates = await readBacklogRates(database, key, signal);
+  if (rates === undefined) return undefined;
+  const { timeLeftMs, ...trend } = trendOf(backlog, rates);
+  return create(BacklogTrendSchema, {
+    ...trend,
+    timeLeft: timeLeftMs === undefined ? undefined : toDuration(timeLeftMs),
+  });
+}
