@@ -42,6 +42,9 @@ export {
   type Attempt,
   AttemptOutcome,
   type Delivery,
+  type DeliveryGroup,
+  DeliveryGrouping,
+  type DeliverySelection,
   DeliveryState,
   NoDeliveryReason,
   type Recovery,
@@ -63,7 +66,7 @@ export { type WeirClientOptions } from "./rpc/transport.ts";
 export interface WeirDeliveryClient<Events = unknown> {
   /** Manages subscriptions: createSubscription, pauseSubscription, rotateSecret, testSubscription and others. */
   readonly subscriptions: Client<typeof SubscriptionService>;
-  /** Inspects and repairs deliveries: listDeliveries, explainDelivery, recoverDeliveries, cancelDeliveries and others. */
+  /** Inspects and repairs deliveries: listDeliveries, summarizeDeliveries, explainDelivery, recoverDeliveries, cancelDeliveries and others. */
   readonly deliveries: Client<typeof DeliveryService>;
   /**
    * Like `consume` without an inbox, but each event is handled once, in a transaction that the SDK begins and commits.

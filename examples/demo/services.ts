@@ -27,7 +27,7 @@ export async function runServices(baseUrl: string, token: string, outboxUrl: str
       [ORDER_PLACED]: ({ subject }, { record }) =>
         record({ type: INVOICE_CREATED, source: "/demo/billing", subject }),
     },
-    { name: "billing-1", inbox: createInbox(pool, { name: "demo-billing" }) },
+    { name: "billing-1", version: "1.4.0", inbox: createInbox(pool, { name: "demo-billing" }) },
   );
 
   let hasFailed = false;
@@ -42,7 +42,7 @@ export async function runServices(baseUrl: string, token: string, outboxUrl: str
         await record({ type: "com.acme.mail.sent", source: "/demo/mail", subject });
       },
     },
-    { name: "mail-1", inbox: createInbox(pool, { name: "demo-mail" }) },
+    { name: "mail-1", version: "2.0.3", inbox: createInbox(pool, { name: "demo-mail" }) },
   );
   await Promise.all([billing, mail]);
 }

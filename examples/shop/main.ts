@@ -122,6 +122,8 @@ async function consume(subscription: string, keyId: string, handlers: Handlers):
   // With `strict`, an event with a renamed field fails its attempt, instead of being read with "" or 0.
   await createWeirClient({ ...access, schemas, strict: true }).consume(subscription, handlers, {
     inbox: createInbox(pool, { name: subscription }),
+    // Each attempt keeps it, so that you can redo exactly what a bad deploy handled.
+    version: process.env["GIT_COMMIT"] ?? "dev",
     signal: stopping.signal,
     onError(error) {
       if (!(error instanceof RejectDelivery)) console.error(error);

@@ -9,6 +9,8 @@ import { type SchedulerOptions } from "./scheduler.ts";
 export interface ConsumeOptions {
   /** What Weir lists this consumer as. Consumers with the same name are listed once. Default: the host and process id. */
   readonly name?: string | undefined;
+  /** The version of your code, such as a commit. Each attempt keeps it with the name, so you can redo exactly what a bad deploy handled. */
+  readonly version?: string | undefined;
   /**
    * How many handlers run at once. Default 10, or 9 with an inbox. Setting it turns prefetching off: the consumer then has at most this many
    * unacknowledged deliveries, so each handler waits for Weir between two events. Add `prefetch: true` to keep quick ones busy.
@@ -64,7 +66,7 @@ export interface WithInbox<Tx> {
 /** A consumer's valid options, with their defaults. */
 export interface Settings
   extends
-    Pick<ConsumeOptions, "name" | "signal" | "onError" | "onOpen" | "onLost">,
+    Pick<ConsumeOptions, "name" | "version" | "signal" | "onError" | "onOpen" | "onLost">,
     Pick<SchedulerOptions, "slots" | "prefetch" | "maxSize" | "maxWaitMs" | "maxLeaseMs"> {
   readonly stopTimeoutMs: number;
   readonly inbox: Inbox | undefined;
@@ -74,6 +76,7 @@ type AnyOptions = ConsumeBatchOptions & Partial<WithInbox<unknown>>;
 
 const KEYS = [
   "name",
+  "version",
   "inbox",
   "concurrency",
   "prefetch",
@@ -113,6 +116,7 @@ export function readBatchOptions(options: AnyOptions = {}): Settings {
 function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"> {
   const {
     name,
+    version,
     inbox,
     concurrency,
     prefetch,
@@ -124,8 +128,9 @@ function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"
   } = options;
   const defaults = inbox === undefined ? DEFAULTS : INBOX_DEFAULTS;
   const { maxLeaseMs = defaults.maxLeaseMs } = options;
-  if (name !== undefined && !(typeof name === "string" && isConsumerText(name)))
-    throw new TypeError(`The option name must be a string of ${CONSUMER_TEXT_RULE}`);
+  for (const [key, text] of Object.entries({ name, version }))
+    if (text !== undefined && !(typeof text === "string" && isConsumerText(text)))
+      throw new TypeError(`The option ${key} must be a string of ${CONSUMER_TEXT_RULE}`);
   if (inbox !== undefined && typeof inbox?.run !== "function")
     throw new TypeError('inbox must be the result of createInbox from "@weir/sdk/outbox"');
   if (onError !== undefined && typeof onError !== "function")
@@ -141,6 +146,7 @@ function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"
     throw new RangeError(`stopTimeoutMs must be a number of at least 0, not ${stopTimeoutMs}`);
   return {
     name,
+    version,
     inbox,
     signal,
     stopTimeoutMs,

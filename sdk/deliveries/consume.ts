@@ -83,6 +83,7 @@ export async function consume(
   const loop = createPullLoop({
     ...shared,
     presence,
+    version: settings.version,
     acks: leases.acks,
     scheduler,
     nextChange,

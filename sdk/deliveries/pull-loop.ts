@@ -28,6 +28,8 @@ export interface PullLoopOptions extends Pick<
   "service" | "subscription" | "onFailure" | "blockedMs"
 > {
   readonly presence: Presence;
+  /** The version of the consumer's own code. */
+  readonly version: string | undefined;
   readonly acks: ResultQueue;
   readonly scheduler: Pick<Scheduler, "prefetches" | "demand" | "isHandling" | "resultExpectedMs">;
   /** Resolves when the scheduler's demand may have changed, or the consumer stops. */
@@ -55,7 +57,7 @@ export interface PullLoop {
 export function createPullLoop(options: PullLoopOptions): PullLoop {
   const { service, subscription, presence, acks, scheduler, stopping, givingUp, onFailure, onOpen, onLost } =
     options;
-  const server = createServerSupport();
+  const server = createServerSupport(options.version);
   let isMoreDue = true;
   let isWaiting = false;
   let mayDelayAcks = false;
@@ -70,7 +72,14 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   ): Promise<PullDeliveriesResponse> {
     const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
     const response = await service.pullDeliveries(
-      { ...request, ...(server.mayBeCurrent && { ...presence.identity, abandonedWaitId }) },
+      {
+        ...request,
+        ...(server.mayBeCurrent && {
+          ...presence.identity,
+          consumerVersion: server.consumerVersion(),
+          abandonedWaitId,
+        }),
+      },
       { signal, headers: presence.headers, timeoutMs: TIMEOUT_MS },
     );
     const count = response.deliveries.length;

@@ -16,14 +16,20 @@ export interface ServerSupport {
   readonly mayBeCurrent: boolean;
   /** Whether the server can answer a wait with deliveries. */
   readonly handsOver: boolean;
+  /** The consumer's version, or "" for a while after a server has rejected it, as Weir 0.8 does in JSON. */
+  consumerVersion(): string;
   noteResponse(response: PullDeliveriesResponse): void;
   /** Returns true if the call may have failed on a field that the next call leaves out. */
   noteFailure(error: unknown): boolean;
 }
 
-export function createServerSupport(): ServerSupport {
+const NO_CONSUMER_VERSION_MS = 60_000;
+
+export function createServerSupport(consumerVersion = ""): ServerSupport {
   let version: "unknown" | "before 0.7" | "at least 0.7" = "unknown";
   let handsOver = false;
+  let sentVersion = "";
+  let noVersionUntil = 0;
   return {
     get isAtLeast07() {
       return version === "at least 0.7";
@@ -34,13 +40,16 @@ export function createServerSupport(): ServerSupport {
     get handsOver() {
       return handsOver;
     },
+    consumerVersion: () => (sentVersion = performance.now() < noVersionUntil ? "" : consumerVersion),
     noteResponse(response) {
       handsOver = response.mayHandOver;
       version = response.acceptsAcks ? "at least 0.7" : "before 0.7";
     },
     noteFailure(error) {
       const mayBeOlder = version !== "before 0.7" && weirErrorOf(error)?.code === Code.InvalidArgument;
-      version = mayBeOlder ? "before 0.7" : "unknown";
+      // The newest field goes first, so that the next call still has the consumer's name.
+      if (mayBeOlder && sentVersion !== "") noVersionUntil = performance.now() + NO_CONSUMER_VERSION_MS;
+      version = mayBeOlder && sentVersion === "" ? "before 0.7" : "unknown";
       handsOver = false;
       return mayBeOlder;
     },

@@ -11,7 +11,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from conftest import stored
+from conftest import async_client, stored
 from connectrpc.code import Code
 from connectrpc.errors import ConnectError
 
@@ -141,6 +141,15 @@ def test_search_yields_every_page_and_decodes_errors(client: weir.Client, source
     with pytest.raises(weir.WeirError) as raised:
         next(client.search("type = (", with_data=with_data))
     assert (raised.value.code, raised.value.reason) == (Code.INVALID_ARGUMENT, "INVALID_FILTER")
+
+
+def test_gets_one_event_with_its_data(client: weir.Client, source: str) -> None:
+    name = client.publish({"source": source, "type": "t", "data": {"amount": 17}}).name
+    stored(client, source, 1)
+    assert client.get(name).data == asyncio.run(async_client().get(name)).data == {"amount": 17}
+    with pytest.raises(weir.WeirError) as raised:
+        client.get("events/a:b")
+    assert raised.value.reason == "EVENT_NOT_FOUND"
 
 
 def test_asynchronous_generated_clients_get_the_key(client: weir.Client) -> None:

@@ -105,7 +105,11 @@ def test_gives_its_name_while_busy_and_says_when_it_stops(
         until(lambda: proxy.requests["ReportConsumer"])
         stop.set()
 
-    proxy.client.consume(subscribe(client, source, "a"), handle, name="billing", concurrency=1, stop=stop)
+    name = subscribe(client, source, "a")
+    proxy.client.consume(name, handle, name="billing", version="3f2a9c1", concurrency=1, stop=stop)
+    attempt = deliveries(client, name)[0].last_attempt
+    assert attempt is not None
+    assert (attempt.consumer, attempt.consumer_version) == ("billing", "3f2a9c1")
     pull = pb.PullDeliveriesRequest.from_binary(proxy.requests["PullDeliveries"][0])
     assert pull.consumer == "billing"
     assert pull.client.startswith("weir-sdk (Python) 0.")

@@ -21,6 +21,7 @@ from ._publish_queue import PublishQueue
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_connect import IngestServiceClient
 from .gen.weir.v1.search_connect import SearchServiceClient
+from .gen.weir.v1.search_pb import GetEventRequest
 
 
 class AsyncClient(BaseClient):
@@ -53,6 +54,13 @@ class AsyncClient(BaseClient):
             if queue.size == 0:
                 del queues[loop]
         return publication
+
+    async def get(self, name: str) -> Event:
+        """Like `Client.get`."""
+        with decoded_errors():
+            event = (await self.service(SearchServiceClient).get_event(GetEventRequest(name=name))).event
+        assert event is not None
+        return to_event(event)
 
     async def search(
         self, filter: str = "", *, order_by: Literal["time desc", "time"] = "time desc", with_data: bool = False
@@ -103,6 +111,7 @@ class AsyncClient(BaseClient):
         *,
         inbox: AsyncInbox[Any] | None = None,
         name: str | None = None,
+        version: str | None = None,
         concurrency: int | None = None,
         prefetch: bool | None = None,
         max_lease: float | None = None,
@@ -115,7 +124,7 @@ class AsyncClient(BaseClient):
         Cancelling it is like setting `stop`: the running handlers finish, and their results are reported. Cancelling
         it again cancels them, as `stop_timeout` does, and Weir hands their deliveries out again when the leases end.
         """
-        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
+        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
         await self._run(Consumer(service, self._log, subscription, handler, *options, is_async=True))
 
@@ -146,6 +155,7 @@ class AsyncClient(BaseClient):
         max_size: int = 100,
         max_wait: float = 1,
         name: str | None = None,
+        version: str | None = None,
         concurrency: int = 1,
         prefetch: bool = True,
         max_lease: float | None = None,
@@ -154,7 +164,7 @@ class AsyncClient(BaseClient):
         on_error: Callable[[BaseException, AsyncDelivery], object] | None = None,
     ) -> None:
         """Like `Client.consume_batch`. It runs its handler and is cancelled as `consume` is."""
-        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
+        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
         await self._run(
             Consumer(

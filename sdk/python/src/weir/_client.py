@@ -22,6 +22,7 @@ from ._publish import Publication
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_connect import IngestServiceClientSync
 from .gen.weir.v1.search_connect import SearchServiceClientSync
+from .gen.weir.v1.search_pb import GetEventRequest
 
 
 class Client(BaseClient):
@@ -61,6 +62,16 @@ class Client(BaseClient):
             if delay:
                 time.sleep(delay)
         return publication
+
+    def get(self, name: str) -> Event:
+        """Returns a stored event with its data. `name` is that of a receipt or an event: "events/{source}:{id}".
+
+        Raises a WeirError, with the reason EVENT_NOT_FOUND if the event is not stored yet or has expired.
+        """
+        with decoded_errors():
+            event = self.service(SearchServiceClientSync).get_event(GetEventRequest(name=name)).event
+        assert event is not None
+        return to_event(event)
 
     def search(
         self, filter: str = "", *, order_by: Literal["time desc", "time"] = "time desc", with_data: bool = False
@@ -111,6 +122,7 @@ class Client(BaseClient):
         *,
         inbox: Inbox[Any] | None = None,
         name: str | None = None,
+        version: str | None = None,
         concurrency: int | None = None,
         prefetch: bool | None = None,
         max_lease: float | None = None,
@@ -123,6 +135,7 @@ class Client(BaseClient):
         Returning acknowledges the delivery. Raising records a failed attempt, which Weir retries; see also
         RejectDelivery, RetryDelivery and PostponeDelivery. Errors and lost leases go to `on_error`, or else to the log.
         Outages are waited out. Weir lists the consumer as `name`, which by default is the host and process id.
+        Each attempt keeps that name and `version`, such as a commit, so you can redo what a bad deploy handled.
 
         Returning an exception is the same as raising it. The consumer also waits for returned futures, reads lazy
         results such as `map`, and looks into lists and sets of those. `handler` can be a dictionary with a handler
@@ -144,7 +157,7 @@ class Client(BaseClient):
         returns or raises once the running handlers have finished and their results are reported, or abandons them
         after `stop_timeout` seconds. An abandoned handler does not keep Python from exiting.
         """
-        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
+        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
         self._run(Consumer(service, self._log, subscription, handler, *options, is_async=False))
 
@@ -175,6 +188,7 @@ class Client(BaseClient):
         max_size: int = 100,
         max_wait: float = 1,
         name: str | None = None,
+        version: str | None = None,
         concurrency: int = 1,
         prefetch: bool = True,
         max_lease: float | None = None,
@@ -197,7 +211,7 @@ class Client(BaseClient):
         `concurrency` batches are handled at once. `prefetch` fetches the next batch while a quick handler runs, and
         lets a batch have several events of an ordered key.
         """
-        options = inbox, name, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
+        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
         service = self.service(UntracedDeliveryClient)
         self._run(
             Consumer(

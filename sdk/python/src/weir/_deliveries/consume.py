@@ -49,6 +49,7 @@ TRANSIENT_REASONS = ("INTERNAL", "CANCELLED")
 
 class SharedOptions(TypedDict, Generic[Flag, AnyDelivery], total=False):
     name: str | None
+    version: str | None
     max_lease: float | None
     stop: Flag | None
     stop_timeout: float | None
@@ -81,6 +82,7 @@ class Consumer:
     handler: object
     inbox: BaseInbox | None
     name: str | None
+    version: str | None
     concurrency: int | None
     prefetch: bool | None
     max_lease: float | None
@@ -130,7 +132,7 @@ class Consumer:
             callbacks=self.callbacks,
             changed=self.changed,
         )
-        self.results, self.presence = self.scheduler.results, Presence(calls, self.name)
+        self.results, self.presence = self.scheduler.results, Presence(calls, self.name, self.version)
         self.puller = Puller(calls, self.presence, leases, self.results, self.receive, prefetch != "none")
 
     def check_options(self) -> None:
@@ -238,6 +240,7 @@ class Consumer:
             subscription=self.subscription, max_count=demand.max_count, prefetch_count=demand.prefetch_count
         )
         request.consumer, request.client = self.presence.name, self.presence.client
+        request.consumer_version = self.presence.version
         request.accepts_runs, request.max_run_length = demand.max_run_length > 0, demand.max_run_length
         self.puller.start(request, acks)
 

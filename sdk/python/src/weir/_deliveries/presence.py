@@ -24,11 +24,13 @@ MAX_NAME_LENGTH = 100
 
 
 class Presence:
-    def __init__(self, calls: Calls, name: str | None) -> None:
+    def __init__(self, calls: Calls, name: str | None, version: str | None) -> None:
         if name is None:
             name = f"{socket.gethostname()[:80]}:{os.getpid()}"
-        if not (isinstance(name, str) and name.isprintable() and len(name) <= MAX_NAME_LENGTH):
-            raise ValueError(f"name must be a string of at most {MAX_NAME_LENGTH} printable characters.")
+        self.version = "" if version is None else version
+        for option, text in (("name", name), ("version", self.version)):
+            if not (isinstance(text, str) and text.isprintable() and len(text) <= MAX_NAME_LENGTH):
+                raise ValueError(f"{option} must be a string of at most {MAX_NAME_LENGTH} printable characters.")
         self.calls, self.name, self.client = calls, name, "weir-sdk (Python)"
         # This tells the consumer from others with its name.
         self.headers = {"weir-consumer-instance": secrets.token_hex(8)}
