@@ -3,11 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError, Option } from "commander";
 
 import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
-import { weirErrorOf } from "../../sdk/index.ts";
+import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { shellQuote } from "../../lib/frontend/shell.ts";
 import { toNumber } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { describeRetry } from "../command/connection-notices.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { createHandle, type PlanOptions, runPlan, type SubcommandContext } from "../command/subcommand.ts";
@@ -15,7 +16,7 @@ import { openOutput } from "../output/output.ts";
 import { describeCleared, describeConsumer, describeConsumers, describePlan } from "./format.ts";
 import { parseTarget } from "./restart-target.ts";
 
-interface Options {
+interface Options extends ConnectionOptions {
   readonly to?: string;
   /** Set by --dry-run too. */
   readonly plan?: true;
@@ -105,6 +106,10 @@ export function define(command: WeirCommand): void {
           group,
           name: `consumers/${encodeURIComponent(group)}`,
           waitSeconds: context.options.wait ?? DEFAULT_WAIT_SECONDS,
+        }).catch(async (error: unknown) => {
+          if (weirErrorOf(error)?.reason === "CONSUMER_NOT_FOUND")
+            await suggestSubscription(context.options, subcommand.name(), group);
+          throw error;
         }),
       EXIT_CODES,
     );
@@ -127,6 +132,17 @@ export function define(command: WeirCommand): void {
     clearCheckpoints,
   );
   acceptOptionsAnywhere(command);
+}
+
+/** Users call their own programs consumers too, but control those through their subscriptions. */
+async function suggestSubscription(options: Options, action: string, id: string): Promise<void> {
+  const { subscriptions } = connect(options, createWeirClient).client;
+  const found = await subscriptions.getSubscription({ name: `subscriptions/${id}` }).catch(() => undefined);
+  if (found === undefined) return;
+  const meant = { pause: "pause", stop: "pause", resume: "resume", start: "resume" }[action] ?? "get";
+  process.stderr.write(
+    `${id} is a subscription, and not one of Weir's own consumer groups. Run: weir subscriptions ${meant} ${id}\n`,
+  );
 }
 
 /** Scripts may put any of the options before or after any subcommand, so the group parses them all. */

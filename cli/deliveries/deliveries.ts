@@ -2,6 +2,7 @@ import { Option } from "commander";
 
 import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
 import { STOPPING_SENDS } from "../../lib/frontend/deliveries/backlog.ts";
+import { SELECTION_NEEDS_UPGRADE } from "../../lib/frontend/deliveries/summary.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
@@ -12,6 +13,7 @@ import { describeDeliveries, describeDelivery, describeRecoveries, describeRecov
 import { choicesOf, valueOf } from "../command/layout.ts";
 import { definePull } from "./pull.ts";
 import { defineRecover, printWarnings } from "./recover.ts";
+import { addSelectionOptions, selectionOf, type SelectionOptions } from "./selection.ts";
 import {
   addTenantOption,
   type Context,
@@ -20,9 +22,10 @@ import {
   subscriptionName,
   WRITE_SCOPE,
 } from "./subcommand.ts";
+import { defineSummary } from "./summary.ts";
 import { defineVerify } from "./verify/verify.ts";
 
-interface ListOptions {
+interface ListOptions extends SelectionOptions {
   readonly limit: number;
   readonly state?: string;
   readonly overdue?: true;
@@ -52,7 +55,7 @@ export function define(command: WeirCommand): void {
   );
 
   handle(
-    addTenantOption(add("list", "List deliveries, newest first (the default)"), true)
+    addSelectionOptions(addTenantOption(add("list", "List deliveries, newest first (the default)"), true))
       .argument("[subscription]", SUBSCRIPTION_HELP)
       .addOption(
         new Option("--state <state>", "only deliveries in this state").choices(choicesOf(DeliveryState)),
@@ -70,6 +73,7 @@ export function define(command: WeirCommand): void {
     READ_SCOPE,
     list,
   );
+  defineSummary(command);
   for (const [name, method, scopes, description] of ACTIONS) {
     handle(
       add(name, description).argument("<delivery>", "its name (subscriptions/{id}/deliveries/{id})"),
@@ -120,11 +124,16 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     overdue: options.overdue ?? false,
     event: options.event ?? "",
     webhookId: options.webhookId ?? "",
+    selection: selectionOf(options),
     ...(options.since && { since: options.since }),
     ...(options.until && { until: options.until }),
   };
   const { items, hasMore } = await readPages(options.limit, async (page) => {
-    const { deliveries, nextPageToken } = await client.deliveries.listDeliveries({ ...query, ...page });
+    const { deliveries, nextPageToken, selectionApplied } = await client.deliveries.listDeliveries({
+      ...query,
+      ...page,
+    });
+    if (query.selection && !selectionApplied) throw new UsageError(SELECTION_NEEDS_UPGRADE);
     return [deliveries, nextPageToken];
   });
   if (options.overdue && items.some(({ deadlineTime }) => deadlineTime === undefined))
@@ -136,6 +145,7 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     options.webhookId,
     options.since,
     options.until,
+    query.selection,
   ].some(Boolean);
   await print(items, isFiltered && items.length === 0 ? "No deliveries match.\n" : describeDeliveries(items));
   if (hasMore) process.stderr.write("There are more deliveries. Raise --limit to see them.\n");

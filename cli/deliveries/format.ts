@@ -8,6 +8,7 @@ import {
   RecoveryState,
 } from "../../sdk/deliveries.ts";
 import { followUpStateOf } from "../../lib/frontend/deliveries/expectations.ts";
+import { describeLeaseholder, describeSelection } from "../../lib/frontend/deliveries/summary.ts";
 import { formatDuration } from "../command/duration.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
@@ -71,18 +72,31 @@ function timingOf({ deadlineTime, scheduleTime, leased, nextAttemptTime }: Deliv
 
 /** Formats attempts as a table. */
 export function describeAttempts(attempts: readonly Attempt[]): string {
+  const showsConsumer = attempts.some((attempt) => describeLeaseholder(attempt) !== "");
   const rows = attempts.map((attempt) => [
     time(attempt.time),
     nameOf(AttemptOutcome, attempt.outcome) + (attempt.probe ? " (probe)" : ""),
     attempt.httpStatus === 0 ? "" : String(attempt.httpStatus),
     formatDuration(attempt.duration),
+    ...(showsConsumer ? [describeLeaseholder(attempt)] : []),
     attempt.textRemoved
       ? "(no longer kept)"
       : excerpt(
           attempt.location ? `Location: ${attempt.location}` : attempt.error || attempt.responsePreview,
         ),
   ]);
-  return table(["ATTEMPT ", "OUTCOME ", "STATUS", "TOOK", "RESPONSE OR ERROR "], rows, "No attempts yet.");
+  return table(
+    [
+      "ATTEMPT ",
+      "OUTCOME ",
+      "STATUS",
+      "TOOK",
+      ...(showsConsumer ? ["PULLED BY "] : []),
+      "RESPONSE OR ERROR ",
+    ],
+    rows,
+    "No attempts yet.",
+  );
 }
 
 /** Formats recoveries as a table. */
@@ -124,7 +138,7 @@ export function describeRecovery(recovery: Recovery): string {
   const isAll = mode === RecoveryMode.ALL;
   const retried =
     count(counts?.retried) + (isAll ? `, of which ${count(counts?.replayed)} had been delivered` : "");
-  const creates = isAll || mode === RecoveryMode.MISSING;
+  const creates = (isAll && !recovery.selection) || mode === RecoveryMode.MISSING;
   const cancels = mode === RecoveryMode.CANCEL;
   const progress: Field[] = [
     [dryRun ? "To retry" : "Retried", mode !== RecoveryMode.MISSING && !cancels && retried],
@@ -137,6 +151,7 @@ export function describeRecovery(recovery: Recovery): string {
     ["Subscription", recovery.subscription],
     ["State", !dryRun && nameOf(RecoveryState, recovery.state)],
     ["Mode", modeOf(recovery)],
+    ["Selection", recovery.selection && describeSelection(recovery.selection, time)],
     ["Filter", recovery.filter],
     ["Since", time(recovery.since)],
     [mode === RecoveryMode.UNDO_CANCEL ? "Cancelled since" : "Failed since", time(recovery.failedSince)],
@@ -156,10 +171,11 @@ function modeOf({ mode, catchUp }: Recovery): string {
   return catchUp ? "catch-up" : nameOf(RecoveryMode, mode);
 }
 
-function rangeOf({ mode, since, failedSince, until }: Recovery): string {
+function rangeOf({ mode, since, failedSince, until, selection }: Recovery): string {
   const ended = mode === RecoveryMode.UNDO_CANCEL ? "cancelled" : "failed";
   const start = failedSince ?? since;
   const bounds = (start ? ` since ${time(start)}` : "") + (until ? ` until ${time(until)}` : "");
+  if (selection) return describeSelection(selection, time) + (bounds && `, events${bounds}`);
   return (failedSince ? ended : "events") + (bounds || " of any time");
 }
 

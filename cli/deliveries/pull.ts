@@ -27,6 +27,9 @@ const BATCH = 10;
 const RATE_WAIT = { seconds: 1n };
 const NOT_PRINTED = "weir deliveries pull stopped before it printed the event.";
 
+const acknowledges = (subscription: string): string =>
+  `This acknowledges the events that it prints, so the consumers of ${subscription} will not get them. To look without that, use: weir deliveries list`;
+
 /** Adds `weir deliveries pull`. */
 export function definePull(parent: WeirCommand): void {
   const command = addTenantOption(parent.command("pull"))
@@ -72,6 +75,7 @@ function follow(
   print: Print,
   signal: AbortSignal,
 ): Promise<void> {
+  process.stderr.write(`${acknowledges(subscription)}\n`);
   return client.consume(
     subscription,
     async (_, { message }) => {
@@ -105,6 +109,7 @@ async function takeDue(
   }
 
   let taken = 0;
+  let hasAcknowledged = false;
   let wait = {};
   while (taken < options.limit && !signal.aborted) {
     const maxCount = Math.min(options.limit - taken, BATCH);
@@ -122,6 +127,8 @@ async function takeDue(
       const { expiredAckIds } = await withinLimits(() =>
         client.deliveries.ackDeliveries({ subscription, ackIds: printed }),
       );
+      if (!hasAcknowledged) process.stderr.write(`${acknowledges(subscription)}\n`);
+      hasAcknowledged = true;
       if (expiredAckIds.length > 0)
         process.stderr.write(
           "Some leases expired while printing, so those events will be handed out again.\n",

@@ -10,6 +10,12 @@ import { type PlanOptions } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeRecovery } from "./format.ts";
+import {
+  addSelectionOptions,
+  explainMissingMethod,
+  selectionOf,
+  type SelectionOptions,
+} from "./selection.ts";
 import { addTenantOption, type Context, EXPOSE_SCOPES, handle, subscriptionName } from "./subcommand.ts";
 
 const MODES = {
@@ -26,7 +32,7 @@ export interface Selection {
   readonly until?: Timestamp;
 }
 
-interface RecoverOptions extends Selection, PlanOptions {
+interface RecoverOptions extends Selection, SelectionOptions, PlanOptions {
   readonly failedSince?: Timestamp;
   readonly mode: keyof typeof MODES;
 }
@@ -44,7 +50,7 @@ export const PLAN_CALL = { timeoutMs: 60_000 };
 export function defineRecover(group: WeirCommand): void {
   const command = addTenantOption(group.command("recover"))
     .description(
-      "Retry the failed or cancelled deliveries of a time range, create the missing ones, or resend delivered ones too. Only plans, unless --yes is given",
+      "Retry the failed or cancelled deliveries of a time range, create the missing ones, or resend delivered ones too. Selecting by error, consumer or version needs no range, and also makes waiting retries due. Only plans, unless --yes is given",
     )
     .argument("<subscription>", "the subscription's id")
     .addOption(
@@ -53,10 +59,11 @@ export function defineRecover(group: WeirCommand): void {
         "retry what failed or was cancelled since then, such as now-1d or an RFC 3339 time",
       )
         .argParser(timestamp)
-        .conflicts("since"),
+        .conflicts(["since", "finishedSince", "finishedUntil"]),
     )
     .option("--since <time>", "select by event time instead, from then on", timestamp)
-    .option("--until <time>", "the end of the range (default: no limit)", timestamp)
+    .option("--until <time>", "the end of the range (default: no limit)", timestamp);
+  addSelectionOptions(command)
     .addOption(filterOption("only events that match this filter as well as the subscription's"))
     .addOption(
       new Option(
@@ -120,12 +127,8 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
   const { client, options } = context;
   const { since, failedSince, until, filter, mode } = options;
   const dryRun = options.dryRun ?? !options.yes;
-  if (since === undefined && failedSince === undefined)
-    throw new UsageError(
-      "Give the start of the range: --failed-since TIME, or --since TIME for event times.",
-    );
-  if (failedSince !== undefined && (mode === "missing" || mode === "all"))
-    throw new UsageError(`--mode ${mode} selects by event time. Use --since instead of --failed-since.`);
+  const selection = selectionOf(options);
+  checkRange(options, selection !== undefined);
   const request = {
     subscription: subscriptionName(subscription, options),
     since,
@@ -133,13 +136,28 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     until,
     mode: MODES[mode],
   };
-  // Servers of 0.4 have only StartRecovery.
-  const call = (isPlan: boolean): Promise<RecoveryResponse> =>
-    filter === undefined && mode !== "undo-cancel"
-      ? client.deliveries.startRecovery({ ...request, dryRun: isPlan }, PLAN_CALL)
-      : client.deliveries
-          .recoverDeliveries({ ...request, dryRun: isPlan, filter: filter ?? "" }, PLAN_CALL)
-          .catch(explainOlderServer);
+  function call(isPlan: boolean): Promise<RecoveryResponse> {
+    const { deliveries } = client;
+    const common = {
+      subscription: request.subscription,
+      mode: request.mode,
+      dryRun: isPlan,
+      filter: filter ?? "",
+    };
+    if (selection !== undefined) {
+      // With --failed-since, --until is a time of finishing too.
+      const range = failedSince
+        ? { selection: { ...selection, finishedSince: failedSince, finishedUntil: until } }
+        : { selection, since, until };
+      return deliveries
+        .recoverSelectedDeliveries({ ...common, ...range }, PLAN_CALL)
+        .catch(explainMissingMethod);
+    }
+    // Servers of 0.4 have only StartRecovery.
+    return filter === undefined && mode !== "undo-cancel"
+      ? deliveries.startRecovery({ ...request, dryRun: isPlan }, PLAN_CALL)
+      : deliveries.recoverDeliveries({ ...request, ...common }, PLAN_CALL).catch(explainOlderServer);
+  }
   // Only a plan warns of events that will arrive out of order, expire, or be missing.
   const mayWarn = async (): Promise<boolean> =>
     mode !== "failed" ||
@@ -153,8 +171,31 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     process.stderr.write(
       "This leaves out cancelled deliveries. To queue those again, use --mode undo-cancel.\n",
     );
+  if (mode === "all" && since !== undefined)
+    process.stderr.write(
+      "--since is the time of the event, so this leaves out older events that were handled since then. To select those too, use --finished-since or --consumer-version instead.\n",
+    );
+  if (mode === "failed" && selection?.error === "")
+    process.stderr.write(
+      "This leaves out deliveries that succeeded. To send those again too, add --mode all.\n",
+    );
   if (dryRun)
     process.stderr.write(
       `This is a plan, and nothing was changed. ${howTo("start the recovery", options)}\n`,
+    );
+}
+
+function checkRange({ since, failedSince, mode }: RecoverOptions, hasSelection: boolean): void {
+  if (since === undefined && failedSince === undefined && !hasSelection)
+    throw new UsageError(
+      "Give the start of the range: --failed-since TIME, or --since TIME for event times. Or select by --error, --consumer, --consumer-version or --finished-since.",
+    );
+  if (mode === "missing" && hasSelection)
+    throw new UsageError(
+      "--mode missing is for events without a delivery. Select them with --since, --until and --filter.",
+    );
+  if (failedSince !== undefined && (mode === "missing" || mode === "all"))
+    throw new UsageError(
+      `--mode ${mode} selects by event time. Use --since instead of --failed-since${mode === "all" ? ", or --finished-since" : ""}.`,
     );
 }

@@ -9,6 +9,7 @@ import {
 } from "../../sdk/index.ts";
 import { followUpStateOf } from "../../lib/frontend/deliveries/expectations.ts";
 import { type NotedDelivery } from "../../lib/frontend/deliveries/notes.ts";
+import { describeLeaseholder } from "../../lib/frontend/deliveries/summary.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
 import { adviceOn } from "../deliveries/advice.ts";
 import { withoutControls } from "../output/control-characters.ts";
@@ -72,6 +73,9 @@ export function deliveryAsJson(delivery: Delivery): object {
       error: attempt.error,
       probe: attempt.probe,
       ...(attempt.textRemoved && { textRemoved: true }),
+      ...(attempt.consumer !== "" && { consumer: attempt.consumer }),
+      ...(attempt.consumerVersion !== "" && { consumerVersion: attempt.consumerVersion }),
+      ...(attempt.principal !== "" && { principal: attempt.principal }),
     })),
   };
 }
@@ -84,10 +88,12 @@ export function unsuccessfulAsJson(delivery: ChainEvent["unsuccessfulDeliveries"
 
 function attemptLine(attempt: Attempt): string {
   const { time, outcome, httpStatus, responsePreview, error, probe } = attempt;
+  const holder = describeLeaseholder(attempt);
   const parts = [
     `${probe ? "probe" : "attempt"} ${nameIn(AttemptOutcome, outcome).toLowerCase()}`,
     ...(httpStatus === 0 ? [] : [`HTTP ${httpStatus}`]),
     `${Math.round(durationMs(attempt))} ms`,
+    ...(holder === "" ? [] : [`by ${withoutControls(holder)}`]),
     ...(attempt.textRemoved ? ["text no longer kept"] : []),
   ];
   const text = withoutControls(`${error} ${responsePreview}`.replaceAll(/\s+/g, " ").trim());

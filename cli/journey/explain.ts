@@ -98,8 +98,20 @@ async function askOthers(client: WeirClient, found: Found, isTenant: boolean): P
   return { answers };
 }
 
-/** Formats an answer as text. */
-export function describeAnswer({ subscription, delivery, reason, message }: Answer): string {
+/** Formats answers as text. Several subscriptions whose filters do not match share one line. */
+export function describeAnswers(answers: readonly Answer[]): string {
+  const unmatched = answers.filter(
+    ({ reason }) => reason === NoDeliveryReason.OTHER_TYPE || reason === NoDeliveryReason.FILTER_MISMATCH,
+  );
+  if (unmatched.length < 2) return answers.map(describeAnswer).join("");
+  const names = unmatched.map(({ subscription }) =>
+    withoutControls(subscription.replace(/^subscriptions\//, "")),
+  );
+  const others = answers.filter((answer) => !unmatched.includes(answer)).map(describeAnswer);
+  return `${others.join("")}Not matched by the filters of ${names.join(", ")}. To see why, add --subscription ID.\n`;
+}
+
+function describeAnswer({ subscription, delivery, reason, message }: Answer): string {
   if (delivery !== undefined) return `${describeDelivery(delivery)}\n`;
   const label = reason === NoDeliveryReason.DELIVERY_REMOVED ? "delivery no longer kept" : "no delivery";
   return `${withoutControls(subscription)}: ${styleText("yellow", label)}. ${withoutControls(message)}\n`;

@@ -10,7 +10,7 @@ import { subscriptionName } from "../deliveries/subcommand.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput } from "../output/output.ts";
 import { chainAsJson, describeChain, fetchChain } from "./chain.ts";
-import { answerAsJson, describeAnswer, explainOne, explainOthers, MAX_EXPLAINED } from "./explain.ts";
+import { answerAsJson, describeAnswers, explainOne, explainOthers, MAX_EXPLAINED } from "./explain.ts";
 import { describeJourney, journeyAsJson } from "./format.ts";
 
 type Position = Pick<LogPosition, "topic" | "partition" | "offset">;
@@ -78,7 +78,7 @@ async function where(options: Options, nameOrSource: string, id?: string): Promi
       subscription === undefined
         ? await explainOthers(client, found, isTenant(options))
         : { answers: await explainOne(client, found, subscriptionName(subscription, {})), note: undefined };
-    await output.write(answers.map(isText ? describeAnswer : answerAsJson).join(""));
+    await output.write(isText ? describeAnswers(answers) : answers.map(answerAsJson).join(""));
     if (note !== undefined) process.stderr.write(`${withoutControls(note)}\n`);
     const chain = await fetchChain(client, found);
     if (chain !== undefined) await output.write(isText ? describeChain(chain) : chainAsJson(chain));

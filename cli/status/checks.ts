@@ -1,4 +1,5 @@
 import { type GetStatusResponse, type GetStorageResponse, FindingSeverity } from "../../sdk/admin.ts";
+import { time } from "../command/layout.ts";
 import { toDate } from "../command/time.ts";
 import { formatBytes, plural } from "../output/progress.ts";
 
@@ -10,6 +11,8 @@ export interface Check {
   /** Those of the finding that it shows, if any. */
   readonly code?: string;
   readonly resource?: string;
+  /** Since when the finding has held, in RFC 3339, if Weir knows. */
+  readonly since?: string;
   /** The values in `detail`, for programs. */
   readonly figures?: object;
 }
@@ -59,12 +62,13 @@ const STATUSES: Readonly<Partial<Record<FindingSeverity, Check["status"]>>> = {
 /** Shows the server's judgement. A severity that a later server adds counts as a problem. */
 export function showStatus({ findings, summaries }: GetStatusResponse): Check[] {
   return [
-    ...findings.map(({ part, severity, title, detail, lastError, code, resource }): Check => ({
+    ...findings.map(({ part, severity, title, detail, lastError, code, resource, since }): Check => ({
       name: part,
       status: STATUSES[severity] ?? "problem",
       detail: `${title}. ${lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}${detail}`,
       code,
       resource,
+      ...(since && { since: time(since) }),
     })),
     ...summaries.map(({ part, skipped, detail }): Check => ({
       name: part,

@@ -67,7 +67,11 @@ async function status(options: Options): Promise<number> {
   const first = showReadiness(readiness).map((row) => judged.find(({ name }) => name === row.name) ?? row);
   const checks = [...new Set([...first, ...judged])];
   const ok = checks.every((check) => check.status !== "problem");
-  const rows = checks.map((check) => [check.name, check.status, check.detail]);
+  const rows = checks.map((check) => [
+    check.name,
+    check.status,
+    check.since ? `Since ${check.since}: ${check.detail}` : check.detail,
+  ]);
   await openOutput().write(
     options.json ? jsonLine({ url, ok, checks }) : table(["PART ", "STATUS ", "DETAIL "], rows, ""),
   );

@@ -7,6 +7,7 @@ import {
   mayLeaveUnmatched,
 } from "../../lib/frontend/deliveries/backlog.ts";
 import { isExpectation } from "../../lib/frontend/deliveries/expectations.ts";
+import { describeTrend } from "../../lib/frontend/deliveries/summary.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { formatDuration } from "../command/duration.ts";
 import { excerpt, type Field, fields, nameOf, table, time, toText } from "../command/layout.ts";
@@ -110,6 +111,7 @@ function describeDeliveryHealth(subscription: Subscription, health: Subscription
   return [
     ...(isPush ? [] : describeConsumers(health.consumers)),
     ["Backlog", backlogOf(subscription)],
+    ["Trend", describeTrend(health)],
     ["Late", Boolean(health.late) && lateOf(subscription)],
     ["Oldest pending", time(health.oldestPendingTime)],
     ["Scheduled", Boolean(health.scheduled) && scheduledOf(subscription)],

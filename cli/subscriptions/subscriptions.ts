@@ -15,6 +15,12 @@ import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
 import {
+  addSelectionOptions,
+  explainMissingMethod,
+  selectionOf,
+  type SelectionOptions,
+} from "../deliveries/selection.ts";
+import {
   addTenantOption,
   type Context,
   ENDPOINT_CALL,
@@ -128,9 +134,12 @@ export function define(command: WeirCommand): void {
     });
   }
   handle(
-    add(
-      "retry-now",
-      "Make the deliveries that wait for a retry due now, for example after a fix. It leaves scheduled and failed deliveries alone, and does not resume the subscription",
+    addSelectionOptions(
+      add(
+        "retry-now",
+        "Make the deliveries that wait for a retry due now, for example after a fix. It leaves scheduled and failed deliveries alone, and does not resume the subscription",
+      ),
+      true,
     ),
     WRITE_SCOPE,
     retryNow,
@@ -255,10 +264,11 @@ async function update(
   process.stderr.write(describeMissingCredentials(subscription!));
 }
 
-async function retryNow({ client, options, print }: Context, id: string): Promise<void> {
-  const response = await client.deliveries.retryWaitingDeliveries({
-    subscription: subscriptionName(id, options),
-  });
+async function retryNow({ client, options, print }: Context<SelectionOptions>, id: string): Promise<void> {
+  const [subscription, selection] = [subscriptionName(id, options), selectionOf(options)];
+  const response = selection
+    ? await client.deliveries.retrySelectedDeliveries({ subscription, selection }).catch(explainMissingMethod)
+    : await client.deliveries.retryWaitingDeliveries({ subscription });
   await print([response], `${describeRetried(response)}\n`);
 }
 

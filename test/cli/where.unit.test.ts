@@ -2,9 +2,10 @@ import { stripVTControlCharacters } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
-import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { DeliveryState, ExplainDeliveryResponseSchema, NoDeliveryReason } from "#gen/weir/v1/delivery_pb.ts";
 import { GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
 
+import { describeAnswers } from "../../cli/journey/explain.ts";
 import { describeJourney, journeyAsJson } from "../../cli/journey/format.ts";
 
 const time = (seconds: number) => ({ seconds: BigInt(seconds), nanos: 123_456_789 });
@@ -100,4 +101,15 @@ test.each([
   expect(stripVTControlCharacters(describeJourney(journey))).toContain(
     `${state} (deadline 1970-01-01T00:01:00.123Z)`,
   );
+});
+
+test("gives the subscriptions that do not match one line", () => {
+  const answers = (["OTHER_TYPE", "LATER_SUBSCRIPTION", "FILTER_MISMATCH"] as const).map((reason, at) => ({
+    ...create(ExplainDeliveryResponseSchema, { reason: NoDeliveryReason[reason], message: "Why." }),
+    subscription: `subscriptions/s${at}`,
+  }));
+  expect(stripVTControlCharacters(describeAnswers(answers))).toBe(
+    "subscriptions/s1: no delivery. Why.\nNot matched by the filters of s0, s2. To see why, add --subscription ID.\n",
+  );
+  expect(describeAnswers(answers.slice(2))).toContain("Why.");
 });

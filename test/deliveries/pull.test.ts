@@ -20,6 +20,7 @@ import { sketch, toMessage } from "../server/events.ts";
 import { createCaller } from "../telemetry/caller.ts";
 import { createSubscriber } from "../tenants/subscriber.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
+import { testSummaries } from "./summaries.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
@@ -389,3 +390,5 @@ it("the SDK's consume() acks on return, and nacks on throw with the error", asyn
     { outcome: AttemptOutcome.SUCCEEDED },
   ]);
 });
+
+testSummaries(() => fixture);

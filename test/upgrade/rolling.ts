@@ -141,6 +141,11 @@ function declareTests(version: Release): void {
     const expected = { code: 0, stdout: expect.stringMatching(/^To (retry|cancel) +0$/m) as string };
     for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
       expect(await run(`${words} --dry-run`)).toMatchObject(expected);
+    for (const words of ["list --consumer laptop", "summary", "recover --consumer laptop --mode all --yes"])
+      expect(await run(words)).toMatchObject({
+        stdout: "",
+        stderr: expect.stringContaining("need Weir 0.9") as string,
+      });
   });
 
   test("the release goes on through the migration", { timeout: SLOW }, async () => {
@@ -205,6 +210,26 @@ function declareTests(version: Release): void {
     expect(subscription!.filter).toContain("number(data.cents)");
   });
 
+  test("a recovery by selection waits for the release to stop, whose worker cannot run one", async () => {
+    const queue = await current!.pull();
+    const request = {
+      subscription: queue.name,
+      selection: { consumer: "laptop" },
+      mode: RecoveryMode.ALL,
+      dryRun: false,
+    };
+    await expect(current!.clients.deliveries.recoverSelectedDeliveries(request)).rejects.toThrow(
+      "older version",
+    );
+    const stepOfRelease = `set weir.feature_level = ${MINIMUM.level};
+      insert into delivery.recovery (subscription, mode, since, started_by, selection)
+      select key, 'ALL_FILTERED', now(), '', '{}' from delivery.subscription where id = '${queue.source.slice(1)}';
+      update delivery.recovery set updated_at = now() where selection is not null`;
+    await expect(queryOnce(installation.databaseUrl, stepOfRelease)).rejects.toThrow(
+      "too old for this recovery",
+    );
+  });
+
   test.each(["binary", "JSON"])(
     "a consumer whose calls in %s reach both versions in turn loses no acknowledgement",
     async (format) => {
@@ -223,7 +248,10 @@ function declareTests(version: Release): void {
           return fetch(weir.baseUrl + pathname, init);
         },
       });
-      const consumer = startConsuming(createWeirClient({ transport }), queue, () => {}, { concurrency: 1 });
+      const consumer = startConsuming(createWeirClient({ transport }), queue, () => {}, {
+        concurrency: 1,
+        version: "1",
+      });
       for (const id of ids) expect((await queue.until(id, "DELIVERED")).attemptCount).toBe(1);
       await consumer.stop();
     },

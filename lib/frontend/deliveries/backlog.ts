@@ -31,7 +31,11 @@ export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
 
 /** Says how many retries were made due, whether more are left, and why they are not sent yet. */
-export function describeRetried({ count, truncated, waitingFor }: RetryWaitingDeliveriesResponse): string {
+export function describeRetried({
+  count,
+  truncated,
+  waitingFor,
+}: Omit<RetryWaitingDeliveriesResponse, "$typeName">): string {
   return [
     `Waiting retries made due: ${count.toLocaleString("en-US")}.`,
     truncated && "That is the limit for one call. Repeat it for the rest.",

@@ -1,0 +1,54 @@
+import { InvalidArgumentError } from "commander";
+
+import { SELECTION_NEEDS_UPGRADE } from "../../lib/frontend/deliveries/summary.ts";
+import { type DeliverySelection } from "../../sdk/deliveries.ts";
+import { weirErrorOf } from "../../sdk/index.ts";
+import { timestamp } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { Code, hasCode } from "../command/failure.ts";
+
+/** The options that {@link addSelectionOptions} adds. They have the names of the API's fields. */
+export type SelectionOptions = Partial<Omit<DeliverySelection, "$typeName" | "$unknown">>;
+
+/** Adds the options that select deliveries by their latest attempt, and unless `isUnfinished`, by when they finished. */
+export function addSelectionOptions(command: WeirCommand, isUnfinished = false): WeirCommand {
+  command
+    .option(
+      "--error <key>",
+      "only deliveries with this error, by its key in weir deliveries summary",
+      notEmpty,
+    )
+    .option(
+      "--consumer <name>",
+      "only those whose latest attempt this consumer made. The name may end in *",
+      notEmpty,
+    )
+    .option("--consumer-version <version>", "only those whose latest attempt this version made", notEmpty);
+  if (isUnfinished) return command;
+  return command
+    .option(
+      "--finished-since <time>",
+      "only those that finished since then, however old their events are",
+      timestamp,
+    )
+    .option("--finished-until <time>", "only those that finished before then", timestamp);
+}
+
+/** An unset shell variable must not select everything. */
+function notEmpty(text: string): string {
+  if (text === "") throw new InvalidArgumentError("The value is empty.");
+  return text;
+}
+
+/** The selection for a request, or undefined if the options make none. */
+export function selectionOf(options: SelectionOptions): SelectionOptions | undefined {
+  const { error = "", consumer = "", consumerVersion = "", finishedSince, finishedUntil } = options;
+  const selection = { error, consumer, consumerVersion, finishedSince, finishedUntil };
+  return Object.values(selection).some(Boolean) ? selection : undefined;
+}
+
+/** Says that an upgrade is needed if the server lacks a method that takes a selection. */
+export function explainMissingMethod(error: unknown): never {
+  if (hasCode(weirErrorOf(error), Code.Unimplemented)) process.stderr.write(`${SELECTION_NEEDS_UPGRADE}\n`);
+  throw error;
+}

@@ -1,0 +1,110 @@
+import { Option } from "commander";
+
+import { errorOfGroup, PARTIAL_SUMMARY } from "../../lib/frontend/deliveries/summary.ts";
+import { type DeliveryGroup, DeliveryGrouping } from "../../sdk/deliveries.ts";
+import { timestamp } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { choicesOf, excerpt, table, time, valueOf } from "../command/layout.ts";
+import { type Timestamp } from "../command/time.ts";
+import { formatCount } from "../output/progress.ts";
+import {
+  addSelectionOptions,
+  explainMissingMethod,
+  selectionOf,
+  type SelectionOptions,
+} from "./selection.ts";
+import { addTenantOption, type Context, handle, READ_SCOPE, subscriptionName } from "./subcommand.ts";
+
+interface Options extends SelectionOptions {
+  readonly by: "error" | "consumer" | "version";
+  readonly since?: Timestamp;
+  readonly until?: Timestamp;
+}
+
+const SELECT = {
+  error: "--error KEY",
+  consumer: "--consumer NAME --mode all",
+  version: "--consumer-version VERSION --mode all",
+};
+
+/** Defines `weir deliveries summary`. */
+export function defineSummary(group: WeirCommand): void {
+  const command = addTenantOption(group.command("summary"))
+    .description(
+      "Count the retrying and failed deliveries by their latest error, or all by who made their latest attempt",
+    )
+    .argument("<subscription>", "the subscription's id")
+    .addOption(
+      new Option("--by <what>", "what a group has in common")
+        .choices(choicesOf(DeliveryGrouping))
+        .default("error"),
+    )
+    .option(
+      "--since <time>",
+      "only deliveries created since then, such as now-1h or an RFC 3339 time",
+      timestamp,
+    )
+    .option("--until <time>", "only deliveries created before then", timestamp);
+  handle(
+    addSelectionOptions(command),
+    `${READ_SCOPE}, and events.read for the errors of pull clients`,
+    summarize,
+  );
+}
+
+async function summarize({ client, options, print }: Context<Options>, id: string): Promise<void> {
+  const { by, since, until } = options;
+  const subscription = subscriptionName(id, options);
+  const { groups, partial, otherCount } = await client.deliveries
+    .summarizeDeliveries({
+      subscription,
+      by: valueOf(DeliveryGrouping, by),
+      selection: selectionOf(options),
+      since,
+      until,
+    })
+    .catch(explainMissingMethod);
+  await print(groups, by === "error" ? describeErrors(groups) : describeConsumers(groups, by));
+  const notes = [
+    otherCount > 0 && `Deliveries in smaller groups: ${formatCount(otherCount)}.`,
+    partial && `${PARTIAL_SUMMARY} To count older ones, add --until.`,
+    !options.json &&
+      groups.some(({ key }) => key !== "") &&
+      `To send a group again, run: weir deliveries recover ${subscription} ${SELECT[by]}`,
+  ];
+  for (const note of notes) if (note) process.stderr.write(`${note}\n`);
+}
+
+function describeErrors(groups: readonly DeliveryGroup[]): string {
+  const rows = groups.map((group) => [
+    group.key,
+    ...[group.count, group.retrying, group.failed].map((count) => formatCount(count)),
+    time(group.firstTime),
+    time(group.lastTime),
+    group.sample?.name ?? "",
+    excerpt(`${errorOfGroup(group)} ${group.sample?.lastAttempt?.responsePreview ?? ""}`),
+  ]);
+  const titles = ["KEY ", "COUNT", "RETRYING", "FAILED", "FIRST ", "LAST ", "SAMPLE ", "ERROR "];
+  return table(titles, rows, "No retrying or failed delivery matches.");
+}
+
+function describeConsumers(groups: readonly DeliveryGroup[], by: "consumer" | "version"): string {
+  const rows = groups.map(({ key, count, delivered, retrying, failed, firstTime, lastTime, sample }) => [
+    key || "(none)",
+    ...[count, delivered, retrying, failed].map((each) => formatCount(each)),
+    time(firstTime),
+    time(lastTime),
+    sample?.lastAttempt?.principal ?? "",
+  ]);
+  const titles = [
+    `${by.toUpperCase()} `,
+    "COUNT",
+    "DELIVERED",
+    "RETRYING",
+    "FAILED",
+    "FIRST ",
+    "LAST ",
+    "LATEST PRINCIPAL ",
+  ];
+  return table(titles, rows, "No delivery with an attempt matches.");
+}
