@@ -60,6 +60,23 @@ describe("the Events page", () => {
         )
         .toBe(0);
     }
+    // On a phone, the date is within its cell.
+    const cell = rows(page).first().getByRole("cell").first();
+    const [outer, time] = [(await cell.boundingBox())!, (await cell.locator("time").boundingBox())!];
+    expect(time.x).toBeGreaterThanOrEqual(outer.x);
+    expect(time.x + time.width).toBeLessThanOrEqual(outer.x + outer.width);
+
+    await page.clock.setFixedTime("2027-03-29T12:00:00Z");
+    await page.reload();
+    await page.getByRole("button", { name: /^Time range/ }).click();
+    await screenshot(page, "events-time-picker-phone");
+    await page.getByRole("button", { name: "Yesterday" }).click();
+    await page.getByRole("button", { name: "Time range: Yesterday" }).waitFor();
+    // In Berlin, the clocks went forward on that day.
+    expect(Object.fromEntries(new URL(page.url()).searchParams)).toMatchObject({
+      from: "2027-03-27T23:00:00.000Z",
+      to: "2027-03-28T22:00:00.000Z",
+    });
   });
 
   test("underlines errors, and completes fields and values", async () => {

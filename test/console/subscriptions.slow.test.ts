@@ -11,6 +11,7 @@ import { sql } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
 import { store } from "./events-traffic.ts";
+import { testSummaries } from "./summaries.ts";
 import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
 
 const NAME = "subscriptions/billing-sync";
@@ -170,6 +171,8 @@ describe("subscriptions", () => {
     await screenshot(page, "subscription-recoveries");
     await countOf(DeliveryState.DELIVERED).toBe(6);
   });
+
+  testSummaries(suite, () => clients, send);
 
   it("disables actions that the token does not allow, with the reason", async () => {
     const page = await suite.open(PATH, { scope: "subscriptions.read" });

@@ -2,6 +2,7 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type ReactNode } from "react";
 
 import { type Attempt, AttemptOutcome, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { describeLeaseholder } from "#frontend/deliveries/summary.ts";
 import { type GetEventJourneyResponse } from "#sdk/index.ts";
 import { formatDuration, formatTime, type Instant, toMs } from "../lib/format.ts";
 import { zone } from "../lib/preferences.ts";
@@ -96,27 +97,28 @@ function Attempts({ attempts, since }: AttemptsProps) {
   if (attempts.length === 0) return null;
   return (
     <ol className="attempts" aria-label="Attempts">
-      {attempts.map(
-        ({ outcome, httpStatus, duration, time, error, responsePreview, probe, textRemoved }, index) => {
-          const hasSucceeded = outcome === AttemptOutcome.SUCCEEDED;
-          const label = hasSucceeded ? "Acknowledged" : "Failed";
-          return (
-            <li key={index}>
-              <div className="row muted">
-                <Badge tone={hasSucceeded ? "success" : "danger"}>
-                  {httpStatus === 0 ? label : `HTTP ${httpStatus}`}
-                </Badge>
-                <span className="grow">
-                  {probe ? "Probe" : "Attempt"} took {formatDuration(duration ? durationMs(duration) : 0)}
-                </span>
-                {since(time)}
-              </div>
-              {(error || responsePreview) && <pre>{error || responsePreview}</pre>}
-              {textRemoved && <p className="muted">The response or error is no longer kept.</p>}
-            </li>
-          );
-        },
-      )}
+      {attempts.map((attempt, index) => {
+        const { outcome, httpStatus, duration, time, error, responsePreview, probe, textRemoved } = attempt;
+        const holder = describeLeaseholder(attempt);
+        const hasSucceeded = outcome === AttemptOutcome.SUCCEEDED;
+        const label = hasSucceeded ? "Acknowledged" : "Failed";
+        return (
+          <li key={index}>
+            <div className="row muted">
+              <Badge tone={hasSucceeded ? "success" : "danger"}>
+                {httpStatus === 0 ? label : `HTTP ${httpStatus}`}
+              </Badge>
+              <span className="grow">
+                {probe ? "Probe" : "Attempt"} took {formatDuration(duration ? durationMs(duration) : 0)}
+              </span>
+              {since(time)}
+            </div>
+            {holder !== "" && <p className="muted">Pulled by {holder}</p>}
+            {(error || responsePreview) && <pre>{error || responsePreview}</pre>}
+            {textRemoved && <p className="muted">The response or error is no longer kept.</p>}
+          </li>
+        );
+      })}
     </ol>
   );
 }

@@ -22,11 +22,29 @@ const PRESETS = new Map([
   ["all", "All time"],
 ]);
 
+/** The presets that are calendar days, by how many days ago they began. */
+const DAYS = ["Today", "Yesterday"];
+
+/** The midnight that was so many days ago, in filter syntax. Days differ in length when the clocks change. */
+function midnight(daysAgo: number, chosenZone: Zone): string {
+  const day = new Date(formatTime(Date.now(), chosenZone).slice(0, 10));
+  day.setUTCDate(day.getUTCDate() - daysAgo);
+  return parseTypedTime(day.toISOString().slice(0, 10), chosenZone)!;
+}
+
 /** Chooses the time range, from presets or as two times. */
 export function TimePicker({ view }: { readonly view: View }) {
   const chosenZone = useStore(zone);
   const [from, to] = [display(view.from, chosenZone), display(view.to || "now", chosenZone)];
-  const preset = view.to === "" ? PRESETS.get(view.from) : undefined;
+  const presets = [
+    ...DAYS.map((name, ago) => ({
+      name,
+      start: midnight(ago, chosenZone),
+      end: midnight(ago - 1, chosenZone),
+    })),
+    ...Array.from(PRESETS, ([start, name]) => ({ name, start, end: "now" })),
+  ];
+  const preset = presets.find(({ start, end }) => start === view.from && end === (view.to || "now"))?.name;
   const label = preset ?? `${from} – ${to.replace(`${from.slice(0, 10)} `, "")}`;
   if (view.isLive) {
     return (
@@ -51,13 +69,13 @@ export function TimePicker({ view }: { readonly view: View }) {
         return (
           <div className="time-picker">
             <div>
-              {[...PRESETS].map(([start, name]) => (
+              {presets.map(({ name, start, end }) => (
                 <button
-                  key={start}
+                  key={name}
                   type="button"
                   className="nav-item"
                   aria-current={name === preset || undefined}
-                  onClick={() => choose(start, "now")}
+                  onClick={() => choose(start, end)}
                 >
                   {name}
                 </button>

@@ -6,7 +6,8 @@ import { type Finding, FindingSchema, FindingSeverity, StatusService } from "#ge
 import { idOf } from "../admin/values.tsx";
 import { messageOf } from "../api/errors.ts";
 import { useMissingScope } from "../auth/session.ts";
-import { plural } from "../lib/format.ts";
+import { formatTime, plural } from "../lib/format.ts";
+import { zone } from "../lib/preferences.ts";
 import { href } from "../lib/url-state.ts";
 import { Notice, type Tone } from "../ui/feedback.tsx";
 
@@ -108,6 +109,7 @@ function toneOf({ severity }: Finding): Tone {
   return severity === FindingSeverity.WARNING ? "warning" : "danger";
 }
 
-function textOf({ detail, lastError }: Finding): string {
-  return lastError === "" ? detail : `Last error: ${lastError.replace(/\.?$/, ".")} ${detail}`;
+function textOf({ detail, lastError, since }: Finding): string {
+  const start = since ? `Since ${formatTime(since, zone.get())}. ` : "";
+  return `${start}${lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}${detail}`;
 }

@@ -4,6 +4,7 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import { Clock } from "lucide-react";
 
 import { type Attempt, AttemptOutcome } from "#sdk/index.ts";
+import { describeLeaseholder } from "#frontend/deliveries/summary.ts";
 import { formatDuration } from "../lib/format.ts";
 import { CodeBlock } from "../ui/details.tsx";
 import { Badge, EmptyState } from "../ui/feedback.tsx";
@@ -31,6 +32,7 @@ export function AttemptList({ attempts }: { readonly attempts: readonly Attempt[
 export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
   const { outcome, httpStatus, time, duration, responsePreview, location, error, probe } = attempt;
   const failure = outcome === AttemptOutcome.THROTTLED ? "warning" : "danger";
+  const holder = describeLeaseholder(attempt);
   return (
     <div className={`attempt-card tone-${outcome === AttemptOutcome.SUCCEEDED ? "success" : failure}`}>
       <div className="row wrap">
@@ -43,6 +45,7 @@ export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
           <Time value={time} precise />
         </span>
       </div>
+      {holder !== "" && <p className="muted">Pulled by {holder}</p>}
       {error !== "" && <CodeBlock label="Error" text={error} />}
       {location !== "" && <CodeBlock label="Redirect target, which is not followed" text={location} />}
       {responsePreview !== "" && <CodeBlock label="Response body" text={responsePreview} />}

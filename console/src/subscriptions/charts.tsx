@@ -15,6 +15,7 @@ import { destinationOf } from "./destinations/kinds.ts";
 
 const HOUR_MS = 3_600_000;
 const RANGES = [
+  { value: "1h", label: "1 hour", ms: HOUR_MS },
   { value: "3h", label: "3 hours", ms: 3 * HOUR_MS },
   { value: "24h", label: "24 hours", ms: 24 * HOUR_MS },
   { value: "7d", label: "7 days", ms: 7 * 24 * HOUR_MS },
@@ -25,7 +26,7 @@ const RANGES = [
 export function AttemptCharts({ subscription }: { readonly subscription: Subscription }) {
   const { name } = subscription;
   const [chosen, setRange] = useUrlState("range", "24h");
-  const range = RANGES.find(({ value }) => value === chosen) ?? RANGES[1];
+  const range = RANGES.find(({ value }) => value === chosen) ?? RANGES[2];
   const { data, error, refetch } = useQuery({
     queryKey: ["subscription-stats", name, range.ms],
     queryFn: ({ signal }) => {

@@ -9,16 +9,18 @@ import {
   type ListDeliveriesRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { followUpStateOf } from "#frontend/deliveries/expectations.ts";
+import { SELECTION_NEEDS_UPGRADE } from "#frontend/deliveries/summary.ts";
 import { LIVE } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { Count, EventName, humanize, labelOf, Text } from "../admin/values.tsx";
 import { useUrlState } from "../lib/url-state.ts";
-import { Badge, EmptyState, type Tone } from "../ui/feedback.tsx";
+import { Badge, EmptyState, Notice, type Tone } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
+import { type Selection } from "./recovery.tsx";
 
 const STATES = [
   { value: "", label: "All", state: DeliveryState.UNSPECIFIED },
@@ -79,7 +81,9 @@ export function DeliveryFilters({ except = [] }: { readonly except?: readonly De
 }
 
 /** The conditions of a list, besides the state and the webhook-id in the URL. It has only those that are set. */
-export type DeliveryFilter = Partial<Pick<ListDeliveriesRequest, "eventType" | "since" | "until">>;
+export type DeliveryFilter = Partial<Pick<ListDeliveriesRequest, "eventType" | "since" | "until">> & {
+  readonly selection?: Selection;
+};
 
 interface DeliveriesProps {
   readonly parent: string;
@@ -100,9 +104,11 @@ export function Deliveries({ parent, filter = {}, columns = COLUMNS, hrefOf, chi
     DeliveryService.method.listDeliveries,
     { ...filter, parent, state, webhookId, pageToken: usePageToken() },
     // These searches can read many deliveries, so they are not repeated.
-    webhookId === "" && filter.eventType === undefined ? LIVE : { retry: false },
+    webhookId === "" && (filter.eventType ?? filter.selection) === undefined ? LIVE : { retry: false },
   );
   const hrefWith = useHrefWith();
+  if (filter.selection && query.data?.selectionApplied === false)
+    return <Notice tone="warning">{SELECTION_NEEDS_UPGRADE}</Notice>;
   return (
     <Panel flush query={query}>
       {({ deliveries, nextPageToken }) => (

@@ -23,7 +23,7 @@ import { Loaded, Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { SubscriptionActions } from "./actions.tsx";
 import { AttemptCharts } from "./charts.tsx";
-import { Deliveries, DeliveryFilters } from "./deliveries.tsx";
+import { DeliveryFilters } from "./deliveries.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { ExpectationStats, ExpectationText } from "./expectations/summary.tsx";
 import { FollowUpFilter, FollowUps } from "./expectations/follow-ups.tsx";
@@ -32,9 +32,12 @@ import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
 import { DeliveryStats } from "./stats.tsx";
 import { ConditionNotice, StatusBadge } from "./status.tsx";
+import { ErrorGroups, HandledBy } from "./summary/groups.tsx";
+import { SelectedDeliveries } from "./summary/selected.tsx";
 
 const TABS = [
   { value: "", label: "Deliveries" },
+  { value: "handled", label: "Handled by" },
   { value: "recoveries", label: "Recoveries" },
   { value: "settings", label: "Settings" },
 ];
@@ -68,6 +71,7 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
               )}
               <Condition subscription={subscription} />
               <Health subscription={subscription} />
+              <ErrorGroups subscription={subscription} />
               <LiveConsumers subscription={subscription} />
               {!isExpectation(subscription) && <AttemptCharts subscription={subscription} />}
             </>
@@ -81,14 +85,15 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
 
 function Tabs({ name, current }: { readonly name: string; readonly current: Subscription | undefined }) {
   const [chosen] = useUrlState("tab");
-  const tab = TABS.find(({ value }) => value === chosen)?.value ?? "";
+  const tabs = TABS.filter(({ value }) => value !== "handled" || current?.destination.case === "pull");
+  const tab = tabs.find(({ value }) => value === chosen)?.value ?? "";
   if (current && !hasDeliveries(current)) return <Settings subscription={current} />;
   return (
     <>
       <div className="admin-toolbar spread">
         <Segmented
           label="View"
-          options={TABS}
+          options={tabs}
           value={tab}
           onChange={(value) => setListParams({ tab: value })}
         />
@@ -96,10 +101,11 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
       </div>
       {tab === "" && current?.expect && <FollowUps parent={name} />}
       {tab === "" && !current?.expect && (
-        <Deliveries parent={name}>
+        <SelectedDeliveries parent={name}>
           Each matching event that is stored from now on gets one. Use Recover to backfill older events.
-        </Deliveries>
+        </SelectedDeliveries>
       )}
+      {tab === "handled" && <HandledBy subscription={name} />}
       {tab === "recoveries" && <Recoveries parent={name} state={current?.state} />}
       {tab === "settings" && current && <Settings subscription={current} />}
     </>

@@ -31,15 +31,33 @@ export const MODES = [
 /** The value of one of MODES. */
 export type Mode = (typeof MODES)[number]["value"];
 
+const FINISHED = {
+  value: "FINISHED",
+  label: "What finished in a period",
+  hint: "Send again what was delivered or failed then, however old its events are. Use this after a bad deploy.",
+} as const;
+
+const RANGE_LABELS = {
+  FAILED: "Failed since",
+  MISSING: "Events from",
+  ALL: "Events from",
+  UNDO_CANCEL: "Cancelled since",
+  FINISHED: "Finished since",
+};
+
 /** Asks what to recover, shows the server's count, and starts the recovery. */
 export function RecoverDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
-  const [mode, setMode] = useState<Mode>("FAILED");
+  const [mode, setMode] = useState<Mode | "FINISHED">("FAILED");
   const range = useRangeFields(86_400_000);
   const { filter, problem, field } = useFilterField(name);
   const [isReviewing, setReviewing] = useState(false);
   const { since, until } = range;
   if (isReviewing) {
-    const request = { subscription: name, ...startingAt(mode, since), until, filter };
+    const selected =
+      mode === "FINISHED"
+        ? { mode: RecoveryMode.ALL, selection: { finishedSince: since, finishedUntil: until } }
+        : { ...startingAt(mode, since), until };
+    const request = { subscription: name, ...selected, filter };
     return <RecoveryPlan request={request} onClose={onClose} />;
   }
   return (
@@ -50,10 +68,8 @@ export function RecoverDialog({ name, onClose }: { readonly name: string; readon
       onReview={() => setReviewing(true)}
       onClose={onClose}
     >
-      <Choices label="What to recover" options={MODES} value={mode} onChange={setMode} />
-      {range.fields(
-        mode === "FAILED" ? "Failed since" : mode === "UNDO_CANCEL" ? "Cancelled since" : "Events from",
-      )}
+      <Choices label="What to recover" options={[...MODES, FINISHED]} value={mode} onChange={setMode} />
+      {range.fields(RANGE_LABELS[mode])}
       {field}
     </OptionsDialog>
   );

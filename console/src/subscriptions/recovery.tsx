@@ -1,18 +1,25 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 
-import { type Recovery, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { type DeliverySelection, type Recovery, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { countOf, isEmpty, type RecoveryPlan } from "#frontend/deliveries/backlog.ts";
+import { describeSelection } from "#frontend/deliveries/summary.ts";
 import { api } from "../admin/clients.ts";
-import { formatCount } from "../lib/format.ts";
+import { formatCount, formatTime } from "../lib/format.ts";
+import { zone } from "../lib/preferences.ts";
+import { useStore } from "../lib/store.ts";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
 
 // How to start and describe a recovery. A cancellation is a recovery with the mode CANCEL.
 
+/** The conditions of a selection that are set. */
+export type Selection = Partial<Omit<DeliverySelection, "$typeName" | "$unknown">>;
+
 /** What to recover. */
 export type RecoveryRequest = Pick<Recovery, "subscription" | "mode" | "since" | "failedSince" | "until"> & {
   readonly filter?: string;
+  readonly selection?: Selection | undefined;
 };
 
 const ACTIONS: Partial<Record<RecoveryMode, string>> = {
@@ -25,15 +32,17 @@ const ACTIONS: Partial<Record<RecoveryMode, string>> = {
 
 /** Plans or starts a recovery. */
 export function recover(
-  { filter = "", ...request }: RecoveryRequest,
+  { filter = "", selection, failedSince, ...request }: RecoveryRequest,
   dryRun: boolean,
 ): Promise<RecoveryPlan> {
-  return api.deliveries.recoverDeliveries({ ...request, filter, dryRun });
+  return selection
+    ? api.deliveries.recoverSelectedDeliveries({ ...request, selection, filter, dryRun })
+    : api.deliveries.recoverDeliveries({ ...request, failedSince, filter, dryRun });
 }
 
 /** Plans or starts a cancellation. Without a filter or a time, it selects every unfinished delivery. */
 export function cancelDeliveries(
-  request: Omit<RecoveryRequest, "mode" | "failedSince">,
+  request: Omit<RecoveryRequest, "mode" | "failedSince" | "selection">,
   dryRun: boolean,
 ): Promise<RecoveryPlan> {
   const all = !request.filter && !request.since && !request.until;
@@ -47,7 +56,8 @@ export function startingAt(mode: keyof typeof RecoveryMode, since: Timestamp | u
 }
 
 /** What a recovery does, in two words. */
-export function actionOf({ mode, catchUp }: Recovery): string {
+export function actionOf({ mode, catchUp, selection }: Recovery): string {
+  if (selection && mode === RecoveryMode.ALL) return "Send again";
   if (catchUp) return "Catch up";
   return ACTIONS[mode] ?? "Unknown";
 }
@@ -93,8 +103,23 @@ export function PlanWarnings({ recovery }: Pick<RecoveryPlan, "recovery">) {
   ));
 }
 
-/** A recovery's time range, and which time it refers to. */
-export function Range({ mode, since, failedSince, until }: Omit<RecoveryRequest, "subscription">) {
+/** A recovery's selection and time range, and which time that refers to. */
+export function Range({ selection, ...range }: Omit<RecoveryRequest, "subscription">) {
+  const chosenZone = useStore(zone);
+  if (selection === undefined) return <TimeRange {...range} />;
+  return (
+    <>
+      Selected by {describeSelection(selection, (time) => formatTime(time, chosenZone))}
+      {(range.since ?? range.until) && (
+        <>
+          . <TimeRange {...range} />
+        </>
+      )}
+    </>
+  );
+}
+
+function TimeRange({ mode, since, failedSince, until }: Omit<RecoveryRequest, "subscription">) {
   const start = failedSince ?? since;
   const ended = mode === RecoveryMode.UNDO_CANCEL ? "Cancelled" : "Failures";
   if (start === undefined && until === undefined) return "Events of any time";

@@ -1,6 +1,9 @@
+import "./subscriptions.css";
+
 import { useLocation } from "wouter";
 
 import { type Subscription, type SubscriptionHealth } from "#gen/weir/v1/subscription_pb.ts";
+import { describeTrend } from "#frontend/deliveries/summary.ts";
 import { formatCount } from "../lib/format.ts";
 import { href, useParams } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
@@ -17,6 +20,7 @@ interface DeliveryStatsProps {
 export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
   const { oldestPendingTime, lastSuccessTime, scheduled, catchUp } = health;
   const { delay, lateAfter } = subscription;
+  const trend = describeTrend(health);
   const [path] = useLocation();
   const name = useParams().get("name") ?? undefined;
   return (
@@ -27,6 +31,7 @@ export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
         note={
           oldestPendingTime ? (
             <>
+              {trend !== "" && <span className="backlog-trend">{trend}</span>}
               Oldest queued <Time value={oldestPendingTime} relative />
             </>
           ) : scheduled > 0n || catchUp ? (
