@@ -25,6 +25,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   small: () => import("./pipeline/small.ts"),
   status: () => import("./deliveries/status.ts"),
   store: () => import("./pipeline/store.ts"),
+  summary: () => import("./deliveries/summary.ts"),
   tail: () => import("./tail/run.ts"),
   tenants: () => import("./deliveries/tenants.ts"),
   verify: () => import("./deliveries/verify.ts"),
