@@ -4,7 +4,12 @@ import { sql } from "../server/dead-letters/poison.ts";
 import { startDemo } from "./demo.ts";
 import { read } from "./files.ts";
 
-const BLOCKS = [...read("../docs/operating/runbook.md").matchAll(/^```(sh|sql)\n([^]*?)^```/gm)];
+// test/docs/consumers.slow.test.ts runs this section.
+const RUNBOOK = read("../docs/operating/runbook.md").replace(
+  /^## A handler did the wrong thing[^]*?^## /m,
+  "",
+);
+const BLOCKS = [...RUNBOOK.matchAll(/^```(sh|sql)\n([^]*?)^```/gm)];
 /** The commands that ask for confirmation on a terminal. */
 const ASKS = /^weir (consumers restart|outbox requeue) (?!.*--plan)/;
 

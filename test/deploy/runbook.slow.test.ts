@@ -11,9 +11,10 @@ import { read } from "./files.ts";
 const [DEFINITION, ...CALLS] = read("../docs/operating/runbook.md").match(/^call\b.*/gm)!;
 const BIN = join(import.meta.dirname, "../../node_modules/.bin");
 
-test("the runbook shows every method of both services", () => {
+test("the runbook shows every method for consumer groups and dead letters", () => {
   const methods = [...ConsumerAdminService.methods, ...DeadLetterAdminService.methods];
-  expect(new Set(CALLS.map((line) => line.split(" ")[2]))).toEqual(new Set(methods.map(({ name }) => name)));
+  const shown = CALLS.filter((line) => line.includes("Admin ")).map((line) => line.split(" ")[2]);
+  expect(new Set(shown)).toEqual(new Set(methods.map(({ name }) => name)));
 });
 
 test("the buf curl calls run in order, and get a dead letter's event stored", async () => {
@@ -37,7 +38,8 @@ test("the buf curl calls run in order, and get a dead letter's event stored", as
   for (const line of CALLS) {
     const run = await call(line.replace(/\w+\/ID/, lastName));
     expect({ line, ...run }).toMatchObject({ line, code: 0, stderr: "" });
-    responses.push(JSON.parse(run.stdout));
+    // Of a stream, the first message.
+    responses.push(JSON.parse(run.stdout.split(/(?<=^})\n/m)[0]!));
     lastName = /"name":\s*"(.*?)"/.exec(run.stdout)?.[1] ?? "";
   }
   const changedTo = (state: string) => ({
@@ -46,6 +48,17 @@ test("the buf curl calls run in order, and get a dead letter's event stored", as
   });
   const redrive = (state: string) => ({ redrive: { state: `REDRIVE_STATE_${state}` } });
   expect(responses).toMatchObject([
+    {
+      findings: expect.arrayContaining([
+        expect.objectContaining({ code: "DEAD_LETTERS_UNRESOLVED" }),
+      ]) as unknown,
+    },
+    { event: { name: "events/%2Fshop:order-1" } },
+    {},
+    { recovery: { dryRun: true } },
+    { recovery: { state: "RECOVERY_STATE_RUNNING" } },
+    { recoveries: [{ selection: { finishedSince: "2026-01-01T09:30:00Z" } }] },
+    { group: weir.group },
     { consumers: [{ generation: "1" }] },
     { consumer: { desiredState: "DESIRED_STATE_RUNNING", members: [{}], partitions: [{}, {}, {}] } },
     changedTo("PAUSED"),
@@ -58,14 +71,19 @@ test("the buf curl calls run in order, and get a dead letter's event stored", as
     redrive("RUNNING"),
     { redrives: [{ maxPerSecond: 100 }] },
     ...["RUNNING", "PAUSED", "RUNNING", "CANCELLED"].map(redrive),
-    { seeks: [{}, {}, {}] },
+    {
+      dryRun: true,
+      seeks: [{ summary: expect.stringMatching(/^Partition 0 resumes at offset 0/) as string }, {}, {}],
+    },
     { seeks: expect.arrayContaining([expect.objectContaining({ partition: 1 })]) as unknown },
     { consumer: { generation: "2" } },
     changedTo("STOPPED"),
-    { cleared: expect.arrayContaining([expect.objectContaining({ partition: 1 })]) as unknown },
+    { dryRun: true, cleared: expect.arrayContaining([expect.objectContaining({ partition: 1 })]) as unknown },
     changedTo("RUNNING"),
   ]);
-  const { stderr } = await call(`call Consumer RestartConsumer '{"name": "consumers/weir.persist.v1"}'`);
+  const { stderr } = await call(
+    `call admin.v1.ConsumerAdmin RestartConsumer '{"name": "consumers/weir.persist.v1"}'`,
+  );
   expect(JSON.parse(stderr)).toMatchObject({ message: expect.stringContaining('"earliest": {}') as string });
   await expect
     .poll(() => listed("weir search 'id = rejected'"), { timeout: 30_000 })

@@ -1,18 +1,28 @@
-import { execFileSync, spawn } from "node:child_process";
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { promisify } from "node:util";
 import { compileFunction } from "node:vm";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
+import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
-import { type ConsumeHandler, createWeirClient, type PlainEvent, PostponeDelivery } from "../../sdk/index.ts";
+import {
+  type ConsumeHandler,
+  createWeirClient,
+  type InboxHandlers,
+  type PlainEvent,
+  PostponeDelivery,
+} from "../../sdk/index.ts";
+import { createInbox } from "../../sdk/outbox.ts";
 import { runInProcess } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { untilCompleted } from "../deliveries/recovery.ts";
 import { queryOnce } from "../faults/query.ts";
 import { type Application, begin, createApplication } from "../outbox/application.ts";
 import { startConsuming } from "../sdk/consuming.ts";
 import { blocksOf, ROOT } from "./markdown.ts";
 
-// Runs the inbox guide's program through the faults that a reader meets, the steps of rebuilding a read model, and the
-// recipes that postpone.
+// Runs the inbox guide's program through the faults that a reader meets, the steps of rebuilding a read model, the
+// recipes that postpone, and the runbook's steps after a bad deploy.
 
 const PROGRAM = blocksOf("docs/guides/inbox.md")[0]!.text;
 /** The inbox and the call of `consume`, which end the program. */
@@ -169,4 +179,91 @@ test("a monthly run happens once, when metering has caught up, and a missed one 
   await expect
     .poll(() => weir("weir subscriptions get monthly-billing"), { timeout: 90_000 })
     .toMatch(/silent/i);
+});
+
+test("the runbook leads from a bad deploy to the corrected totals", async () => {
+  const blocks = blocksOf("docs/operating/runbook.md").map(({ text }) => text);
+  const [inspect, tryFix, deleteMarks, redo] = blocks.slice(
+    blocks.findIndex((text) => text.includes("--by version")),
+  );
+  const queue = await fixture.pull();
+  async function run(block: string): Promise<string> {
+    let output = "";
+    for (const line of block.trim().split("\n"))
+      output += await weir(line.replace(/ +#.*/, "").replace("invoicing", queue.name));
+    return output;
+  }
+  await shop.owner.query("create table totals (order_id text primary key, cents int)");
+  const SAVE =
+    "insert into totals values ($1, $2) on conflict (order_id) do update set cents = excluded.cents";
+  const pool = new pg.Pool({ connectionString: shop.appUrl });
+  onTestFinished(() => pool.end());
+  const client = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
+  const handled: string[] = [];
+  /** Runs a version of the consumer until the delivery of these events has succeeded. */
+  async function deploy(version: string, factor: number, ...ids: string[]): Promise<void> {
+    const stop = new AbortController();
+    const handlers: InboxHandlers<pg.PoolClient> = {
+      async "*"({ id, data }, { tx }) {
+        handled.push(`${version} ${id}`);
+        await tx.query(SAVE, [id, (data as { euros: number }).euros * factor]);
+      },
+    };
+    const ended = client.consume(queue.name, handlers, {
+      version,
+      inbox: createInbox(pool, { name: "billing" }),
+      signal: stop.signal,
+    });
+    for (const id of ids) await queue.until(id, "DELIVERED");
+    stop.abort();
+    await ended;
+  }
+  const order = (id: string) => ({
+    id,
+    type: "com.acme.total",
+    data: '{"euros":5}',
+    datacontenttype: "application/json",
+  });
+  const totals = () => rowsOf("select sum(cents)::int from totals");
+
+  await queue.publish(order("good"));
+  await deploy("1", 100, "good");
+  // The time of this event is before the bad deploy.
+  await queue.publish(order("early"));
+  const deployedAt = new Date().toISOString();
+  await queue.publish(order("late"));
+  await deploy("3f2a9c1", 1, "early", "late");
+  expect(await totals()).toEqual([{ sum: 510 }]);
+
+  expect(await run(inspect!)).toMatch(/^3f2a9c1 +2 +2 [^]*:late\n.*:early\n$/m);
+  const script = tryFix!
+    .replace(
+      /import { handlers }.*/,
+      () => `const handlers = { "*": ({ id, data }, { tx, record }) =>
+      tx.query("${SAVE}", [id, 0]).then(() => record({ source: "/billing", type: "tried", subject: String(data.euros) })) };`,
+    )
+    .replace("events/%2Fshop:order-1", (await queue.delivery("early")).event);
+  const flags = ["--import", "./examples/resolve-sdk.ts", "--input-type=module-typescript", "-e", script];
+  const env = {
+    ...process.env,
+    WEIR_URL: fixture.weir.baseUrl,
+    WEIR_TOKEN: token,
+    DATABASE_URL: shop.appUrl,
+  };
+  expect((await promisify(execFile)(process.execPath, flags, { cwd: ROOT, env })).stdout).toContain(
+    "subject: '5'",
+  );
+  expect(await totals()).toEqual([{ sum: 510 }]);
+
+  expect(await run(`${redo!.split(" --yes")[0]} --json`)).toContain("A receiver with an inbox skips");
+  await shop.owner.query(deleteMarks!.replace(/between .*/, `between '${deployedAt}' and now()`));
+  const name = /^Recovery +(.*)$/m.exec(await run(redo!))![1]!;
+  expect((await untilCompleted(fixture.clients, { name })).counts).toMatchObject({
+    retried: 2n,
+    replayed: 2n,
+  });
+  await deploy("2", 100, "early", "late");
+  expect(await totals()).toEqual([{ sum: 1_500 }]);
+  expect(handled.filter((each) => each.startsWith("2 ")).toSorted()).toEqual(["2 early", "2 late"]);
+  expect(await run(inspect!)).not.toContain("3f2a9c1");
 });
