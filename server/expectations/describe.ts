@@ -1,6 +1,6 @@
 import { formatMillis } from "#core/duration.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
-import { isExpectation } from "#core/subscriptions/subscription.ts";
+import { type FollowUpDestination, isExpectation } from "#core/subscriptions/subscription.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 
 import { formatTime } from "../status/problem.ts";
@@ -10,6 +10,8 @@ export interface Description {
   readonly detail: string;
   /** What to do, with the commands. */
   readonly advice: string;
+  /** If events are missing, their filter. */
+  readonly missingFilter?: string;
 }
 
 /** Describes a condition that is about expected events. Returns undefined for any other. */
@@ -35,15 +37,16 @@ export function describeExpectation(view: SubscriptionView): Description | undef
 function describeSilence({ subscription, lastMatchAt, watchedSince }: SubscriptionView): Description {
   const last =
     lastMatchAt === null
-      ? `none has come since that was set at ${formatTime(watchedSince!)}`
+      ? `none has come since Weir began to watch at ${formatTime(watchedSince!)}`
       : `the last one came at ${formatTime(lastMatchAt)}`;
   return {
     detail: `An event is expected every ${formatMillis(subscription.expectEveryMs!)}, but ${last}.`,
     advice: `Check its producer. If such a gap is normal, allow more time with: weir subscriptions update ${subscription.id} --expect-every DURATION`,
+    missingFilter: subscription.filter,
   };
 }
 
-function describeOverdue({ subscription: { id }, overdue }: SubscriptionView): Description {
+function describeOverdue({ subscription: { id, destination }, overdue }: SubscriptionView): Description {
   const { count, withoutValue, oldest, since } = overdue!;
   const name = formatChildName("deliveries", id, BigInt(oldest));
   const sentences = [
@@ -54,7 +57,8 @@ function describeOverdue({ subscription: { id }, overdue }: SubscriptionView): D
   ];
   return {
     detail: sentences.filter(Boolean).join(" ").replace(/^at/, "At"),
-    advice: `A follow-up that comes late still counts. To dismiss one, use \`weir deliveries cancel NAME\`. To list them, run: weir deliveries list ${id} --overdue`,
+    advice: `A follow-up that comes late still counts. To dismiss one, use \`weir deliveries cancel DELIVERY\`. To list them, run: weir deliveries list ${id} --overdue`,
+    missingFilter: (destination as FollowUpDestination).filter,
   };
 }
 

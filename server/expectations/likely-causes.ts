@@ -1,8 +1,13 @@
+import { mayMatch } from "#core/filter/may-match.ts";
+import { nodeTest } from "#core/filter/nodes.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+import { createGlob } from "#core/filter/strings.ts";
+import { eventSourceOf, sourceName } from "#core/sources/name.ts";
+
 import { type Finding } from "../status/finding.ts";
 
-/** By the code of a finding that can keep an event from being stored, what it says about its resource. */
+/** By the code of a finding that can keep any event from being stored, what it says about its resource. */
 const CAUSES: Readonly<Record<string, (resource: string) => string>> = {
-  SOURCE_ONLY_REJECTS: (source) => `${source} only rejects requests`,
   OUTBOX_NOT_RELAYED: (outbox) => `${outbox} is not being relayed`,
   OUTBOX_LATE: (outbox) => `${outbox} has old entries that are not published yet`,
   OUTBOX_POISONED: (outbox) => `${outbox} has poisoned entries`,
@@ -14,17 +19,40 @@ const CAUSES: Readonly<Record<string, (resource: string) => string>> = {
 const MAX_CAUSES = 5;
 
 /**
- * Adds to each finding about a missing event the other findings that could explain it. Nothing is suppressed, because Weir cannot
- * tell whether a rejected request or a dead letter is the event that is missing.
+ * Adds to each finding about missing events the trouble that could explain it. Nothing is suppressed, because Weir cannot tell
+ * whether a rejected request or a dead letter is an event that is missing.
+ *
+ * @param rejectingSources the ids of the sources that seem to reject their providers' requests.
  */
 export function withLikelyCauses(
   byCheck: ReadonlyMap<string, readonly Finding[]>,
+  rejectingSources: readonly string[],
 ): ReadonlyMap<string, readonly Finding[]> {
   const found = [...byCheck.values()].flat().flatMap(({ code, resource }) => CAUSES[code]?.(resource) ?? []);
-  const causes = [...new Set(found)].slice(0, MAX_CAUSES);
-  if (causes.length === 0) return byCheck;
-  const sentence = `${causes.length === 1 ? "A likely cause" : "Likely causes"}: ${causes.join("; ")}.`;
-  const explain = (finding: Finding): Finding =>
-    finding.withCause === undefined ? finding : { ...finding, detail: finding.withCause(sentence) };
+
+  function explain(finding: Finding): Finding {
+    const { missing } = finding;
+    if (missing === undefined) return finding;
+    const sources = rejectingSources.filter((id) => mayComeFrom(missing.filter, id));
+    const causes = [...sources.map((id) => `${sourceName(id)} rejects requests`), ...new Set(found)];
+    if (causes.length === 0) return finding;
+    const label = causes.length === 1 ? "A likely cause" : "Likely causes";
+    return { ...finding, detail: missing.detailWith(`${label}: ${causes.slice(0, MAX_CAUSES).join("; ")}.`) };
+  }
+
   return new Map(Array.from(byCheck, ([check, findings]) => [check, findings.map(explain)]));
+}
+
+/** Whether a filter can match the events of a source. Anyone can make a source reject, so it must not be blamed for all others. */
+function mayComeFrom(filter: string, id: string): boolean {
+  const known: Readonly<Record<string, string>> = { source: eventSourceOf(id), principal: sourceName(id) };
+  const parsed = parseStoredFilter(filter);
+  return mayMatch(parsed.ok ? parsed.value : undefined, (condition) => {
+    if (condition.kind !== "compare" && condition.kind !== "glob") return undefined;
+    const text = condition.field.kind === "string" ? known[condition.field.name] : undefined;
+    if (text === undefined) return undefined;
+    return condition.kind === "glob"
+      ? createGlob(condition.runs)(text)
+      : nodeTest(condition.op, condition.value)(text);
+  });
 }

@@ -1,6 +1,6 @@
 import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 
-import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { type Rejection, type Source } from "#gen/weir/v1/source_pb.ts";
 
 const DAY_MS = 86_400_000;
 const QUARTER_HOUR_MS = 900_000;
@@ -23,8 +23,19 @@ export function onlyRejects({ health, updateTime }: Source, nowMs: number = Date
   if (rejection.reason === "METHOD_NOT_ALLOWED") return false;
   const successes = [lastAcceptTime, lastHandshakeTime].filter(isRecent).map((time) => timestampMs(time!));
   if (successes.length === 0) return true;
-  const looksGenuine = rejection.verified || SIGNED_REASONS.has(rejection.reason);
   return (
-    looksGenuine && Math.max(...successes) < Math.min(timestampMs(rejection.time), nowMs - QUARTER_HOUR_MS)
+    looksGenuine(rejection) &&
+    Math.max(...successes) < Math.min(timestampMs(rejection.time), nowMs - QUARTER_HOUR_MS)
   );
+}
+
+/** Whether a source only rejects, or has rejected its latest request although that looked like the provider's. */
+export function seemsToReject({ health }: Source): boolean {
+  const { onlyRejects: isKnown, lastRejection: rejection, lastAcceptTime } = health!;
+  if (isKnown || rejection?.time === undefined || lastAcceptTime === undefined) return isKnown;
+  return looksGenuine(rejection) && timestampMs(rejection.time) > timestampMs(lastAcceptTime);
+}
+
+function looksGenuine({ verified, reason }: Rejection): boolean {
+  return verified || SIGNED_REASONS.has(reason);
 }

@@ -18,8 +18,8 @@ export interface Finding {
   readonly level?: number;
   /** The resource does its work, as a subscription does whose only failures are in the past. */
   readonly isWorking?: boolean;
-  /** Set if it is about events that have not come. Returns its detail with a sentence on what may have kept them out. */
-  readonly withCause?: (sentence: string) => string;
+  /** Set if it is about events that have not come: their filter, and its detail with a sentence on what may have kept them out. */
+  readonly missing?: { readonly filter: string; readonly detailWith: (cause: string) => string };
 }
 
 /** A {@link Finding.level} that rises when a count reaches 10, 100, 1,000 and so on. */
@@ -40,6 +40,8 @@ export interface Report {
   readonly summaries: readonly Summary[];
   /** False if it may have left out or missed a problem or warning. None of its alerts is then resolved. The default is true. */
   readonly isComplete?: boolean;
+  /** The ids of the sources that seem to reject their providers' requests. That alone is too little for a finding. */
+  readonly rejectingSources?: readonly string[];
 }
 
 /** What the checks found. */

@@ -61,11 +61,7 @@ export function createJudge(
     // A finding about the primary stands in for the dependencies that share its trouble.
     const own = primary.findings.length === 0 ? ["postgresql", "dependencies"] : ["postgresql"];
     return {
-      findings: new Map([
-        ["postgresql", primary.findings],
-        ["dependencies", dependencies],
-        ...withLikelyCauses(findings),
-      ]),
+      findings: new Map([["postgresql", primary.findings], ["dependencies", dependencies], ...findings]),
       complete: new Set([...own, ...complete]),
       summaries,
     };
@@ -101,7 +97,14 @@ function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
       for (const summary of outcome.summaries) summaries.set(summary.part, summary);
     }
   }
-  return { findings: findings.set("checks", failures), complete, summaries: [...summaries.values()] };
+  const rejecting = outcomes.flatMap(([, outcome]) =>
+    "findings" in outcome ? (outcome.rejectingSources ?? []) : [],
+  );
+  return {
+    findings: withLikelyCauses(findings.set("checks", failures), rejecting),
+    complete,
+    summaries: [...summaries.values()],
+  };
 }
 
 function describeFailure(check: string, lastError: string): Finding {

@@ -140,12 +140,12 @@ function toFinding(view: SubscriptionView): Finding | [] {
   };
   const expected = describeExpectation(view);
   if (expected !== undefined) {
-    const { detail, advice } = expected;
-    const isMissing = condition === "SILENT" || condition === "OVERDUE";
+    const { detail, advice, missingFilter: filter } = expected;
+    const detailWith = (cause: string): string => `${detail} ${cause} ${advice}`;
     return {
       ...about,
       detail: `${detail} ${advice}`,
-      ...(isMissing && { withCause: (cause: string) => `${detail} ${cause} ${advice}` }),
+      ...(filter !== undefined && { missing: { filter, detailWith } }),
       level: condition === "OVERDUE" ? levelOfCount(Math.min(view.overdue!.count, MAX_COUNT_FOR_LEVEL)) : 0,
     };
   }

@@ -1,3 +1,4 @@
+import { mayMatch } from "#core/filter/may-match.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { namedIn } from "./unknown-types.ts";
@@ -11,28 +12,9 @@ export function mayMatchType(
   type: string,
   sources: readonly PossibleSource[] = [{ except: [] }],
 ): boolean {
-  function canBe(result: boolean, node: Filter, source: PossibleSource): boolean {
-    switch (node.kind) {
-      case "and":
-      case "or": {
-        const needsAll = (node.kind === "and") === result;
-        return node.of[needsAll ? "every" : "some"]((each) => canBe(result, each, source));
-      }
-      case "not":
-        return canBe(!result, node.of, source);
-      case "visible":
-      case "erased":
-      case "compare":
-      case "glob":
-      case "numeric":
-      case "present":
-      case "text":
-        return (resultOf(node, type, source) ?? result) === result;
-    }
-  }
   const parsed = parseFilter(filter);
   const tree = parsed.ok ? parsed.value : undefined;
-  return sources.some((source) => tree === undefined || canBe(true, tree, source));
+  return sources.some((source) => mayMatch(tree, (condition) => resultOf(condition, type, source)));
 }
 
 /** The result of a single condition, or undefined if the type and the source do not decide it. */

@@ -1,0 +1,36 @@
+import { expect, test } from "vitest";
+
+import { type Finding } from "../status/finding.ts";
+import { withLikelyCauses } from "./likely-causes.ts";
+
+const about = { severity: "warning", resource: "", title: "", detail: "none" } as const;
+
+function causesOf(filter: string, ...others: Finding[]): string {
+  const silent = {
+    ...about,
+    code: "SUBSCRIPTION_SILENT",
+    missing: { filter, detailWith: (cause: string) => cause },
+  };
+  const findings = new Map([["subscriptions", [silent, ...others]]]);
+  return withLikelyCauses(findings, ["stripe"]).get("subscriptions")![0]!.detail;
+}
+
+test.each([
+  ["", true],
+  ["type = paid", true],
+  ['principal = "sources/stripe" type = paid', true],
+  ['source = "/sources/*"', true],
+  ['source = "/storage" OR type = paid', true],
+  ['source = "/storage"', false],
+  ['principal = "sources/github" type = push', false],
+  ['source != "/sources/*"', false],
+])("a source that rejects is named for the filter %j: %s", (filter, isNamed) => {
+  expect(causesOf(filter)).toBe(isNamed ? "A likely cause: sources/stripe rejects requests." : "none");
+});
+
+test("outboxes and dead letters are named whatever the filter is", () => {
+  const outbox = { ...about, code: "OUTBOX_NOT_RELAYED", resource: "outboxes/shop" };
+  expect(causesOf('source = "/storage"', outbox, { ...about, code: "DEAD_LETTERS_UNRESOLVED" })).toBe(
+    "Likely causes: outboxes/shop is not being relayed; there are unresolved dead letters.",
+  );
+});
