@@ -20,6 +20,7 @@ import { type PlanOptions, withPlanOptions } from "../command/subcommand.ts";
 import { formatTimestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { formatCount } from "../output/progress.ts";
+import { dismissOverdue } from "./dismiss.ts";
 import { describeDelivery } from "./format.ts";
 import {
   explainOlderServer,
@@ -41,6 +42,7 @@ interface Steps {
 
 interface CancelOptions extends Selection, Readonly<Steps>, PlanOptions {
   readonly all?: true;
+  readonly overdue?: true;
 }
 
 /** A step that would help, and that the options did not ask for. */
@@ -64,6 +66,16 @@ export function defineCancel(group: WeirCommand): void {
     .option("--since <time>", "those of events from then on, such as now-1h or an RFC 3339 time", timestamp)
     .option("--until <time>", "those of events before then", timestamp)
     .addOption(new Option("--all", "every unfinished delivery").conflicts(["filter", "since", "until"]))
+    .addOption(
+      new Option("--overdue", "those whose expected follow-up has not come by their deadline").conflicts([
+        "filter",
+        "since",
+        "until",
+        "all",
+        "pause",
+        "stopRecovery",
+      ]),
+    )
     .option("--pause", "pause the subscription first. It stays paused")
     .option("--stop-recovery", "stop the subscription's running recovery first");
   handle(withPlanOptions(command), `${WRITE_SCOPE}, and events.read to cancel many`, cancel);
@@ -73,12 +85,13 @@ async function cancel(context: Context<CancelOptions>, target: string): Promise<
   const { client, options, print } = context;
   const isBulk = [options.filter, options.since, options.until, options.all].some(Boolean);
   if (!target.includes("/deliveries/")) {
+    if (options.overdue) return dismissOverdue(context, subscriptionName(target, options));
     if (isBulk) return cancelMany(context, subscriptionName(target, options));
     throw new UsageError(
       "Give a delivery's name, or a subscription with --filter, --since, --until or --all.",
     );
   }
-  if (isBulk || options.pause || options.stopRecovery || options.dryRun)
+  if (isBulk || options.overdue || options.pause || options.stopRecovery || options.dryRun)
     throw new UsageError("These options need a subscription. To cancel one delivery, give only its name.");
   const { delivery, warnings } = await client.deliveries.cancelDelivery({ name: target });
   await print([delivery!], describeDelivery(delivery!));

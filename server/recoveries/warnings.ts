@@ -29,7 +29,11 @@ export async function warnOfPlan(
   { mayChange, mayResend, oldest, undone }: Planned,
 ): Promise<string[]> {
   if (mode === "UNDO_CANCEL") return undone.length === 0 ? [] : warnOfUndo(db, subscription, undone);
-  if (mode === "CANCEL") return warnOfLosingEvents(db, oldest);
+  if (mode === "CANCEL")
+    return [
+      ...(subscription.destination.kind === "follow-up" ? [CANCELS_UNCHECKED] : []),
+      ...(await warnOfLosingEvents(db, oldest)),
+    ];
   const isBackfill = mode !== "FAILED" && !selection;
   const warnings = isBackfill ? await warnOfShortHistory(db, since) : [];
   // A tenant reads this in the portal, and has no runbook.
@@ -115,6 +119,9 @@ const BACKFILL_OUT_OF_ORDER = `${OUT_OF_ORDER} To get past events in order, crea
 
 const INBOX_SKIPS =
   "A receiver with an inbox skips the events that it has marked as handled, and they count as delivered again. To have them handled again, first delete their marks. See docs/operating/runbook.md#a-handler-did-the-wrong-thing.";
+
+const CANCELS_UNCHECKED =
+  "This also cancels deliveries whose deadline is still to come, and nothing then checks their events. To dismiss only the overdue ones, use weir deliveries cancel --overdue.";
 
 const CANNOT_UNDO =
   "This affects events that are past their retention, or will be within a day. Once their deliveries are cancelled, nothing keeps them, so an undo may not bring them back.";

@@ -90,7 +90,7 @@ Another event with this name has the time 1969-12-31T23:59:59.123456789Z. Use --
 });
 
 test.each([
-  [{ state: DeliveryState.PENDING, scheduleTime: time(60) }, "waiting for its deadline"],
+  [{ state: DeliveryState.PENDING, scheduleTime: time(60) }, "not checked yet"],
   [{ state: DeliveryState.PENDING, overdue: true }, "overdue"],
   [{ state: DeliveryState.DELIVERED }, "followed up"],
 ])("shows the deadline of an expectation's delivery (%#)", (delivery, state) => {

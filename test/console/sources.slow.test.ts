@@ -132,7 +132,7 @@ test("an expectation notices a provider's missing webhook, which the console and
   await store(suite.weir, [event("created", "a"), event("created", "b"), event("paid", "a")]);
   const env = { WEIR_URL: suite.weir.baseUrl, WEIR_TOKEN: await suite.weir.token() };
   const weir = async (words: string) => (await runWithEnv(env, words.split(" "))).stdout;
-  expect(await weir("deliveries list settle")).toContain("waiting for its deadline");
+  expect(await weir("deliveries list settle")).toContain("not checked yet");
   await queryOnce(
     suite.weir.databaseUrl,
     `update delivery.delivery set (stored_at, created_at, queued_at, age_from, not_before, due_at) =

@@ -111,7 +111,7 @@ async function run(history: readonly Step[]): Promise<ReturnType<typeof owed>> {
   const ledger: Ledger = {
     withinMs: WITHIN_MS,
     everyMs: EVERY_MS,
-    createdAt: clock.now(),
+    watchedSince: clock.now(),
     events: [],
     isPaused: false,
     isHeld: false,
@@ -169,6 +169,7 @@ async function run(history: readonly Step[]): Promise<ReturnType<typeof owed>> {
         return undefined;
       case "pause":
       case "resume":
+        if (ledger.isPaused && step.do === "resume") ledger.watchedSince = clock.now();
         ledger.isPaused = step.do === "pause";
         return locked(ledger.isPaused ? pauseSubscription : resumeSubscription);
       case "hold":
@@ -195,7 +196,7 @@ async function run(history: readonly Step[]): Promise<ReturnType<typeof owed>> {
       expect(
         {
           hasOverdue: has("OVERDUE"),
-          count: view.overdue?.count ?? 0,
+          count: isActive ? (view.overdue?.count ?? 0) : 0,
           listed: isActive ? (await list(true)).map(({ eventId }) => eventId).toSorted() : [],
           isSilent: has("SILENT"),
         },
@@ -248,6 +249,7 @@ test.each<[string, Step[], string[], boolean]>([
     [],
     false,
   ],
+  ["the end of a pause starts the interval again", [{ do: "pause" }, wait(20), { do: "resume" }], [], false],
   ["nothing is reported during a hold", [publish("created", "a"), wait(10), { do: "hold" }], [], false],
   [
     "an overdue delivery never expires",

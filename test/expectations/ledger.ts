@@ -2,7 +2,8 @@
 export interface Ledger {
   readonly withinMs: number;
   readonly everyMs: number;
-  readonly createdAt: number;
+  /** When it was created, or last resumed. */
+  watchedSince: number;
   readonly events: Entry[];
   isPaused: boolean;
   isHeld: boolean;
@@ -31,7 +32,7 @@ export function storedUntil({ events }: Ledger, now: number): number {
 
 /** The findings that are owed: the ids of the overdue events, oldest first, and whether the subscription is silent. */
 export function owed(ledger: Ledger, now: number): { overdue: string[]; isSilent: boolean } {
-  const { withinMs, everyMs, createdAt, events, isPaused, isHeld } = ledger;
+  const { withinMs, everyMs, watchedSince, events, isPaused, isHeld } = ledger;
   if (isPaused || isHeld) return { overdue: [], isSilent: false };
   const until = storedUntil(ledger, now);
   const stored = events.filter(({ storedAt }) => storedAt !== undefined);
@@ -45,6 +46,6 @@ export function owed(ledger: Ledger, now: number): { overdue: string[]; isSilent
     (each) =>
       Math.max(each.acceptedAt + withinMs, each.storedAt!) < until && !each.isDismissed && !isPaid(each),
   );
-  const quietSince = Math.max(createdAt, ...created.map(({ acceptedAt }) => acceptedAt));
+  const quietSince = Math.max(watchedSince, ...created.map(({ acceptedAt }) => acceptedAt));
   return { overdue: overdue.map(({ id }) => id), isSilent: quietSince + everyMs < until };
 }

@@ -7,6 +7,7 @@ import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
+import { runWithEnv } from "../cli/command.ts";
 import {
   type DeliveryFixture,
   millis,
@@ -96,7 +97,7 @@ test("a missing follow-up is a warning that names its likely cause, until it com
     .poll(async () => (await findingsOf(invoices)).map(({ code, detail }) => `${code} ${detail}`).join("\n"))
     .toMatch(
       new RegExp(
-        `^SUBSCRIPTION_OVERDUE 3 events .* ${health!.oldestOverdueDelivery},.* sources/payments only rejects.*$`,
+        `^SUBSCRIPTION_OVERDUE 3 events .* ${health!.oldestOverdueDelivery},.* A likely cause: sources/payments rejects requests.*$`,
       ),
     );
   expect((await fetch(`${fixture.weir.baseUrl}/statusz`)).status).toBe(200);
@@ -104,12 +105,25 @@ test("a missing follow-up is a warning that names its likely cause, until it com
     .poll(async () => (await fetch(`${fixture.weir.baseUrl}/metrics`)).text())
     .toMatch(new RegExp(`^weir_subscription_overdue.*${invoices.source.slice(1)}.* 3$`, "m"));
 
+  const paused = await fixture.clients.subscriptions.pauseSubscription({ name: invoices.name });
+  expect(paused.subscription).toMatchObject({ condition: { code: "PAUSED" }, health: { overdue: 3n } });
+  await fixture.clients.subscriptions.resumeSubscription({ name: invoices.name });
+
   await invoices.publish(event("paid", "b"));
-  expect((await deliveries.retryWaitingDeliveries({ subscription: invoices.name })).count).toBeGreaterThan(0);
+  await expect
+    .poll(async () => (await deliveries.retryWaitingDeliveries({ subscription: invoices.name })).count)
+    .toBeGreaterThan(0);
   await invoices.until("created-b", "DELIVERED");
   const listed = await deliveries.listDeliveries({ parent: invoices.name, overdue: true });
   expect(listed.deliveries.map(({ overdue }) => overdue)).toEqual([true, true]);
-  for (const { name } of listed.deliveries) await deliveries.cancelDelivery({ name });
+
+  await invoices.publish(event("created", "not-due"));
+  const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
+  const cancel = (...flags: string[]) => runWithEnv(env, ["deliveries", "cancel", invoices.name, ...flags]);
+  expect(Object.values(await cancel("--all")).join()).toContain("deadline is still to come");
+  expect((await cancel("--overdue")).stdout).toContain("To dismiss: 2 overdue deliveries.");
+  expect((await cancel("--overdue", "--yes")).stdout).toBe("Dismissed 2 overdue deliveries.\n");
+  expect((await invoices.delivery("created-not-due")).state).toBe(DeliveryState.PENDING);
   expect(await findingsOf(invoices)).toEqual([]);
 }, 180_000);
 

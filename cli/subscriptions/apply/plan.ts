@@ -220,7 +220,7 @@ function checkFixedSettings(wanted: Subscription, before: Subscription, report: 
   const kind = wanted.destination.case ?? (wanted.expect ? "expect" : "expect_every");
   if (kind !== (expectation ?? before.destination.case))
     return reportFixed(
-      [kind],
+      [kind === "expect_every" && expectation === "expect" ? "expect" : kind],
       expectation
         ? `${expectation === "expect" ? "expect" : "only expect_every"}, and no destination`
         : `the destination ${before.destination.case ?? "of a newer version of weir"}`,

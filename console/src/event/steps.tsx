@@ -189,7 +189,7 @@ const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "ico
 ]);
 
 const FOLLOW_UP_STATES = {
-  "waiting for its deadline": ["A follow-up is expected by", WAITING],
+  "not checked yet": ["A follow-up is expected by", WAITING],
   overdue: ["The follow-up is overdue for", { icon: TriangleAlert, tone: "warning" }],
   "followed up": ["Followed up, as expected by", DONE],
 } as const;

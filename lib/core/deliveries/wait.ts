@@ -36,7 +36,7 @@ export const CANNOT_RETRY = {
 
 const OVERDUE: Readonly<Record<OverdueReason, string>> = {
   NO_FOLLOW_UP:
-    "It is overdue: no follow-up has been stored. One that comes late still counts. To dismiss it, cancel it.",
+    "It is overdue: no stored event matches as its follow-up. One that comes late still counts. To dismiss it, cancel it.",
   NO_VALUE:
     "It is overdue, because its event has no text or number in the field to match, so no follow-up can be found. Correct the subscription's match, or cancel the delivery to dismiss it.",
 };

@@ -72,10 +72,10 @@ function describeMatch(match: string): Sentence {
 /** What to call the state of an expectation's delivery. Undefined for other deliveries, and if the usual name fits. */
 export function followUpStateOf(
   delivery: Pick<Delivery, "state"> & Partial<Pick<Delivery, "deadlineTime" | "overdue">>,
-): "followed up" | "overdue" | "waiting for its deadline" | undefined {
+): "followed up" | "overdue" | "not checked yet" | undefined {
   const { state, deadlineTime, overdue } = delivery;
   if (deadlineTime === undefined) return undefined;
   if (state === DeliveryState.DELIVERED) return "followed up";
   if (state !== DeliveryState.PENDING) return undefined;
-  return overdue ? "overdue" : "waiting for its deadline";
+  return overdue ? "overdue" : "not checked yet";
 }

@@ -29,7 +29,7 @@ const STATES: Partial<Record<DeliveryState, readonly [string, ChainDelivery["pro
 const FOLLOW_UPS = {
   "followed up": "done",
   overdue: "stopped",
-  "waiting for its deadline": "scheduled",
+  "not checked yet": "scheduled",
 } as const;
 
 /** Whether a chain says more than the event's journey. */

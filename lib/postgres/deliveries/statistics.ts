@@ -7,7 +7,7 @@ import { read } from "../db/read.ts";
 import { BACKLOG_SINCE, selectBacklog } from "../subscriptions/backlog.ts";
 import { RECENT_FAILURES_SINCE } from "../subscriptions/condition.ts";
 import { countLate } from "../subscriptions/lateness.ts";
-import { selectOverdue } from "../subscriptions/overdue.ts";
+import { IS_OVERDUE, selectOverdue } from "../subscriptions/overdue.ts";
 import { IS_SILENT } from "../subscriptions/silence.ts";
 import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
@@ -96,7 +96,7 @@ from (
 const BY_EXPECTATION = `
 select * from (
   select id, (${IS_SILENT})::int4 as silent,
-    coalesce(((${selectOverdue(SUBSCRIPTION_GAUGE_LIMITS.late)}) ->> 'count')::int4, 0) as overdue
+    case when ${IS_OVERDUE} then ((${selectOverdue(SUBSCRIPTION_GAUGE_LIMITS.late)}) ->> 'count')::int4 else 0 end as overdue
   from delivery.subscription
   where tenant is null and deleted_at is null and (expect_every_ms is not null or ${EXPECTS_FOLLOW_UPS}) offset 0
 ) as expecting order by silent + overdue desc, id limit ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions}`;

@@ -9,7 +9,7 @@ import { HAS_CONSUMER, HAS_LIVE_LEASE, HAS_LOST_CONSUMERS, MAY_BE_HANDLING } fro
 import { LATE_CUTOFF } from "./late-deliveries.ts";
 import { deserveFinding, LATE_CODE } from "./lateness.ts";
 import { unsignableAmong } from "./missing-keys.ts";
-import { HAS_OVERDUE } from "./overdue.ts";
+import { IS_OVERDUE } from "./overdue.ts";
 import { type Restriction, shownBy } from "./restriction.ts";
 import { IS_SILENT } from "./silence.ts";
 
@@ -108,7 +108,7 @@ export function conditionOf(
       case when ${sql.raw(IS_PULL)} then 'HANDLER_FAILING' when ${failedAt} is null then 'RETRYING' else 'FAILING' end
     when ${hasRecentFailures} then 'RECENT_FAILURES'
     when queue.lane = 'SLOW' then 'SLOW'
-    when ${sql.raw(HAS_OVERDUE)} then 'OVERDUE'
+    when ${sql.raw(IS_OVERDUE)} then 'OVERDUE'
     when ${lateCode} is not null then ${lateCode}
     when ${sql.raw(IS_SILENT)} then 'SILENT'
     when ${sql.raw(IS_CATCHING_UP)} then 'CATCHING_UP'

@@ -19,8 +19,6 @@ export interface Overdue {
   readonly since: string;
 }
 
-const MAY_BE_OVERDUE = `subscription.${EXPECTS_FOLLOW_UPS} and subscription.state = 'ACTIVE' and not ${IS_HELD}`;
-
 /** SQL: what follows `from` to select the overdue deliveries among the first `limit` of the backlog. */
 export function overdueAmongFirst(limit: number): string {
   return `${oldestUnfinished("now()", limit)} where ${IS.overdue}`;
@@ -29,10 +27,12 @@ export function overdueAmongFirst(limit: number): string {
 /** A list may count as few as this many, and must agree with the condition. */
 const MAX_EXAMINED = 100;
 
-/** SQL: whether the subscription is to be reported as overdue. */
-export const HAS_OVERDUE: string = `(${MAY_BE_OVERDUE} and exists (select from ${overdueAmongFirst(MAX_EXAMINED)}))`;
+const HAS_OVERDUE = `subscription.${EXPECTS_FOLLOW_UPS} and exists (select from ${overdueAmongFirst(MAX_EXAMINED)})`;
 
-/** SQL: the {@link Overdue} as JSON, or null unless {@link HAS_OVERDUE}. Counting stops at `limit`. */
+/** SQL: whether the subscription warns of overdue deliveries. */
+export const IS_OVERDUE: string = `(${HAS_OVERDUE} and subscription.state = 'ACTIVE' and not ${IS_HELD})`;
+
+/** SQL: the {@link Overdue} as JSON, or null if there is none. Counting stops at `limit`. */
 export function selectOverdue(limit: number): string {
   const examined = Math.max(limit, MAX_EXAMINED);
   return `case when ${HAS_OVERDUE} then (

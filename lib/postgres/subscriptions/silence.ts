@@ -33,11 +33,12 @@ export const LAST_MATCH_AT: string = ofLastMatch("accepted_at");
 /** SQL: since when the row `subscription` has been watched for silence, or null. */
 export const WATCHED_SINCE: string = ofLastMatch("watched_since");
 
-/** Begins to watch a subscription that was just written, begins again if what it expects has changed, or stops. */
+/** Begins to watch a subscription that was just written, begins again if it was resumed or its settings have changed, or stops. */
 export function watchForSilence(tx: Tx, before: Subscription | undefined, after: Subscription): void {
   const everyMs = after.expectEveryMs ?? null;
-  if (everyMs === (before?.expectEveryMs ?? null) && (everyMs === null || after.filter === before?.filter))
-    return;
+  const isResumed = after.state === "ACTIVE" && before?.state !== "ACTIVE";
+  const isRestarted = everyMs !== null && (isResumed || after.filter !== before?.filter);
+  if (everyMs === (before?.expectEveryMs ?? null) && !isRestarted) return;
   const text =
     everyMs === null
       ? "delete from delivery.last_match where subscription = $1"

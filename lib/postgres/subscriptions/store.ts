@@ -101,9 +101,7 @@ export async function updateSubscription(
   if (affectsRecipients(locked.subscription, { ...locked.subscription, ...values }))
     await changeRecipients(locked.tx, locked.subscription.tenant);
   // Drizzle would silently ignore a field without a column.
-  const row = await write(locked, values satisfies Partial<Pick<SubscriptionRow, keyof SubscriptionValues>>);
-  watchForSilence(locked.tx, locked.subscription, row);
-  return row;
+  return write(locked, values satisfies Partial<Pick<SubscriptionRow, keyof SubscriptionValues>>);
 }
 
 /** Pauses an active subscription. A disabled one stays disabled, with its reason. */
@@ -161,5 +159,6 @@ async function write(
     .set({ ...values, revision: subscription.revision + 1, updatedAt: sql`now()` })
     .where(eq(subscriptions.key, subscription.key))
     .returning();
+  watchForSilence(tx, subscription, row!);
   return row!;
 }

@@ -111,8 +111,8 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
 
   /**
    * A matching event should come at least this often. Otherwise the subscription is silent, which is a warning. The time counts from
-   * when the last one was accepted, or from when this field or the filter was changed, whichever is later. Weir's own events and
-   * recoveries do not count. From 1 minute to 62 days. Not for a tenant's subscription.
+   * when the last one was accepted, or from when this field or the filter was changed or a pause ended, whichever is later. Weir's own
+   * events and recoveries do not count. From 1 minute to 62 days. Not for a tenant's subscription.
    *
    * With neither a destination nor `expect`, the subscription has no deliveries. A server of Weir 0.8 ignores this field, and leaves
    * it out of its response.
@@ -927,8 +927,8 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   silent: boolean;
 
   /**
-   * With `expect`, the number of deliveries that have no follow-up after their deadline. It is 0 unless the subscription is active, and
-   * during the hold after a restore.
+   * With `expect`, the number of deliveries that have no follow-up after their deadline. Nothing is checked during a pause, or the
+   * hold after a restore.
    *
    * @generated from field: int64 overdue = 24;
    */
