@@ -111,7 +111,7 @@ function describeDeliveryHealth(subscription: Subscription, health: Subscription
   return [
     ...(isPush ? [] : describeConsumers(health.consumers)),
     ["Backlog", backlogOf(subscription)],
-    ["Trend", describeTrend(health)],
+    ["Last minute", describeTrend(health)],
     ["Late", Boolean(health.late) && lateOf(subscription)],
     ["Oldest pending", time(health.oldestPendingTime)],
     ["Scheduled", Boolean(health.scheduled) && scheduledOf(subscription)],

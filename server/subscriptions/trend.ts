@@ -10,17 +10,20 @@ import { toDuration } from "../rpc/mappers.ts";
 /** Measures how a subscription's backlog moves. Returns undefined if it has none, or if that cannot be known. */
 export async function readTrend(
   database: Database,
-  { subscription: { key, destination }, backlog }: SubscriptionView,
+  { subscription: { key, destination, state }, backlog }: SubscriptionView,
   signal: AbortSignal,
 ): Promise<BacklogTrend | undefined> {
   // Nothing counts the deliveries that coalescing or a follow-up removes.
   const isUncounted = isExpectation(destination) || (destination.kind === "pull" && destination.coalesce);
   if (backlog === 0 || isUncounted) return undefined;
-  const rates = await readBacklogRates(database, key, signal);
-  if (rates === undefined) return undefined;
+  const measured = await readBacklogRates(database, key, signal);
+  if (measured === undefined) return undefined;
+  const { hasWork, ...rates } = measured;
+  // The last minute's rate does not go on during a pause, or if all that is left waits for a retry.
+  const goesOn = state === "ACTIVE" && hasWork === true;
   const { timeLeftMs, ...trend } = trendOf(backlog, rates);
   return create(BacklogTrendSchema, {
     ...trend,
-    timeLeft: timeLeftMs === undefined ? undefined : toDuration(timeLeftMs),
+    timeLeft: timeLeftMs === undefined || !goesOn ? undefined : toDuration(timeLeftMs),
   });
 }

@@ -61,8 +61,9 @@ export function describeSelection(
 export function describeTrend({ backlogTrend, backlogCapped }: SubscriptionHealth): string {
   if (backlogTrend === undefined) return "";
   const { growthPerSecond, finishedPerSecond, timeLeft } = backlogTrend;
-  if (timeLeft !== undefined)
-    return `shrinking by ${formatRate(-growthPerSecond)}, ${backlogCapped ? "more than" : "about"} ${roughly(Number(timeLeft.seconds))} left`;
+  const left =
+    timeLeft && `, ${backlogCapped ? "more than" : "about"} ${roughly(Number(timeLeft.seconds))} left`;
+  if (growthPerSecond < 0) return `shrinking by ${formatRate(-growthPerSecond)}${left ?? ""}`;
   if (growthPerSecond > 0) return `growing by ${formatRate(growthPerSecond)}`;
   return finishedPerSecond === 0 ? "not moving" : `steady at ${formatRate(finishedPerSecond)}`;
 }

@@ -5,6 +5,7 @@ import { type BacklogRates } from "#core/deliveries/trend.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { firstDueOf, leasesOf } from "../schema/delivery-lookups.ts";
 
 // Measures how fast deliveries join and leave a backlog. An index has those that were created lately. None has those that
 // finished lately, and one would slow down every acknowledgement. So the worker that publishes their notices counts them.
@@ -41,7 +42,8 @@ export const FINISHED_PER_SECOND: string = `(select per_second from (${FINISHED}
 
 // A delayed delivery joins the backlog when its delay is over.
 const RATES = `
-select finished.per_second as "finishedPerSecond", (
+select finished.per_second as "finishedPerSecond",
+  ${firstDueOf("$1")} <= now() or exists (select from ${leasesOf("$1")}) as "hasWork", (
   select count(*) / date_part('epoch', case when count(*) < ${MAX_ADDED} then until - since
     else greatest(until - delay - min(created_at), interval '1 s') end)
   from (
@@ -75,12 +77,17 @@ export function countFinished(
   tx.defer({ name: "deliveries.count-finished", text: ADD, values });
 }
 
+interface Measurement extends BacklogRates {
+  /** Some delivery is due or leased. Otherwise the backlog only waits for its retries. */
+  readonly hasWork: boolean | null;
+}
+
 /** Measures the last minute of the subscription with this key. Returns undefined if its finished deliveries are not being counted. */
 export async function readBacklogRates(
   db: Database,
   key: number,
   signal?: AbortSignal,
-): Promise<BacklogRates | undefined> {
+): Promise<Measurement | undefined> {
   const states = DELIVERY_STATES.filter((state) => state !== "CANCELLED");
-  return (await read<BacklogRates>(db, { text: RATES, values: [key, states] }, signal))[0];
+  return (await read<Measurement>(db, { text: RATES, values: [key, states] }, signal))[0];
 }

@@ -2815,7 +2815,8 @@ export const DeliveryService: GenService<{
   },
   /**
    * Makes a subscription's deliveries that wait for a retry due now, up to 50,000 in one call. Scheduled and failed deliveries
-   * stay as they are. It neither resumes the subscription nor closes its circuit. Weir 0.7 and earlier lack this method.
+   * stay as they are. It neither resumes the subscription nor closes its circuit. With `expect`, it makes Weir look for the follow-ups
+   * of overdue deliveries now. Weir 0.7 and earlier lack this method.
    *
    * @generated from rpc weir.v1.DeliveryService.RetryWaitingDeliveries
    */

@@ -992,7 +992,8 @@ export type BacklogTrend = Message<"weir.v1.BacklogTrend"> & {
   growthPerSecond: number;
 
   /**
-   * About how long it takes to empty at this rate. Absent unless it shrinks. With backlog_capped, it takes longer.
+   * About how long it takes to empty at this rate. Absent unless it shrinks, the subscription is active, and some delivery is due
+   * or leased. With backlog_capped, it takes longer.
    *
    * @generated from field: google.protobuf.Duration time_left = 4;
    */
