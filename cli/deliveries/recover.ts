@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from "commander";
 
 import { type Recovery, RecoveryMode } from "../../sdk/deliveries.ts";
-import { UNDO_SKIPS } from "../../lib/frontend/deliveries/backlog.ts";
+import { countOf, isEmpty, UNDO_SKIPS } from "../../lib/frontend/deliveries/backlog.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -9,6 +9,7 @@ import { Code, hasCode } from "../command/failure.ts";
 import { type PlanOptions } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { formatCount } from "../output/progress.ts";
 import { describeRecovery } from "./format.ts";
 import {
   addSelectionOptions,
@@ -162,10 +163,26 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
   const mayWarn = async (): Promise<boolean> =>
     mode !== "failed" ||
     (await client.subscriptions.getSubscription({ name: request.subscription })).subscription!.ordered;
-  const plan = !dryRun && (await mayWarn()) ? await call(true) : undefined;
-  const response = await call(dryRun);
+  const plan = dryRun || selection !== undefined || (await mayWarn()) ? await call(true) : undefined;
+  // A mistyped key or version selects nothing, and a recovery of nothing would look like a success.
+  const selectsNothing = selection !== undefined && isEmpty(plan!);
+  const response = dryRun || selectsNothing ? plan! : await call(false);
   await printRecovery(context, response);
   if (plan) printPlanWarnings(plan, response);
+  if (selectsNothing)
+    process.stderr.write(
+      `No delivery matches, so nothing was started. To see the errors, consumers and versions that there are, use --by with: weir deliveries summary ${request.subscription}\n`,
+    );
+  else if (selection !== undefined && !dryRun)
+    process.stderr.write(
+      `Deliveries to send: ${plan!.truncated ? "at least " : ""}${formatCount(Number(countOf(plan!.recovery)))}.\n`,
+    );
+  if (
+    selection !== undefined &&
+    mode !== "undo-cancel" &&
+    (failedSince ?? selection.finishedSince ?? selection.finishedUntil)
+  )
+    process.stderr.write("A time of finishing leaves out the deliveries that still wait for a retry.\n");
   if (mode === "undo-cancel") process.stderr.write(`${UNDO_SKIPS}\n`);
   if (mode === "all")
     process.stderr.write(
@@ -179,7 +196,7 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     process.stderr.write(
       "This leaves out deliveries that succeeded. To send those again too, add --mode all.\n",
     );
-  if (dryRun)
+  if (dryRun && !selectsNothing)
     process.stderr.write(
       `This is a plan, and nothing was changed. ${howTo("start the recovery", options)}\n`,
     );

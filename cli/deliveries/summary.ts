@@ -70,7 +70,7 @@ async function summarize({ client, options, print }: Context<Options>, id: strin
     partial && `${PARTIAL_SUMMARY} To count older ones, add --until.`,
     !options.json &&
       groups.some(({ key }) => key !== "") &&
-      `To send a group again, run: weir deliveries recover ${subscription} ${SELECT[by]}`,
+      `To plan sending a group again, run: weir deliveries recover ${subscription} ${SELECT[by]}`,
   ];
   for (const note of notes) if (note) process.stderr.write(`${note}\n`);
 }
@@ -84,8 +84,12 @@ function describeErrors(groups: readonly DeliveryGroup[]): string {
     group.sample?.name ?? "",
     excerpt(`${errorOfGroup(group)} ${group.sample?.lastAttempt?.responsePreview ?? ""}`),
   ]);
-  const titles = ["KEY ", "COUNT", "RETRYING", "FAILED", "FIRST ", "LAST ", "SAMPLE ", "ERROR "];
-  return table(titles, rows, "No retrying or failed delivery matches.");
+  const titles = ["KEY ", "COUNT", "RETRYING", "FAILED", "FIRST ", "LAST ", "SAMPLE ", "SAMPLE'S ERROR "];
+  return table(
+    titles,
+    rows,
+    "No retrying or failed delivery matches. To count the delivered ones too, use --by consumer or --by version.",
+  );
 }
 
 function describeConsumers(groups: readonly DeliveryGroup[], by: "consumer" | "version"): string {

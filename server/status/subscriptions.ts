@@ -216,7 +216,6 @@ function nextCommandFor({
   if (condition === "CATCHING_UP") return `To see how far it is, run: weir subscriptions get ${id}`;
   if (condition === "AWAITING_CANCELLATION" || (condition === "LATE" && lateness!.awaitsRecovery))
     return `To see why, run: weir deliveries recoveries ${id}`;
-  const list = `weir deliveries list ${id}`;
-  if (failed === 0) return `To see its deliveries, run: ${list}`;
-  return `To see its deliveries, run \`${list}\`. To retry the last day's failures, run: weir deliveries recover ${id} --failed-since now-1d`;
+  if (failed === 0) return `To see its deliveries, run: weir deliveries list ${id}`;
+  return `To see what is failing, run \`weir deliveries summary ${id}\`. To retry the last day's failures, run: weir deliveries recover ${id} --failed-since now-1d`;
 }

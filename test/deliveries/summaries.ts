@@ -282,7 +282,8 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
     const queue = await fixtureOf().pull();
     const id = queue.source.slice(1);
     await queue.publish(...Array.from({ length: 100 }, (_, n) => `${n}`));
-    const shown = async () => /^Trend +(.*)$/m.exec((await weir(`subscriptions get ${id}`)).stdout)?.[1];
+    const shown = async () =>
+      /^Last minute +(.*)$/m.exec((await weir(`subscriptions get ${id}`)).stdout)?.[1];
     await expect.poll(shown).toMatch(/^growing by [\d,.]+ a second$/);
 
     await queryOnce(
@@ -303,6 +304,15 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
       (await clients.subscriptions.getSubscription({ name: queue.name })).subscription!.health!.backlogTrend!
         .addedPerSecond,
     ).toBe(0);
+    await clients.subscriptions.pauseSubscription({ name: queue.name });
+    expect(await shown()).not.toContain("left");
+  });
+
+  it("starts no recovery for a selection that matches nothing", async () => {
+    const { name } = await fixtureOf().pull();
+    const { stderr } = await weir(`deliveries recover ${name} --consumer-version typo --mode all --yes`);
+    expect(stderr).toContain("No delivery matches, so nothing was started.");
+    expect((await api().listRecoveries({ parent: name })).recoveries).toEqual([]);
   });
 
   it("points from `weir consumers` to `weir subscriptions` for a subscription", async () => {

@@ -143,6 +143,7 @@ function Description({ by, group }: { readonly by: By; readonly group: DeliveryG
       <small className="muted">
         {states.map((state) => `${formatCount(group[state])} ${state} · `)}
         first <Time value={group.firstTime} relative />, last <Time value={group.lastTime} relative />
+        {by === "error" && ` · key ${group.key}`}
       </small>
     </div>
   );
