@@ -16,6 +16,7 @@ it("has a row for every instrument and a section for every span", () => {
     "relay CONSUMER",
     "publish PRODUCER",
     "consume CONSUMER",
+    "store INTERNAL",
     "transaction CLIENT",
     "webhook CLIENT",
     "sqs PRODUCER",

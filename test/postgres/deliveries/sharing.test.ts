@@ -95,7 +95,10 @@ describe("with fair_by", () => {
     ]);
     using roundTrips = vi.spyOn(pg.Client.prototype, "query");
     expect(sorted(await queue.pull({ count: 1, prefetchCount: 9 }, leased))).toBe("a5 a6 a7 a8 a9");
-    expect(roundTrips).toHaveBeenCalledTimes(2);
+    // Storing sends its notification in the background.
+    expect(
+      roundTrips.mock.calls.filter(([query]) => (query as unknown as pg.QueryConfig).name !== "notify"),
+    ).toHaveLength(2);
   });
 
   it("goes on with the next group, whichever server is asked", async () => {

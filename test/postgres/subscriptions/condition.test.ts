@@ -1,3 +1,4 @@
+import { inspect } from "node:util";
 import { beforeEach, expect, test } from "vitest";
 
 import { type Destination } from "#core/subscriptions/subscription.ts";
@@ -67,7 +68,7 @@ test("a failing handler is a problem that does not quote it, and stays one when 
   await queue.end(await queue.pull(), "RETRYABLE", 0);
   expect(await judged()).toBe("HANDLER_FAILING problem SUBSCRIPTION_FAILING");
   await run("update delivery.failure_summary set last_error = 'ada@example.com'");
-  expect(JSON.stringify(await checkSubscriptions(suite.db, signal))).not.toContain("ada@");
+  expect(inspect(await checkSubscriptions(suite.db, signal), { depth: null })).not.toContain("ada@");
   await pass(16);
   expect(await judged()).toBe("NOT_PULLED_WITH_FAILURES problem SUBSCRIPTION_NOT_PULLED");
   await queue.drain();
