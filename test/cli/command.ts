@@ -99,6 +99,7 @@ export function enterNewFolder(): string {
  * - `input` is written to standard input, which is then closed unless `staysOpen` is set.
  * - `shell` is a line of sh in which "$@" is the command, such as `exec "$@" > FILE`.
  * - `isOnTerminal` runs it on a pseudo-terminal that receives both outputs, and keeps the input open.
+ * - `isFromSources` runs the sources instead of the bundle, for a test of how modules are loaded.
  */
 export function startCommand(
   args: readonly string[],
@@ -109,10 +110,11 @@ export function startCommand(
     readonly staysOpen?: boolean;
     readonly isOnTerminal?: boolean;
     readonly shell?: string;
+    readonly isFromSources?: boolean;
   },
 ): Running {
   const { isOnTerminal = false, staysOpen = isOnTerminal, shell } = options;
-  const bundle = process.env["WEIR_TEST_BUNDLE"];
+  const bundle = options.isFromSources ? undefined : process.env["WEIR_TEST_BUNDLE"];
   const command = [process.execPath, join(bundle ?? join(ROOT, "cli"), "weir.mjs"), ...args];
   const line = shell === undefined ? command : ["sh", "-c", shell, "sh", ...command];
   const [program, ...rest] = isOnTerminal ? onTerminal(line) : line;

@@ -21,8 +21,8 @@ beforeAll(async () => {
 });
 afterAll(() => resources.disposeAsync());
 
-function runDoctor(env: Readonly<Record<string, string>>) {
-  return startCommand(["doctor", "--json"], { cwd: tmpdir(), env }).ended;
+function runDoctor(env: Readonly<Record<string, string>>, isFromSources = false) {
+  return startCommand(["doctor", "--json"], { cwd: tmpdir(), env, isFromSources }).ended;
 }
 
 /** Settings for a new installation on the run's brokers. */
@@ -78,11 +78,12 @@ test.each(["platformatic", "kafkajs"])(
       if (url.includes("/@platformatic/kafka/") || url.endsWith("/kafkajs/index.js")) console.error("load");
       return next(url, context);
     } });`;
-    const { stderr } = await runDoctor({
+    const env = {
       ...settings(),
       WEIR_KAFKA_CLIENT: client,
       NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(observer)}`,
-    });
+    };
+    const { stderr } = await runDoctor(env, true);
     const steps = stderr.split("\n").filter((line) => line === "load" || line === "connect");
     expect(steps.filter((step, index) => step !== steps[index - 1]).slice(-3)).toEqual(["load", "connect"]);
   },
