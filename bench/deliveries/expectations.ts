@@ -9,14 +9,14 @@ import { transaction } from "#postgres/db/tx.ts";
 import { announceSubscriptionChange } from "#postgres/subscriptions/wakeups.ts";
 
 import { cpuSince, install, type Installation } from "../support/installation.ts";
-import { positive } from "../support/options.ts";
+import { choose, positive } from "../support/options.ts";
 import { describeLoad, listRounded, printRow } from "../support/report.ts";
 import { currentVersion } from "../support/versions.ts";
 import { EVENT_HASH, openBulkDatabase } from "./platform.ts";
 
 // `npm run bench -- expectations`: half of the stored events are invoices, and all but one in 1,000 of those are followed by a
-// payment with the same subject. A worker checks some of the invoices. Then Weir is left idle, without and with deliveries that wait
-// for their deadline.
+// payment with the same subject. A worker checks some of the invoices. Then two Weirs are left idle, of which one has deliveries that
+// wait for their deadline.
 
 const TARGET_PER_SECOND = 1_000;
 const HOUR_MS = 3_600_000;
@@ -46,12 +46,23 @@ export async function run(args: readonly string[]): Promise<void> {
       events: { type: "string", default: "1000000" },
       checked: { type: "string", default: "50000" },
       "idle-seconds": { type: "string", default: "60" },
+      only: { type: "string" },
     },
   });
-  const [count, checked] = [positive(values, "events"), positive(values, "checked")];
+  const count = positive(values, "events");
   process.stdout.write(`Load ${describeLoad()}; Node.js ${process.version}\n\n`);
-  await using weir = await install(await currentVersion(), undefined, {}, { serve: true });
-  await using db = openBulkDatabase(weir.databaseUrl);
+  const parts = choose(values.only, ["checks", "idle"]);
+  if (parts.includes("checks")) await measureChecks(count, positive(values, "checked"));
+  if (parts.includes("idle")) await compareIdle(count, positive(values, "idle-seconds"));
+}
+
+async function start(
+  stack: AsyncDisposableStack,
+  countsRoundTrips: boolean,
+): Promise<[Installation, Database]> {
+  const weir = stack.use(
+    await install(await currentVersion(), undefined, {}, { serve: true, countsRoundTrips }),
+  );
   await weir.clients.subscriptions.createSubscription({
     subscriptionId: "settled",
     subscription: {
@@ -59,6 +70,12 @@ export async function run(args: readonly string[]): Promise<void> {
       expect: { filter: "type = invoice.paid OR type = invoice.failed", within: { seconds: 60n } },
     },
   });
+  return [weir, stack.use(openBulkDatabase(weir.databaseUrl))];
+}
+
+async function measureChecks(count: number, checked: number): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const [weir, db] = await start(stack, false);
   const storedPerSecond = await store(db, count);
 
   // From the middle, so that half of the events are newer and half older.
@@ -77,32 +94,34 @@ export async function run(args: readonly string[]): Promise<void> {
     isMet: perSecond >= TARGET_PER_SECOND && Math.abs(overdue - queued! / 1_000) < 1,
     notes: [`CPU seconds: ${listRounded(cpuSince(weir, before))}`],
   });
+}
 
-  await db.pool.query("truncate delivery.delivery");
-  const idleMs = 1_000 * positive(values, "idle-seconds");
-  const none = await measureIdle(weir, idleMs);
+/** Two installations idle at the same time, so that both are equally far from their start. */
+async function compareIdle(count: number, seconds: number): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const [[waiting, db], [empty]] = await Promise.all([start(stack, true), start(stack, true)]);
   await db.pool.query(SCHEDULE, [count]);
   await db.pool.query("vacuum analyze delivery.delivery");
   await db.pool.query("checkpoint");
-  const full = await measureIdle(weir, idleMs);
-  const describe = ({ transactions, cpuMs }: typeof none) =>
-    `${transactions} transactions, ${cpuMs} ms of CPU`;
+  const [full, none] = await Promise.all([measureIdle(waiting, seconds), measureIdle(empty, seconds)]);
+  const describe = ({ roundTrips, cpuMs }: typeof none) =>
+    `${roundTrips} round trips to PostgreSQL, ${cpuMs} ms of CPU`;
   printRow({
-    what: `${idleMs / 1_000} idle seconds, while ${count.toLocaleString("en")} deliveries wait for their deadline`,
+    what: `${seconds} idle seconds, while ${count.toLocaleString("en")} deliveries wait for their deadline`,
     measured: describe(full),
     baseline: `${describe(none)}: with none`,
-    ratio: `${(full.transactions / none.transactions).toFixed(2)}× the transactions, ${(full.cpuMs / none.cpuMs).toFixed(2)}× the CPU`,
-    target: "at most 1.1× the transactions",
-    isMet: full.transactions <= 1.1 * none.transactions,
+    ratio: `${(full.roundTrips / none.roundTrips).toFixed(2)}× the round trips, ${(full.cpuMs / none.cpuMs).toFixed(2)}× the CPU`,
+    target: "at most 1.1× the round trips",
+    isMet: full.roundTrips <= 1.1 * none.roundTrips,
   });
 }
 
 /** Stores the events of an hour that ended an hour ago, and returns how many that were a second. */
 async function store(db: Database, count: number): Promise<number> {
-  const [start, startedAt] = [Date.now() - 2 * HOUR_MS, performance.now()];
+  const [firstAt, startedAt] = [Date.now() - 2 * HOUR_MS, performance.now()];
   for (let at = 0; at < count; at += BATCH) {
     const offsets = Array.from({ length: Math.min(BATCH, count - at) }, (_, index) => at + index);
-    const events = offsets.map((offset) => eventAt(offset, start + Math.floor((offset * HOUR_MS) / count)));
+    const events = offsets.map((offset) => eventAt(offset, firstAt + Math.floor((offset * HOUR_MS) / count)));
     await transaction(db, (tx) => insertEvents(tx, events));
   }
   const perSecond = (1_000 * count) / (performance.now() - startedAt);
@@ -145,12 +164,18 @@ async function timeChecks(weir: Installation): Promise<number> {
   return (performance.now() - startedAt) / 1_000;
 }
 
-async function measureIdle(weir: Installation, ms: number): Promise<{ transactions: number; cpuMs: number }> {
-  const countTransactions = () =>
-    weir.count("select xact_commit from pg_stat_database where datname = current_database()");
+async function measureIdle(
+  weir: Installation,
+  seconds: number,
+): Promise<{ roundTrips: number; cpuMs: number }> {
+  const sum = (parts: Readonly<Record<string, number>>): number =>
+    Object.values(parts).reduce((all, each) => all + each, 0);
   await sleep(SETTLE_MS);
-  const [transactions, cpu] = [await countTransactions(), weir.cpuSeconds()];
-  await sleep(ms);
-  const seconds = Object.values(cpuSince(weir, cpu)).reduce((sum, each) => sum + each, 0);
-  return { transactions: (await countTransactions()) - transactions, cpuMs: Math.round(1_000 * seconds) };
+  await weir.takeRoundTrips();
+  const cpu = weir.cpuSeconds();
+  await sleep(1_000 * seconds);
+  return {
+    cpuMs: Math.round(1_000 * sum(cpuSince(weir, cpu))),
+    roundTrips: sum(await weir.takeRoundTrips()),
+  };
 }
