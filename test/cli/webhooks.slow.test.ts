@@ -130,9 +130,8 @@ describe("weir deliveries", () => {
     expect(await weir(`subscriptions test ${subscription.name}`)).toMatchObject({ code: 1 });
     const status = await weir("status");
     expect(status.code).toBe(1);
-    expect(status.stdout).toMatch(
-      new RegExp(`${subscription.name} +problem +Since \\S+: Subscription \\S+: failing`),
-    );
+    const row = new RegExp(`${subscription.name} +problem +Since \\S+: Subscription \\S+: failing`);
+    expect(status.stdout).toMatch(row);
     expect(status.stdout).not.toMatch(/problem +\d+ active/);
     expect(status.stdout).toMatch(/Last error: The endpoint returned 400\. .*failed: 1\. To see/);
     const retry = /To retry [^:]*: weir (.*)/.exec(status.stdout)?.[1];
