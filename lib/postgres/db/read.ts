@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import pg from "pg";
 
 import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
@@ -11,6 +12,7 @@ import { backendPidOf } from "./session.ts";
 const MAX_PREPARED_CHARS = 150_000;
 /** Longer statements are not prepared: they combine dozens of conditions and are rarely repeated. */
 const MAX_STATEMENT_CHARS = 15_000;
+const CANCEL_INTERVAL_MS = 250;
 
 /**
  * Settings for the retry after a lock timeout, such as one caused by VACUUM FULL on a partition. A generic plan locks
@@ -69,9 +71,9 @@ async function runStatement<R extends pg.QueryResultRow>(
 ): Promise<readonly R[]> {
   const borrowed = db.borrowed!;
   const { client } = borrowed;
-  let cancelled: Promise<unknown> | undefined;
+  let cancelling: AsyncDisposable | undefined;
   const cancel = (): void => {
-    cancelled = db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
+    cancelling = keepCancelling(db, client);
   };
   try {
     signal?.throwIfAborted();
@@ -94,8 +96,29 @@ async function runStatement<R extends pg.QueryResultRow>(
   } finally {
     signal?.removeEventListener("abort", cancel);
     // A late cancel request would hit the connection's next user.
-    await cancelled;
+    await cancelling?.[Symbol.asyncDispose]();
   }
+}
+
+/**
+ * Cancels a connection's statement again and again, until disposed. Once is not enough: PostgreSQL ignores a cancellation
+ * that arrives before the statement, and the probe connection gives up after a second.
+ */
+function keepCancelling(db: Database, client: pg.PoolClient): AsyncDisposable {
+  const ended = new AbortController();
+  const { signal } = ended;
+  const repeating = (async () => {
+    while (!signal.aborted) {
+      await db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
+      await delay(CANCEL_INTERVAL_MS, undefined, { signal }).catch(() => {});
+    }
+  })();
+  return {
+    [Symbol.asyncDispose]() {
+      ended.abort();
+      return repeating;
+    },
+  };
 }
 
 function rethrow(error: unknown, signal: AbortSignal | undefined): never {

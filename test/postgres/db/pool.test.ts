@@ -8,6 +8,7 @@ import { hasFullDisk } from "#postgres/db/disk.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { createListener } from "#postgres/db/listener.ts";
 import { probe, probeWrites } from "#postgres/db/probe.ts";
+import { onOneConnection, read } from "#postgres/db/read.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
@@ -123,6 +124,21 @@ test("the server enforces the timeouts for statements and idle transactions", as
   await client.query("begin");
   await ended;
   client.release(true);
+});
+
+test("an aborted read ends even if the server gets the cancellation before the statement", async () => {
+  await using db = openDatabase(suite.url, { statementTimeoutMs: 600_000 });
+  await onOneConnection(db, async (one) => {
+    const { stream } = one.borrowed!.client.connection;
+    const caller = new AbortController();
+    stream.cork();
+    const reading = read(one, { text: "select pg_sleep(600)" }, caller.signal);
+    caller.abort(new Error("The caller has left."));
+    // This queues behind the cancellation.
+    await expect.poll(() => db.probes.query("select")).toBeDefined();
+    stream.uncork();
+    await expect(reading).rejects.toThrow("The caller has left.");
+  });
 });
 
 test("a read-only database rejects writes on every connection", async () => {
