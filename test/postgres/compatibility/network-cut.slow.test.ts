@@ -7,7 +7,7 @@ import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../fixture.ts";
 import { startLossyLink } from "../lossy-link.ts";
-import { describeNetworkCut, IMPATIENT } from "./network-cut.ts";
+import { describeNetworkCut, IMPATIENT, LIMIT_MS } from "./network-cut.ts";
 import { createOwnedDatabase } from "./owned-database.ts";
 import { isSkipped } from "./pgbouncer.ts";
 
@@ -29,8 +29,9 @@ test.concurrent("ends a session that was cut before its set-up, but not another 
   await using db = openDatabase(database.url, IMPATIENT);
   const text = "select application_name from pg_stat_activity where usename = current_user order by 1";
   const names = async () => (await db.pool.query({ text, rowMode: "array" })).rows.flat();
-  await expect.poll(names, { timeout: 20_000 }).not.toContain("weir connecting");
-  await db.pool.query("select pg_sleep(1)");
+  await expect.poll(names).not.toContain("weir connecting");
+  // Long enough for two more sweeps.
+  await db.pool.query("select pg_sleep($1)", [LIMIT_MS / 2_000]);
   expect(await names()).toEqual(["psql", "weir migrate", "weir test"]);
 });
 

@@ -9,12 +9,19 @@ import { type LossyLink, startLossyLink } from "../lossy-link.ts";
 import { createOwnedDatabase, queryOnce } from "./owned-database.ts";
 import { startPgBouncer } from "./pgbouncer.ts";
 
-/** Replaces the 40 seconds after which a silent session counts as dead. */
-const LIMIT_MS = 2_000;
-/** The options of a pool with that limit. */
-export const IMPATIENT = {
-  settings: { idle_session_timeout: `${LIMIT_MS}`, idle_in_transaction_session_timeout: `${LIMIT_MS}` },
-};
+/**
+ * Replaces the 40 seconds after which a silent session counts as dead. It is short, because every DROP DATABASE on the
+ * server waits for a session that is cut while the server sends.
+ */
+export const LIMIT_MS = 4_000;
+/** A healthy session ends too if its process stalls for half of the limit, as it can for seconds on a busy machine. */
+const HEALTHY_LIMIT_MS = 12_000;
+
+const withLimit = (ms: number) => ({
+  settings: { idle_session_timeout: `${ms}`, idle_in_transaction_session_timeout: `${ms}` },
+});
+/** The options of a pool with the short limit. */
+export const IMPATIENT = withLimit(LIMIT_MS);
 
 /** Resolves when the link is cut. The statement never gets its answer. */
 const during = (cut: Promise<unknown>, statement: Promise<unknown>): Promise<unknown> =>
@@ -87,8 +94,8 @@ export function describeNetworkCut({
         where locktype = 'advisory' and classid = 7 and datname = current_database()`;
       const alive = async () =>
         (await pool.query<{ objid: number }>(held)).rows.map(({ objid }) => states[objid]);
-      await expect.poll(alive, { timeout: 20_000, interval: 200 }).toEqual([]);
-    }, 60_000);
+      await expect.poll(alive, { interval: 200 }).toEqual([]);
+    });
 
     test("does not end a healthy session that idles with a lock, or runs a long statement", async ({
       expect,
@@ -97,14 +104,14 @@ export function describeNetworkCut({
       await using pooler = isPooled
         ? await startPgBouncer(database.url, { pool_mode: "session" })
         : undefined;
-      await using db = openDatabase((pooler ?? database).url, IMPATIENT);
+      await using db = openDatabase((pooler ?? database).url, withLimit(HEALTHY_LIMIT_MS));
       using stack = new DisposableStack();
       const clients = [];
       for (let count = 0; count < 3; count++)
         clients.push(stack.adopt(await db.pool.connect(), (client) => client.release()));
       for (const client of clients) await client.query("select pg_advisory_lock_shared(7)");
 
-      await db.pool.query("select pg_sleep($1)", [(2 * LIMIT_MS) / 1_000]);
+      await db.pool.query("select pg_sleep($1)", [(1.75 * HEALTHY_LIMIT_MS) / 1_000]);
 
       for (const client of clients)
         expect((await client.query("select pg_advisory_unlock_shared(7) as held")).rows).toEqual([
