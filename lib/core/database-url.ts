@@ -1,3 +1,5 @@
+import { nearest, simplified } from "./filter/suggest.ts";
+
 /** The parameters of a URL, or environment variables. */
 type Values = Readonly<Record<string, string | undefined>>;
 
@@ -35,8 +37,27 @@ const IGNORED: readonly (readonly [parameter: string, variable: string, advice: 
   ["", "PGSSLKEY", "add sslkey=FILE to the URL"],
 ];
 
-const TLS_PARAMETER =
-  /^(ssl(mode|rootcert|cert|key|password|negotiation|compression|_min_protocol_version)?|requiressl)$/;
+/** The parameters that Weir reads and that protect a connection, each with its variable if Weir reads one. */
+const PROTECTIONS: Readonly<Record<string, string>> = {
+  sslmode: "PGSSLMODE",
+  sslrootcert: "",
+  sslcert: "",
+  sslkey: "",
+  sslpassword: "",
+  sslnegotiation: "",
+  ssl_min_protocol_version: "PGSSLMINPROTOCOLVERSION",
+  requiressl: "PGREQUIRESSL",
+  channel_binding: "PGCHANNELBINDING",
+  require_auth: "PGREQUIREAUTH",
+  gssencmode: "PGGSSENCMODE",
+};
+const PARAMETERS = Object.keys(PROTECTIONS);
+const VARIABLES = Object.values(PROTECTIONS).filter((name) => name !== "");
+
+/** A name that sounds like a protection. Other characters than these could be part of a password. */
+const SOUNDS_PROTECTIVE = /^[\w-]*(ssl|tls|binding|require|encrypt|gssenc)[\w-]*$/i;
+/** A protection that has become part of the previous parameter, or follows "&amp;". */
+const MISPLACED = new RegExp(`[?;, ](${PARAMETERS.join("|")})=`);
 
 /** Values that ask for what Weir does anyway. */
 const WITHOUT_EFFECT = /^(.*=|sslsni=1|sslcertmode=allow|target_session_attrs=(any|prefer-standby))$/;
@@ -44,18 +65,32 @@ const WITHOUT_EFFECT = /^(.*=|sslsni=1|sslcertmode=allow|target_session_attrs=(a
 /** A warning for each parameter that is ignored, but decides in libpq where or how safely it connects. None has a value in it. */
 export function ignoredParameters(parameters: Values, place: string): string[] {
   return Object.entries(parameters).flatMap(([name, value]) => {
-    const isUnknownTls = /^[\w-]*(ssl|tls)[\w-]*$/i.test(name) && !TLS_PARAMETER.test(name);
+    const misplaced = MISPLACED.exec(`${name}=${value}`)?.[1];
+    if (misplaced !== undefined) return `${misplaced} in ${place} is ignored; put a single & before it`;
     const advice =
-      IGNORED.find(([parameter]) => parameter !== "" && parameter === name)?.[2] ??
-      (isUnknownTls ? "docs/reference/database.md lists the TLS parameters" : undefined);
+      IGNORED.find(([parameter]) => parameter !== "" && parameter === name)?.[2] ?? adviceOnSpelling(name);
     if (advice === undefined || WITHOUT_EFFECT.test(`${name}=${value}`)) return [];
     return `${name} in ${place} is ignored; ${advice}`;
   });
 }
 
+function adviceOnSpelling(name: string): string | undefined {
+  if ([...PARAMETERS, "ssl", "sslcompression"].includes(name)) return undefined;
+  const meant = nearest(name, PARAMETERS);
+  if (meant !== undefined) return `it protects nothing unless it is spelt ${meant}`;
+  return SOUNDS_PROTECTIVE.test(name) ? "docs/reference/database.md lists the TLS parameters" : undefined;
+}
+
 /** Like {@link ignoredParameters}, for libpq's environment variables. */
 export function ignoredVariables(env: Values): string[] {
-  return IGNORED.filter(([name, variable]) => !WITHOUT_EFFECT.test(`${name}=${env[variable] ?? ""}`)).map(
-    ([, variable, advice]) => `${variable} is ignored; ${advice}`,
+  const ignored = IGNORED.filter(
+    ([name, variable]) => !WITHOUT_EFFECT.test(`${name}=${env[variable] ?? ""}`),
   );
+  const misspelt = Object.keys(env).flatMap((name) => {
+    const meant = VARIABLES.find((each) => simplified(each) === simplified(name));
+    return meant === undefined || env[meant] || !env[name]
+      ? []
+      : `${name} is ignored; did you mean ${meant}?`;
+  });
+  return [...ignored.map(([, variable, advice]) => `${variable} is ignored; ${advice}`), ...misspelt];
 }

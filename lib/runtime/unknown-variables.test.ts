@@ -73,9 +73,32 @@ describe("what libpq would read, and Weir does not", () => {
     },
   );
 
+  it.each([
+    ["channel-binding=require", /^channel-binding in .* ignored.* channel_binding$/],
+    ["channelBinding=require", /^channelBinding in .* channel_binding$/],
+    ["chanel_binding=require", /^chanel_binding in .* channel_binding$/],
+    ["require-auth=scram-sha-256", /^require-auth in .* require_auth$/],
+    ["slmode=require", /^slmode in .* sslmode$/],
+    ["gss_enc_mode=require", /^gss_enc_mode in .* gssencmode$/],
+    ["encrypt=true", /^encrypt in .* ignored/],
+    ["application_name=a?sslmode=require", /^sslmode in .* ignored.* & before it$/],
+    ["application_name=a&amp;channel_binding=require", /^channel_binding in .* & before it$/],
+  ])("warns that %s protects nothing", (query, warning) => {
+    expect(unknownVariables({ WEIR_DATABASE_URL: `${url}?${query}` })).toEqual([
+      expect.stringMatching(warning),
+    ]);
+  });
+
+  it("names the variable that a misspelt one stands for", () => {
+    expect(unknownVariables({ PGCHANNEL_BINDING: "require" })).toEqual([
+      "PGCHANNEL_BINDING is ignored; did you mean PGCHANNELBINDING?",
+    ]);
+  });
+
   it("says nothing of what is read, or makes no difference", () => {
     const read = "ssl=true&sslmode=require&sslrootcert=a&sslpassword=b&ssl_min_protocol_version=TLSv1.3";
-    const harmless = "sslsni=1&sslcompression=0&target_session_attrs=any&connect_timeout=5&sslcrl=";
+    const harmless =
+      "sslsni=1&sslcompression=0&target_session_attrs=any&connect_timeout=5&sslcrl=&password=a&user=b&channel_binding=require";
     const env = { WEIR_DATABASE_URL: `${url}?${read}&${harmless}`, PGSSLMODE: "require", PGSSLCRL: "" };
     expect(unknownVariables(env)).toEqual([]);
   });
