@@ -11,9 +11,10 @@ const INTERVAL_MS = 2_000;
 export function createFaultReporter({ db, workerId, log }: WorkerContext, roles: readonly Role[]): Service {
   let hasReported = false;
   const task = createPeriodicTask("Reporting faults", INTERVAL_MS, log.scope("status"), async () => {
-    const found = roles.flatMap(({ name: role, faults = [] }) =>
-      faults.map((message) => ({ role, message })),
-    );
+    const found = roles.flatMap(({ name: role, faults = [], postponed = [] }) => [
+      ...faults.map((message) => ({ role, message })),
+      ...postponed.map((message) => ({ role, message, isPostponed: true })),
+    ]);
     if (found.length === 0 && !hasReported) return;
     hasReported = true;
     await reportFaults(db, workerId, found);

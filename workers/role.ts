@@ -10,6 +10,8 @@ export interface Role extends Service {
   readonly note?: string | undefined;
   /** Its background tasks that keep failing, each with the cause. `weir status` reports them. */
   readonly faults?: readonly string[];
+  /** The names of its background tasks that wait for another session's lock, and have time to. `weir status` notes them. */
+  readonly postponed?: readonly string[];
   /** True if the role needs an operator to recover and no part of it is still starting. */
   readonly failed: boolean;
 }

@@ -1,4 +1,5 @@
 import { type Age } from "#core/store/age.ts";
+import { isLockTimeout } from "#postgres/db/errors.ts";
 import { applyMigrations, type MigrationOptions, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
@@ -27,7 +28,14 @@ export function migrate(options: MigrateOptions): Promise<readonly string[]> {
     settings: USES_OPENSEARCH,
     async setUp() {
       await using db = openMigrationPool(url, logger);
-      if (!(await areEventsHidden(db))) await setUpStore(db, now, logger, retention);
+      if (await areEventsHidden(db)) return;
+      await setUpStore(db, now, logger, retention).catch((error: unknown) => {
+        // Weir must be able to start during a backup.
+        if (!isLockTimeout(error)) throw error;
+        logger.warn(
+          "Another transaction is using the events, so the workers will create the missing table partitions later",
+        );
+      });
     },
   });
 }

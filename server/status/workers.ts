@@ -52,10 +52,15 @@ export async function checkMaintainRole(database: Database, signal: AbortSignal)
   ];
 }
 
-/** Finds the roles that have a background task that keeps failing. */
+/** Finds the roles that have a background task that keeps failing, or that is postponed. */
 export async function checkFaults(database: Database, signal: AbortSignal): Promise<Finding[]> {
-  const byRole = Map.groupBy(await listFaults(database, signal), ({ role }) => role);
-  return Array.from(byRole, ([role, faults]) => ({
+  const all = await listFaults(database, signal);
+  const byRole = (isPostponed: boolean) =>
+    Map.groupBy(
+      all.filter((each) => (each.isPostponed ?? false) === isPostponed),
+      ({ role }) => role,
+    );
+  const problems = Array.from(byRole(false), ([role, faults]): Finding => ({
     code: "TASK_FAILING",
     severity: "problem",
     resource: `roles/${role}`,
@@ -64,4 +69,13 @@ export async function checkFaults(database: Database, signal: AbortSignal): Prom
     detail: "The workers' log has each failure.",
     lastError: [...new Set(faults.map(({ message }) => message.replace(/\.?$/, ".")))].join(" "),
   }));
+  const notes = Array.from(byRole(true), ([role, tasks]): Finding => ({
+    code: "TASK_POSTPONED",
+    severity: "note",
+    resource: `roles/${role}`,
+    part: `${role} role`,
+    title: "Maintenance waits for another transaction",
+    detail: `A transaction such as a backup is using the tables. Weir tries again every minute, and there is still time. Postponed: ${[...new Set(tasks.map(({ message }) => message))].join(", ")}.`,
+  }));
+  return [...problems, ...notes];
 }

@@ -2,6 +2,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
+import type pg from "pg";
 import { describe, expect, test } from "vitest";
 
 import { subtractAge } from "#core/store/age.ts";
@@ -10,14 +11,20 @@ import { ensureMonthlyPartition, ensurePartitions } from "#event-store/postgres/
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts";
+import { migrate } from "#event-store/setup.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
+import { checkFaults } from "../../server/status/workers.ts";
+import { type WorkerContext } from "../../workers/context.ts";
+import { createFaultReporter } from "../../workers/fault-reporter.ts";
+import { type Role } from "../../workers/role.ts";
 import { type Retention } from "../../workers/retention/task.ts";
 import { createMaintain } from "../../workers/maintain/role.ts";
 import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
+import { openDatabase, sketchEvent, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
+import { silentLogger } from "../support/logger.ts";
 import { expire, storeMaintenance } from "../support/persist.ts";
 
 const soon = { timeout: 30_000, interval: 25 };
@@ -30,6 +37,7 @@ const KEEP: Retention = {
 };
 
 interface Running extends AsyncDisposable {
+  readonly role: Role;
   readonly log: RecordingLogger;
   readonly unhealthyReason: string | undefined;
   metric(name: string): Promise<number>;
@@ -51,6 +59,7 @@ function maintain(db: Database, retention?: Retention, now: () => Date = () => N
   const stopping = new AbortController();
   const running = role.run(stopping.signal);
   return {
+    role,
     log,
     get unhealthyReason() {
       return role.unhealthyReason;
@@ -223,24 +232,56 @@ test("removes nothing early if all clocks are ahead of the newest event", async 
   ]);
 });
 
-test("an open reader delays retention, which is retried", async () => {
+/** Locks the events as pg_dump does. */
+async function openDump(stack: AsyncDisposableStack, db: Database): Promise<pg.PoolClient> {
+  const dump = stack.adopt(await db.pool.connect(), (client) => client.release(true));
+  await dump.query("begin; lock table events.event in access share mode");
+  return dump;
+}
+
+test("a dump postpones retention, which is a note for 12 hours and then a problem", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
-  const reader = await db.pool.connect();
-  await reader.query("begin");
-  await reader.query("select from events.event limit 1");
-  await using running = maintain(db, KEEP);
-  try {
-    await expect
-      .poll(() => running.unhealthyReason, soon)
-      .toContain("retention: canceling statement due to lock timeout");
-  } finally {
-    await reader.query("rollback");
-    reader.release();
-  }
+  const dump = await openDump(stack, db);
+  let now = NOW;
+  await using running = maintain(db, KEEP, () => now);
+  await expect.poll(() => running.role.postponed, soon).toEqual(["retention"]);
+  await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
+  const stopping = new AbortController();
+  const context = {
+    db: withoutProbeTimeout(db),
+    workerId: "a",
+    log: running.log,
+  } as unknown as WorkerContext;
+  const reporting = createFaultReporter(context, [running.role]).run(stopping.signal);
+  stack.defer(() => (stopping.abort(), reporting));
+  const findings = () => checkFaults(db, stopping.signal);
+  await expect.poll(findings, soon).toMatchObject([{ code: "TASK_POSTPONED", severity: "note" }]);
+
+  now = new Date(NOW.getTime() + 13 * 3_600_000);
+  await expect.poll(findings, soon).toMatchObject([{ code: "TASK_FAILING", severity: "problem" }]);
+  expect(running.unhealthyReason).toContain("retention: canceling statement due to lock timeout");
+  await dump.query("rollback");
   await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(3);
   await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
-});
+  await expect.poll(findings, soon).toEqual([]);
+}, 90_000);
+
+test("beside a dump Weir starts, and creating partitions can wait until a day's are left", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { url } = stack.use(await createTestDatabase());
+  const db = stack.use(openDatabase(url));
+  await ensureMonthlyPartition(db, "2021-06");
+  await openDump(stack, db);
+  await migrate({ url, logger: silentLogger, now: NOW });
+  let now = NOW;
+  await using running = maintain(db, undefined, () => now);
+  await expect.poll(() => running.role.postponed, soon).toEqual(["creating partitions"]);
+  await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
+  now = new Date("2021-06-30T01:00:00Z");
+  await expect.poll(() => running.unhealthyReason, soon).toContain("creating partitions");
+  expect(running.role.postponed).toEqual([]);
+}, 90_000);
 
 test("deletes expired duplicate rows and keeps the others", async () => {
   await using stack = new AsyncDisposableStack();

@@ -25,6 +25,8 @@ export interface MaintainOptions extends RetentionOptions {
 }
 
 const MINUTE_MS = 60_000;
+/** How long a lock may keep a task without a deadline waiting before that is a fault. It outlasts a nightly backup. */
+const MAX_POSTPONED_MS = 12 * 60 * MINUTE_MS;
 
 /**
  * Maintains the event store and the database. It applies retention at startup and then daily, and reconciles part of
@@ -45,6 +47,20 @@ export function createMaintain(options: MaintainOptions): Role {
   const doneAt = new Map<Task, number>();
   /** A first failure may pass by itself, so it has no message here yet. */
   const failing = new Map<Task, string | undefined>();
+  /** When a lock first kept each task from running, and whether it can still wait. */
+  const blocked = new Map<Task, { readonly since: number; readonly canWait: boolean }>();
+
+  /** Notes that a lock has kept a task from running, and returns whether there is time to wait for it. */
+  async function postpone(task: Task, time: Date): Promise<boolean> {
+    const since = blocked.get(task)?.since ?? time.getTime();
+    // Without its deadline, the failure is reported like any other.
+    const deadline = (await task.deadline?.(time).catch(() => 0)) ?? since + MAX_POSTPONED_MS;
+    const canWait = time.getTime() < deadline;
+    if (canWait && !blocked.has(task))
+      log.info("A maintenance task is postponed until another transaction has ended", { what: task.name });
+    blocked.set(task, { since, canWait });
+    return canWait;
+  }
 
   /** Runs every task that is due, even if an earlier one fails. */
   async function round(signal: AbortSignal): Promise<void> {
@@ -60,7 +76,13 @@ export function createMaintain(options: MaintainOptions): Role {
         await task.run(time, signal);
         doneAt.set(task, time.getTime());
         failing.delete(task);
+        blocked.delete(task);
       } catch (error) {
+        if (!isLockTimeout(error)) blocked.delete(task);
+        else if (await postpone(task, time)) {
+          failing.delete(task);
+          continue;
+        }
         const dependents = dependentObjectsOf(error);
         const failure = `${task.name}: ${publicTextOf(error)}`;
         failures.push(dependents === undefined ? failure : `${failure} (${dependents})`);
@@ -88,6 +110,9 @@ export function createMaintain(options: MaintainOptions): Role {
     },
     get faults() {
       return [...failing.values()].filter((message) => message !== undefined);
+    },
+    get postponed() {
+      return [...blocked].flatMap(([{ name }, { canWait }]) => (canWait ? name : []));
     },
     // Every failure is retried.
     failed: false,

@@ -65,6 +65,10 @@ export interface Task {
   readonly name: string;
   readonly everyMs: number;
   run(now: Date, signal: AbortSignal): Promise<void>;
+  /**
+   * Until when it can wait for another session's lock without harm, in milliseconds since 1970. Default: for 12 hours.
+   */
+  readonly deadline?: (now: Date) => Promise<number>;
 }
 
 /** Continuous work that retries its own failures. */

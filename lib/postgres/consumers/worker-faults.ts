@@ -18,8 +18,8 @@ export async function reportFaults(db: Database, worker: string, found: readonly
       .where(or(eq(workerFaults.worker, worker), lt(workerFaults.reportedAt, CUTOFF)));
     return;
   }
-  const faults = found.map(({ role, message }) => ({
-    role,
+  const faults = found.map(({ message, ...rest }) => ({
+    ...rest,
     message: replaceNul(message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed()),
   }));
   await orm(db.probes)

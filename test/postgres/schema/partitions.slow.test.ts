@@ -5,6 +5,8 @@ import { type StoredEvent } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Age } from "#core/store/age.ts";
 import { PARTITIONS } from "#event-store/postgres/partitions/catalog.ts";
+import { changePartitions } from "#event-store/postgres/partitions/change.ts";
+import { removePartition } from "#event-store/postgres/partitions/retention.ts";
 import { endPartitionEarly } from "#event-store/postgres/partitions/end-early.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import {
@@ -18,6 +20,7 @@ import {
 import { transaction } from "#postgres/db/tx.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 
+import { createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 
@@ -134,9 +137,14 @@ test("a query that starts while rows are being moved finds them", async () => {
       "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
     return (await suite.db.pool.query(text)).rowCount;
   };
+  await suite.db.pool.query(
+    `create function stall() returns trigger language plpgsql set lock_timeout = 0
+       as $$ begin perform pg_advisory_xact_lock(1); return old; end $$;
+     create trigger stall before delete on events.event_default for each row execute function stall()`,
+  );
   const pending = await transaction(suite.db, async (tx) => {
-    // Blocks the attach, but no query.
-    await tx.query({ text: "lock table only events.event in share update exclusive mode" });
+    // Blocks the move, but no query.
+    await tx.query({ text: "select pg_advisory_xact_lock(1)" });
     const moved = ensureMonthlyPartition(suite.db, "2066-06");
     await expect.poll(waiting).toBe(1);
     const found = partitionOf(event);
@@ -144,6 +152,7 @@ test("a query that starts while rows are being moved finds them", async () => {
     return [moved, found];
   });
   expect(await Promise.all(pending)).toEqual(["made", "events.event_2066_06"]);
+  await suite.db.pool.query("drop function stall cascade");
 });
 
 test("months in the earliest and latest years get the right partitions", async () => {
@@ -188,6 +197,55 @@ test("creating a partition fails after a lock timeout, and succeeds once the loc
     blocker.release();
   }
   expect(await ensurePartitions(suite.db, now)).toHaveLength(8);
+});
+
+test("no change to the partitions lets other sessions queue behind its lock requests for over 200 ms", async () => {
+  const now = new Date("2151-01-15T12:00:00Z");
+  const march = { from: Date.parse("2151-03-01"), before: Date.parse("2151-04-01") };
+  await using stack = new AsyncDisposableStack();
+  const db = stack.use(openDatabase(stack.use(await createTestDatabase()).url));
+  // Each statement that blocks readers notes how long it was allowed to wait.
+  await db.pool.query(
+    `create table waits (statement text, wait interval);
+     create function note() returns event_trigger language plpgsql as $$ begin
+       insert into waits values (current_query(), current_setting('lock_timeout')::interval); end $$;
+     create event trigger note on ddl_command_start when tag in ('ALTER TABLE', 'DROP TABLE') execute function note()`,
+  );
+  await ensureMonthlyPartition(db, "2151-01");
+  await ensureMonthlyPartition(db, "2151-03");
+  await endPartitionEarly(db, now, silentLogger, ONE_DAY);
+  await removePartition(db, march, { drop: true, preserve: () => Promise.resolve() });
+  const { rows } = await db.pool.query<{ action: string; isBrief: boolean }>(
+    `select substring(statement from 'attach|detach|add constraint|drop table') as action,
+       bool_and(wait between '1 ms' and '200 ms') as "isBrief"
+     from waits where statement ~ 'attach|detach|add constraint|drop table' group by 1 order by 1`,
+  );
+  expect(rows).toEqual(
+    ["add constraint", "attach", "detach", "drop table"].map((action) => ({ action, isBrief: true })),
+  );
+});
+
+test("a change outlasts a reader that ends soon, and is tried only once beside a long one", async () => {
+  const reader = await suite.db.pool.connect();
+  let attempts = 0;
+  const change = (patienceMs: number, beforeSecond?: string) =>
+    changePartitions(
+      suite.db,
+      async (tx) => {
+        if (++attempts === 2 && beforeSecond) await reader.query(beforeSecond);
+        await tx.query({ text: "lock table only events.event" });
+      },
+      patienceMs,
+    );
+  try {
+    await reader.query("begin; select from events.event; select pg_sleep(0.5)");
+    await expect(change(500)).rejects.toMatchObject({ code: "55P03" });
+    expect(attempts).toBe(1);
+    attempts = 0;
+    await change(600_000, "rollback");
+  } finally {
+    reader.release(true);
+  }
 });
 
 test("an open write transaction and the creation of a partition do not block each other", async () => {

@@ -37,7 +37,7 @@ export interface HistoryPartitions {
 
 /** Earlier months cannot have a partition. */
 const YEAR_1 = Date.parse("0001-01-01T00:00:00Z");
-const TIMEOUTS = { lockTimeoutMs: 1_000, statementTimeoutMs: 3_000 };
+const TIMEOUTS = { patienceMs: 1_000, statementTimeoutMs: 3_000 };
 /** Each failed attempt can stall other sessions, so the pause after one doubles between these bounds. */
 const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [2_000, 60_000];
 /** The pause for a month that is over the partition limit, until retention may have made room. */

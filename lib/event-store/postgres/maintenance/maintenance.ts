@@ -8,7 +8,12 @@ import { readMove } from "../../opensearch/catalog/move.ts";
 import { listOffsets } from "../log/stored-offsets.ts";
 import { countDetached, listPartitions } from "../partitions/catalog.ts";
 import { endPartitionEarly } from "../partitions/end-early.ts";
-import { countDefaultRows, countPartitionsAhead, ensurePartitions } from "../partitions/partitions.ts";
+import {
+  countDefaultRows,
+  countPartitionsAhead,
+  endOfPartitions,
+  ensurePartitions,
+} from "../partitions/partitions.ts";
 import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../partitions/retention.ts";
 import { measurePartitions } from "../partitions/usage.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
@@ -84,7 +89,12 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
       await deleteTimelessKeys(db, new Date(period.before), signal);
     },
     tasks: [
-      { name: "creating partitions", everyMs: DAY_MS, run: (time) => setUpStore(db, time, log, retention) },
+      {
+        name: "creating partitions",
+        everyMs: DAY_MS,
+        run: (time) => setUpStore(db, time, log, retention),
+        deadline: async (time) => (await endOfPartitions(db, time)) - DAY_MS,
+      },
       { name: "ending a partition early", everyMs: HOUR_MS, run: endEarly },
       { name: "emptying the default partition", everyMs: 0, run: history.sweep },
       { name: "counting rows", everyMs: 0, run: count },

@@ -5,7 +5,8 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { listPartitions, PARTITIONS, unusedName } from "./catalog.ts";
-import { changePartitions, createPartitions, toInstant } from "./partitions.ts";
+import { changePartitions, waitingLonger } from "./change.ts";
+import { createPartitions, toInstant } from "./partitions.ts";
 
 // Attaching a table with new bounds reads all of it while storing waits, unless a constraint proves the bounds. A
 // constraint can be validated while storing continues. Meanwhile an event beyond the new end would have to wait, so the
@@ -14,7 +15,7 @@ import { changePartitions, createPartitions, toInstant } from "./partitions.ts";
 const CONSTRAINT = "ends_early";
 const DROP_CONSTRAINT = `drop constraint if exists ${CONSTRAINT}`;
 const DAY_MS = 86_400_000;
-/** For each lock request and statement that storing waits behind. */
+/** For each statement that storing waits behind. */
 const BLOCKING_MS = 1_000;
 
 /**
@@ -86,6 +87,8 @@ async function listConstrained(db: Pick<Tx, "query">): Promise<readonly string[]
 
 /** Waits for a vacuum or a validation with a lock that storing does not queue behind, and then limits each statement. */
 async function reserve(tx: Tx, name: string): Promise<void> {
-  await tx.query({ text: `lock table events.${name} in share update exclusive mode` });
+  await waitingLonger(tx, () =>
+    tx.query({ text: `lock table events.${name} in share update exclusive mode` }),
+  );
   await tx.query({ text: `set local statement_timeout = ${BLOCKING_MS}` });
 }

@@ -8,17 +8,16 @@ import {
   uncovered,
 } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { type Tx } from "#postgres/db/tx.ts";
 
 import { listPartitions, type Partition, PARTITIONS, unusedName } from "./catalog.ts";
-
-const LOCK_TIMEOUT_MS = 5_000;
+import { changePartitions } from "./change.ts";
 
 /**
  * Creates the missing partitions of events.event for the time around `now`, in the size that suits the retention, and
  * returns their names. Larger partitions are replaced only if they are empty. Each is created in its own transaction,
- * which also moves its rows out of the default partition. Safe to call from several processes at once. Throws after
- * waiting 5 s for a lock; call it again later.
+ * which also moves its rows out of the default partition. Safe to call from several processes at once. Throws a lock
+ * timeout if the tables stay in use; call it again later.
  */
 export async function ensurePartitions(db: Database, now: Date, retention?: Age): Promise<readonly string[]> {
   const prepared = preparedSpan(retention, now.getTime());
@@ -46,8 +45,8 @@ export async function ensureMonthlyPartition(
 export interface PartitionLimits {
   /** No partition is created if there are already this many. */
   readonly maxPartitions: number;
-  /** How long to wait for each lock. Searches queue behind the request. */
-  readonly lockTimeoutMs: number;
+  /** How long to keep trying while the tables are in use. */
+  readonly patienceMs: number;
   /** How long each statement may take. Moving rows out of the default partition blocks storing. */
   readonly statementTimeoutMs: number;
 }
@@ -60,7 +59,7 @@ export interface PartitionLimits {
 export async function createPartitionWithin(
   db: Database,
   period: TimeSpan,
-  { maxPartitions, lockTimeoutMs, statementTimeoutMs }: PartitionLimits,
+  { maxPartitions, patienceMs, statementTimeoutMs }: PartitionLimits,
 ): Promise<"created" | "exists" | "too many"> {
   return changePartitions(
     db,
@@ -71,21 +70,8 @@ export async function createPartitionWithin(
       await createPartitions(tx, uncovered(period, existing));
       return "created";
     },
-    lockTimeoutMs,
+    patienceMs,
   );
-}
-
-/** Runs `change` in a transaction that excludes other changes to the partitions. */
-export function changePartitions<T>(
-  db: Database,
-  change: (tx: Tx, existing: readonly Partition[]) => Promise<T>,
-  lockTimeoutMs: number = LOCK_TIMEOUT_MS,
-): Promise<T> {
-  const work = async (tx: Tx): Promise<T> => {
-    await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
-    return change(tx, await listPartitions(tx));
-  };
-  return transaction(db, work, { lockTimeoutMs });
 }
 
 /** Whether a partition has no rows. It cannot have been dropped meanwhile within {@link changePartitions}. */
@@ -139,6 +125,11 @@ export async function countDefaultRows(db: Database): Promise<number> {
 /** Counts the partitions that start after `now`. */
 export async function countPartitionsAhead(db: Database, now: Date): Promise<number> {
   return (await listPartitions(db.pool)).filter(({ from }) => from > now.getTime()).length;
+}
+
+/** Returns the first time from `now` on that has no partition, in milliseconds since 1970. */
+export async function endOfPartitions(db: Database, now: Date): Promise<number> {
+  return uncovered({ from: now.getTime(), before: Infinity }, await listPartitions(db.pool))[0]!.from;
 }
 
 /** A smaller partition is fast to read with any plan. */

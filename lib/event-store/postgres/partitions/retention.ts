@@ -4,7 +4,8 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { raiseFloor } from "../log/floor.ts";
-import { changePartitions, isEmpty } from "./partitions.ts";
+import { changePartitions, waitingLonger } from "./change.ts";
+import { isEmpty } from "./partitions.ts";
 
 /** A partition that was removed. An empty one is dropped even if the others are only detached. */
 export interface RemovedPartition {
@@ -24,7 +25,7 @@ export async function safeRetentionTime(db: Database, clock: Date): Promise<Date
 
 /**
  * Detaches, and optionally drops, the partition of a period. The same transaction deletes its rollups and row groups and
- * raises the log floor. Returns undefined if there is no such partition. Throws after waiting 5 s for a lock.
+ * raises the log floor. Returns undefined if there is no such partition. Throws a lock timeout if the tables stay in use.
  */
 export function removePartition(
   db: Database,
@@ -35,7 +36,8 @@ export function removePartition(
     const partition = existing.find((each) => each.from === from && each.before === before);
     if (partition === undefined) return undefined;
     const { name } = partition;
-    await preserve(tx);
+    // It waits only for the batches that are being stored, which a busy installation always has.
+    await waitingLonger(tx, () => preserve(tx));
     await raiseFloor(tx, name);
     // DETACH CONCURRENTLY is not allowed on a table with a default partition.
     await tx.query({ text: `alter table events.event detach partition events.${name}` });

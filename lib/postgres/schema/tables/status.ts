@@ -8,6 +8,8 @@ export interface Fault {
   readonly role: string;
   /** Names the task and the cause. */
   readonly message: string;
+  /** The task only waits for another session's lock, and has time to. The message is its name. */
+  readonly isPostponed?: boolean;
 }
 
 /** The current faults of each worker that has any. */
