@@ -4,13 +4,14 @@ import { choose, positive } from "../support/options.ts";
 import { describeLoad } from "../support/report.ts";
 import { compareBacklogs } from "./drain.ts";
 import { compareIsolation } from "./isolation.ts";
+import { comparePartitions } from "./partitions.ts";
 import { startDeliveryPlatform } from "./platform.ts";
 import { compareOldSnapshot } from "./snapshot.ts";
 import { compareStoring } from "./storing.ts";
 
 // `npm run bench -- deliver`: webhook delivery on a dedicated broker and PostgreSQL, with fsync on and one worker.
 
-const PARTS = ["storing", "backlog", "isolation", "snapshot"] as const;
+const PARTS = ["storing", "backlog", "isolation", "snapshot", "partitions"] as const;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -39,9 +40,11 @@ export async function run(args: readonly string[]): Promise<void> {
 
   // Storing rounds are short and their target is close to 100 %, so there are more of them.
   if (parts.delete("storing")) await compareStoring(2 * rounds - 1, positive(values, "events"));
+  if (parts.delete("partitions")) await comparePartitions(5 * rounds);
   if (parts.size === 0) return;
   const needed = {
     storing: 0,
+    partitions: 0,
     backlog: 10 * backlog,
     isolation: isolation.waiting,
     snapshot: backlog,

@@ -43,9 +43,15 @@ export function treeMebibytes(pid: number): number {
   return [pid, ...children].reduce((sum, each) => sum + proportionalKibibytes(each), 0) / 1024;
 }
 
-function proportionalKibibytes(pid: number): number {
+/** The resident memory of these processes, without files and shared memory such as PostgreSQL's buffers, in MiB. */
+export function privateMebibytes(pids: readonly number[]): number {
+  return pids.reduce((sum, each) => sum + proportionalKibibytes(each, "Pss_Anon"), 0) / 1024;
+}
+
+function proportionalKibibytes(pid: number, field: string = "Pss"): number {
   try {
-    return Number(/^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1] ?? 0);
+    const rollup = readFileSync(`/proc/${pid}/smaps_rollup`, "utf8");
+    return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(rollup)?.[1] ?? 0);
   } catch (error) {
     // It may have exited since it was listed.
     if (statOf(pid) === undefined) return 0;

@@ -59,8 +59,16 @@ export interface EventJoin {
   /**
    * SQL: a lateral subquery for the event with a key, which is looked up only if `when` holds. The arguments are SQL
    * expressions. Its columns include the attributes, `principal` and the position, under their own names.
+   *
+   * With `isRecent` it may miss an event whose time is not within the last day, but its cost does not grow with the
+   * time that the store covers.
    */
-  byKey(key: Readonly<Record<"time" | "source" | "id", string>> & { readonly when?: string }): string;
+  byKey(
+    key: Readonly<Record<"time" | "source" | "id", string>> & {
+      readonly when?: string;
+      readonly isRecent?: boolean;
+    },
+  ): string;
   /** Returns the event in a row that has the subquery's columns, or undefined if an outer join found none. */
   eventOf(row: object): StoredEvent | undefined;
 }

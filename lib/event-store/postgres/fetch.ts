@@ -13,19 +13,24 @@ import {
   toSummary,
 } from "./event-row.ts";
 
+// A time that comes from another row selects a partition only after PostgreSQL has opened them all, with their indexes.
+// Bounds that are known when the statement starts keep it from opening the others. The hour allows for producers' clocks.
+const IS_RECENT = `occurred_at between statement_timestamp() - interval '24 h' and statement_timestamp() + interval '1 h'`;
+
 /** Implements `EventWriter.join`. */
 export const JOIN: EventJoin = {
   // LIMIT keeps it a lookup by index, whatever the planner estimates.
-  byKey: ({ time, source, id, when = "true" }) => `select ${EVENT_COLUMNS} from events.event
-  where ${when} and occurred_at = ${time} and source = ${source} and id = ${id} limit 1`,
+  byKey: ({ time, source, id, when = "true", isRecent = false }) => `select ${EVENT_COLUMNS} from events.event
+  where ${when} and occurred_at = ${time} and source = ${source} and id = ${id} ${isRecent ? `and ${IS_RECENT}` : ""} limit 1`,
   eventOf: (row: EventRow | { readonly topic: null }) =>
     row.topic === null ? undefined : toStoredEvent(row),
 };
 
+// Likewise, this opens only the partitions between the first and the last time.
 const FETCH = `
 select nth::int, event.*
 from unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as wanted (time, source, id, nth)
-cross join lateral (${JOIN.byKey({ time: "wanted.time", source: "wanted.source", id: "wanted.id" })}) as event`;
+cross join lateral (${JOIN.byKey({ time: "wanted.time", source: "wanted.source", id: "wanted.id", when: "occurred_at between $4::timestamptz and $5::timestamptz" })}) as event`;
 
 /** The times, sources and ids of the keys, as three array parameters. */
 export function encodeKeys(keys: readonly FullKey[]): unknown[] {
@@ -42,9 +47,12 @@ export async function fetchEvents(
   tx: Pick<Tx, "query">,
   keys: readonly FullKey[],
 ): Promise<readonly (StoredEvent | undefined)[]> {
+  if (keys.length === 0) return [];
+  const times = keys.map(({ occurredAt }) => occurredAt).sort((a, b) => Number(a - b));
   const { rows } = await tx.query<EventRow & { readonly nth: number }>({
+    name: "events.fetch",
     text: FETCH,
-    values: encodeKeys(keys),
+    values: [...encodeKeys(keys), encodeTimestamptz(times[0]!), encodeTimestamptz(times.at(-1)!)],
   });
   const found = new Map(rows.map((row) => [row.nth - 1, toStoredEvent(row)]));
   return keys.map((_, index) => found.get(index));

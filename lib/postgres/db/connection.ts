@@ -19,13 +19,19 @@ export interface ConnectionFacts {
   readonly minor: number;
   readonly encoding: string;
   readonly synchronousCommit: string;
+  /** How many partitions each partitioned table has, by its name with the schema. */
+  readonly partitions: Readonly<Record<string, number>>;
 }
 
 const READ_FACTS = `
 select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_version_num')::int / 10000 as version,
   pg_catalog.current_setting('server_version_num')::int % 10000 as minor,
   pg_catalog.current_setting('server_encoding') as encoding,
-  pg_catalog.current_setting('synchronous_commit') as "synchronousCommit"`;
+  pg_catalog.current_setting('synchronous_commit') as "synchronousCommit",
+  (select coalesce(pg_catalog.json_object_agg(name, count), '{}') from (
+    select (pg_catalog.pg_identify_object('pg_catalog.pg_class'::pg_catalog.regclass, partrelid, 0)).identity as name, pg_catalog.count(*)
+    from pg_catalog.pg_partitioned_table join pg_catalog.pg_inherits on inhparent = partrelid group by partrelid
+  ) as tables) as partitions`;
 
 type Facts = Omit<ConnectionFacts, "pooling">;
 

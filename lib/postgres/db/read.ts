@@ -3,13 +3,15 @@ import pg from "pg";
 
 import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
 import { type Database } from "./pool.ts";
-import { backendPidOf } from "./session.ts";
+import { factsOf } from "./session.ts";
 
 /**
- * A connection is replaced once the text of its prepared statements exceeds this length. With eight monthly partitions,
- * each character costs PostgreSQL 100 to 400 bytes of memory.
+ * A connection is replaced once the text of its prepared statements exceeds this length. Each character costs
+ * PostgreSQL 100 to 400 bytes of memory, if the statement reads a table with the usual number of partitions.
  */
 const MAX_PREPARED_CHARS = 150_000;
+/** Eight months and the default partition. A plan has a part for each, so with more a statement counts as longer. */
+const USUAL_PARTITIONS = 9;
 /** Longer statements are not prepared: they combine dozens of conditions and are rarely repeated. */
 const MAX_STATEMENT_CHARS = 15_000;
 const CANCEL_INTERVAL_MS = 250;
@@ -22,7 +24,7 @@ const CANCEL_INTERVAL_MS = 250;
 const USE_CUSTOM_PLANS = `select set_config('plan_cache_mode', 'force_custom_plan', false),
   set_config('lock_timeout', (setting::int8 * 9 / 10)::text, false) from pg_settings where name = 'statement_timeout'`;
 
-/** The names of a connection's prepared statements, and the total length of their text. */
+/** The names of a connection's prepared statements, and the total length that they count as. */
 interface PreparedStatements {
   readonly names: Set<string>;
   length: number;
@@ -109,7 +111,7 @@ function keepCancelling(db: Database, client: pg.PoolClient): AsyncDisposable {
   const { signal } = ended;
   const repeating = (async () => {
     while (!signal.aborted) {
-      await db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
+      await db.probes.query("select pg_cancel_backend($1)", [factsOf(client)?.pid]).catch(() => {});
       await delay(CANCEL_INTERVAL_MS, undefined, { signal }).catch(() => {});
     }
   })();
@@ -133,9 +135,16 @@ function trackPrepared(client: pg.PoolClient, statement: pg.QueryConfig): pg.Que
   if (text.length > MAX_STATEMENT_CHARS) return withoutName(statement);
   const entry = prepared.get(client) ?? { names: new Set(), length: 0 };
   prepared.set(client, entry);
-  if (!entry.names.has(name)) entry.length += text.length;
+  if (!entry.names.has(name)) entry.length += text.length * weightOf(client, text);
   entry.names.add(name);
   return statement;
+}
+
+function weightOf(client: pg.PoolClient, text: string): number {
+  const counts = Object.entries(factsOf(client)?.partitions ?? {}).map(([table, count]) =>
+    text.includes(table) ? count : 0,
+  );
+  return Math.max(USUAL_PARTITIONS, ...counts) / USUAL_PARTITIONS;
 }
 
 function withoutName(statement: pg.QueryConfig): pg.QueryConfig {

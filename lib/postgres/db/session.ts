@@ -43,7 +43,7 @@ export interface SessionOptions {
   readonly settings: Readonly<Record<string, string>>;
 }
 
-const backendPids = new WeakMap<pg.ClientBase, number>();
+const factsByClient = new WeakMap<pg.ClientBase, ConnectionFacts>();
 
 /**
  * Checks a new connection to Weir's database, shows the process's feature level in it, and applies its settings. They are
@@ -67,13 +67,13 @@ export async function setUpSession(client: pg.ClientBase, options: SessionOption
     ([name, value]) => `pg_catalog.set_config('${name}', ${pg.escapeLiteral(value)}, false)`,
   );
   await queryRow(client, `${SHOW_FEATURE_LEVEL}; select ${calls.join(", ")}`, options.timeoutMs);
-  backendPids.set(client, facts.pid);
+  factsByClient.set(client, facts);
   watchSession(client, options.url, Number(settings.idle_session_timeout));
 }
 
-/** The backend process id of a connection that {@link setUpSession} has set up. */
-export function backendPidOf(client: pg.ClientBase): number | undefined {
-  return backendPids.get(client);
+/** What {@link setUpSession} found when it set a connection up. */
+export function factsOf(client: pg.ClientBase): ConnectionFacts | undefined {
+  return factsByClient.get(client);
 }
 
 /** Why Weir cannot use a database, and what to do about it. Both are complete sentences. */

@@ -77,6 +77,8 @@ const EVENT_KEY = {
   source: "delivery.source",
   id: "delivery.event_id",
   when: "fits and not is_blocked",
+  // `readEvents` fetches the others.
+  isRecent: true,
 };
 
 // The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
