@@ -21,10 +21,17 @@ export function connect<Client>(
   const token = tokenOf(options);
   const url = urlOf(options);
   try {
-    return { url, client: createClient({ baseUrl: url, token }) };
+    return {
+      url,
+      client: createClient({ baseUrl: url, token, logger: { warn: toStderr, error: toStderr } }),
+    };
   } catch (error) {
     throw new UsageError(`--url: ${(error as Error).message}.`);
   }
+}
+
+function toStderr(message: string): void {
+  process.stderr.write(`${message}\n`);
 }
 
 /** Returns the URL from --url, WEIR_URL or the default, in that order. */

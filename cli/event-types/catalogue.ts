@@ -77,7 +77,9 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
   ): Promise<EventType> => {
     const { type } = definition;
     const eventType = { ...definition, name: formatEventTypeName(type), etag: current.get(type)?.etag ?? "" };
-    const request = { eventType, updateMask: { paths: ["*"] }, validateOnly };
+    // Unlike "*", this leaves the fields of a newer server alone.
+    const paths = ["description", "schema", "example", "public", "deprecated"];
+    const request = { eventType, updateMask: { paths }, validateOnly };
     return (
       await inFile(
         isModule(path) ? `${type} in ${path}` : path,

@@ -1,6 +1,6 @@
 import type { DescService } from "@bufbuild/protobuf";
 import { type Client, createClient, type Transport } from "@connectrpc/connect";
-import type { LoggerOptions } from "../logger.ts";
+import { log, type LoggerOptions } from "../logger.ts";
 import { reportUnknownKeys } from "./unknown-keys.ts";
 
 /** The keys of Connect's `CallOptions`. */
@@ -13,7 +13,10 @@ export const CALL_KEYS: readonly string[] = [
   "contextValues",
 ];
 
-/** Like Connect's `createClient`, but each method reports an unknown call option, which never reaches the transport. */
+/**
+ * Like Connect's `createClient`, but each method reports an unknown call option, which never reaches the transport,
+ * and an update reports the settings that it has cleared.
+ */
 export function createService<Service extends DescService>(
   service: Service,
   transport: Transport,
@@ -30,7 +33,19 @@ export function createService<Service extends DescService>(
         // Only unary methods are refused.
         return Promise.reject(error as Error);
       }
-      return call(request, callOptions);
+      const result = call(request, callOptions);
+      if (!localName.startsWith("update") || (request as { validateOnly?: boolean })?.validateOnly)
+        return result;
+      return (result as Promise<{ clearedFields?: string[] }>).then((response) => {
+        const cleared = response.clearedFields?.join(", ");
+        if (cleared)
+          log(
+            options,
+            "warn",
+            `${localName} cleared what its mask selects and the request left out: ${cleared}.`,
+          );
+        return response;
+      });
     };
   }
   return client as Client<Service>;

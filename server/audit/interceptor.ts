@@ -55,6 +55,13 @@ export interface AuditNote {
 /** The context key of the call's {@link AuditNote}. Set only for audited methods. */
 export const auditKey: ContextKey<AuditNote | undefined> = createContextKey<AuditNote | undefined>(undefined);
 
+/** Adds the settings that an update has cleared to the call's audit entry, and returns them for the response. */
+export function auditCleared(context: HandlerContext, clearedFields: string[]): string[] {
+  const note = context.values.get(auditKey)!;
+  if (clearedFields.length > 0) note.outcome = { ...note.outcome, clearedFields };
+  return clearedFields;
+}
+
 /** Options for {@link auditWrites}. */
 export interface AuditOptions {
   readonly database: Database;

@@ -7,11 +7,12 @@ import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_
 import { whyNotASchema } from "#json-schema/not-a-schema.ts";
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
 import { type PublicTypes } from "#postgres/event-types/public-types.ts";
-import { auditKey } from "../audit/interceptor.ts";
+import { auditCleared, auditKey } from "../audit/interceptor.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter, type Limiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/fields/page-size.ts";
+import { findCleared } from "../rpc/fields/update-mask.ts";
 import { readQuery } from "../search/query.ts";
 import { OPERATOR, requireFull, type ViewerOf } from "../tenants/viewer.ts";
 import { type Catalogue, getPublicType, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";
@@ -91,7 +92,13 @@ export function createEventTypeService(
         publicTypes.invalidate();
         if (saved === undefined) continue;
         context.values.get(auditKey)!.isPublic = saved.public;
-        return { eventType: toMessage(saved, count) };
+        const versions = {
+          before: toMessage(description),
+          request: eventType,
+          after: toMessage(saved, count),
+        };
+        const cleared = findCleared(EventTypeSchema, updateMask?.paths ?? [], versions);
+        return { eventType: versions.after, clearedFields: auditCleared(context, cleared) };
       }
       throw etagMismatch(type);
     },

@@ -21,15 +21,17 @@ import {
   type SourceRow,
   updateSource,
 } from "#postgres/sources/sources.ts";
+import { auditCleared } from "../audit/interceptor.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { findCleared } from "../rpc/fields/update-mask.ts";
 import { nextPageToken, readPage } from "../rpc/fields/id-pages.ts";
 import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
-import { applyMask, readSettings } from "./validation.ts";
+import { applyMask, onlySettings, readSettings } from "./validation.ts";
 
 /** Dependencies of SourceService. */
 export interface SourceServiceOptions {
@@ -146,12 +148,14 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       // An invalid scheme is reported below.
       const scheme = changes.scheme && readScheme(changes.scheme, () => {});
       if (scheme?.provider === "custom") checkScheme(scheme);
-      return change(id, context, () =>
+      const mask = updateMask?.paths ?? [];
+      let before = create(SourceSchema);
+      const { source } = await change(id, context, () =>
         updateSource(database, id, (current) => {
           checkEtag(changes.etag, current);
           const violations = createViolationCollector();
-          const before = show({ source: current, lastRejection: null }, context);
-          const after = applyMask(before, changes, updateMask?.paths ?? [], violations);
+          before = show({ source: current, lastRejection: null }, context);
+          const after = applyMask(before, changes, mask, violations);
           const settings = readSettings(after, violations);
           if (after.scheme?.provider !== before.scheme?.provider) {
             const problem = "The provider cannot be changed. Delete the source, and create it again.";
@@ -166,6 +170,12 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
           return { ...settings, readsArrays };
         }),
       );
+      const cleared = findCleared(SourceSchema, mask, {
+        before: onlySettings(before),
+        request: changes,
+        after: source,
+      });
+      return { source, clearedFields: auditCleared(context, cleared) };
     },
 
     deleteSource({ name, etag }, context) {

@@ -13,7 +13,7 @@ import {
 import { isTenantId, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
 import { type ViolationCollector } from "#core/violations.ts";
 import { SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
-import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { type Source, SourceSchema } from "#gen/weir/v1/source_pb.ts";
 import { type SourceSettings } from "#postgres/sources/sources.ts";
 import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { checkLabel } from "../tenants/mappers.ts";
@@ -72,6 +72,14 @@ function checkLocation(
   return headersOf(formatOf(scheme)).some((own) => own.toLowerCase() === header)
     ? "The scheme uses this header, so it is secret or changes with each attempt. Name another."
     : undefined;
+}
+
+/** Returns a source with only the fields that a caller sets. */
+export function onlySettings(source: SourceFields): Source {
+  return create(
+    SourceSchema,
+    Object.fromEntries(Object.values(FIELDS).map((field) => [field, source[field]])),
+  );
 }
 
 /** Returns `current` with the fields of `changes` that the mask selects. */

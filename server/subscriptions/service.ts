@@ -30,13 +30,14 @@ import {
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
 
-import { auditKey } from "../audit/interceptor.ts";
+import { auditCleared, auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { findCleared } from "../rpc/fields/update-mask.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { metered, workOf } from "../tenants/work.ts";
@@ -106,7 +107,7 @@ export function createSubscriptionService(
       };
     });
 
-  /** Checks an update. Returns the subscription after it, the destination before it, and any warnings. */
+  /** Checks an update. Returns the subscription after it, the destination before it, and what to tell the caller. */
   async function readUpdate(
     current: SubscriptionRow,
     changes: Subscription,
@@ -116,17 +117,21 @@ export function createSubscriptionService(
     readonly read: ReadSubscription;
     readonly before: Plain | undefined;
     readonly warnings: string[];
+    readonly clearedFields: string[];
   }> {
     const { id, filter } = current;
     const violations = createViolationCollector();
-    const merged = applyUpdateMask(toSpecMessage(id, current), changes, mask ?? [], violations);
+    const stored = toSpecMessage(id, current);
+    const merged = applyUpdateMask(stored, changes, mask ?? [], violations);
     const before = setup.open(current);
     const read = metered(context, () =>
       readSubscription(merged, outboundFor(id), violations, { filter, plain: before }),
     );
     const spec = valueOf(violations.result(() => read.spec));
     if (expectsEvents(spec) && !expectsEvents(current)) await options.requireExpectations(context);
-    return { read, before, warnings: await withPermit(context, () => checkUpdate(database, current, spec)) };
+    const warnings = await withPermit(context, () => checkUpdate(database, current, spec));
+    const versions = { before: stored, request: changes, after: toSpecMessage(id, spec) };
+    return { read, before, warnings, clearedFields: findCleared(SubscriptionSchema, mask ?? [], versions) };
   }
 
   async function prepare(
@@ -207,16 +212,17 @@ export function createSubscriptionService(
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const current = await find(ref, context);
         if (isOutdated(changes.etag, current)) break;
-        const { read, before, warnings } = await readUpdate(current, changes, updateMask?.paths, context);
+        const { read, before, ...notes } = await readUpdate(current, changes, updateMask?.paths, context);
         const { spec } = read;
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;
           await updateSubscription(locked, { ...spec, destination, secrets });
           recordWrite(context, { ...spec, destination, secrets });
+          auditCleared(context, notes.clearedFields);
           return true;
         });
-        if (isUpdated) return { subscription, warnings };
+        if (isUpdated) return { subscription, ...notes };
       }
       throw etagMismatch(changes.name, "update");
     },
@@ -229,8 +235,13 @@ export function createSubscriptionService(
       const ref = valueOf(readSubscriptionName(context, changes.name, "subscription.name"));
       const current = await find(ref, context);
       if (isOutdated(changes.etag, current)) throw etagMismatch(changes.name, "update");
-      const { read, warnings } = await readUpdate(current, changes, updateMask?.paths, context);
-      return { subscription: toSpecMessage(ref.id, read.spec), warnings };
+      const { read, warnings, clearedFields } = await readUpdate(
+        current,
+        changes,
+        updateMask?.paths,
+        context,
+      );
+      return { subscription: toSpecMessage(ref.id, read.spec), warnings, clearedFields };
     },
 
     async deleteSubscription({ name, validateOnly, etag }, context) {

@@ -1,10 +1,10 @@
-import { clone, type DescField, getOption } from "@bufbuild/protobuf";
+import { clone, getOption } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import { type ViolationCollector } from "#core/violations.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
 import { type Subscription, SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { hasExpect } from "../expectations/message.ts";
-import { readUpdateMask } from "../rpc/fields/update-mask.ts";
+import { pathsOf, readUpdateMask } from "../rpc/fields/update-mask.ts";
 
 const { name, etag } = SubscriptionSchema.field;
 const KINDS = SubscriptionSchema.oneofs.find((oneof) => oneof.name === "destination")!.fields;
@@ -12,13 +12,6 @@ const COMMON = SubscriptionSchema.fields.filter((field) => ![name, etag, ...KIND
 
 /** The paths that a mask can select. */
 const WRITABLE: readonly string[] = [...COMMON, ...KINDS].flatMap(pathsOf);
-
-function pathsOf(field: DescField): string[] {
-  if (getOption(field, field_behavior) === FieldBehavior.OUTPUT_ONLY) return [];
-  if (field.fieldKind !== "message" || field.message.typeName.startsWith("google.protobuf."))
-    return [field.name];
-  return field.message.fields.flatMap(pathsOf).map((path) => `${field.name}.${path}`);
-}
 
 /**
  * Returns `current` with the fields of `changes` that the mask selects. Adds a violation for each path that cannot be

@@ -20,11 +20,12 @@ import {
 import { createToken, deleteToken, deleteTokens, listTokens } from "#postgres/tenants/tokens.ts";
 import { deleteKeysWithoutTenant } from "#postgres/tenants/viewer-keys.ts";
 import { type TenantsConfig } from "#runtime/settings/tenants.ts";
-import { auditKey } from "../audit/interceptor.ts";
+import { auditCleared, auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { findCleared } from "../rpc/fields/update-mask.ts";
 import { nextPageToken, readPage } from "../rpc/fields/id-pages.ts";
 import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { fromMillis } from "../rpc/mappers.ts";
@@ -156,9 +157,16 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       const id = valueOf(parseTenantName(tenant.name, "tenant.name"));
       const changes = readChanges(tenant, updateMask?.paths ?? []);
       return withPermit(context, async () => {
-        await updateTenant(database, id, changes);
+        const { displayName, limits } = await updateTenant(database, id, changes);
         tokens.refresh(id);
-        return show(id);
+        const { tenant: after } = await show(id);
+        const before = create(TenantSchema, { displayName, limits });
+        const cleared = findCleared(TenantSchema, updateMask?.paths ?? [], {
+          before,
+          request: tenant,
+          after,
+        });
+        return { tenant: after, clearedFields: auditCleared(context, cleared) };
       });
     },
 

@@ -54,9 +54,11 @@ describe("weir sources", () => {
       scheme: { header: "X-Sig", hash: "SIGNATURE_HASH_SHA1" },
       locations: { id: "body:id", type: "header:X-Kind" },
     });
-    expect(
-      await json("sources update erp --provider custom --signature-header X-New --tenant="),
-    ).toMatchObject({
+    const replaced = await weir(
+      "sources update erp --provider custom --signature-header X-New --tenant= --json",
+    );
+    expect(replaced.stderr).toMatch(/cleared .*: scheme\.hash\.$/m);
+    expect(JSON.parse(replaced.stdout)).toMatchObject({
       description: "ERP",
       tenant: "",
       scheme: { header: "X-New" },

@@ -2,6 +2,8 @@
 import { Code } from "@connectrpc/connect";
 import { beforeAll, describe, expect, test } from "vitest";
 
+import { createWeirAdminClient } from "../../sdk/admin.ts";
+import { createWeirClient } from "../../sdk/node.ts";
 import { startWeir } from "../support/weir.ts";
 import { createClients, rejectionOf } from "./clients.ts";
 import { publish, sql, usePoisoned } from "./dead-letters/poison.ts";
@@ -213,5 +215,57 @@ describe("the audit trail", () => {
         published: 1,
       },
     );
+  });
+});
+
+describe("an update that clears settings which its mask does not name", () => {
+  const warnings: string[] = [];
+  const logger = { warn: (text: string) => warnings.push(text), error: () => {} };
+  const connect = async () => {
+    const options = { baseUrl: suite.weir.baseUrl, token: await suite.weir.token(), logger };
+    return { ...createWeirClient(options), admin: createWeirAdminClient(options) };
+  };
+  const mask = (...paths: string[]) => ({ updateMask: { paths } });
+
+  /** The response, the newest audit entry and the SDK's only warning must all name these. */
+  async function expectNamed(call: Promise<{ clearedFields: string[] }>, paths: string[]): Promise<void> {
+    expect((await call).clearedFields).toEqual(paths);
+    const { auditEntries } = await (await connect()).admin.audit.listAuditEntries({ pageSize: 1 });
+    const isAny = paths.length > 0;
+    expect(auditEntries[0]!.detail!["outcome"]).toEqual(isAny ? { clearedFields: paths } : undefined);
+    const named = warnings.splice(0).map((warning) => warning.split(": ").at(-1));
+    expect(named).toEqual(isAny ? [`${paths.join(", ")}.`] : []);
+  }
+
+  test("names those of a subscription, also if they return to a default", async () => {
+    const { subscriptions } = await connect();
+    const pull = (value: object) =>
+      ({ name: "subscriptions/cleared", destination: { case: "pull", value } }) as const;
+    const limits = { lease: { seconds: 77n }, maxPerSecond: 5, maxInFlight: 9, fairBy: "subject" };
+    const subscription = { ...pull(limits), description: "Mine", filter: 'source = "/none"' };
+    await subscriptions.createSubscription({ subscriptionId: "cleared", subscription });
+    const update = { subscription: pull({ maxInFlight: 3 }), ...mask("pull", "description") };
+    const cleared = ["pull.lease", "pull.max_per_second", "pull.fair_by"];
+    expect((await subscriptions.validateSubscriptionUpdate(update)).clearedFields).toEqual(cleared);
+    await expectNamed(subscriptions.updateSubscription(update), cleared);
+    await expectNamed(subscriptions.updateSubscription({ ...update, ...mask("*") }), ["filter"]);
+    await expectNamed(subscriptions.updateSubscription({ ...update, ...mask("*") }), []);
+    await subscriptions.deleteSubscription({ name: subscription.name });
+  });
+
+  test("names those of a tenant, even a limit of 0", async () => {
+    const { tenants } = await connect();
+    const name = "tenants/cleared";
+    await tenants.updateTenant({ tenant: { name, displayName: "A", limits: { tails: 0, pulls: 2 } } });
+    const tenant = { name, limits: { pulls: 3 } };
+    await expectNamed(tenants.updateTenant({ tenant, ...mask("limits") }), ["limits.tails"]);
+    await expectNamed(tenants.updateTenant({ tenant, ...mask("*") }), ["display_name"]);
+  });
+
+  test("names those of an event type", async () => {
+    const { eventTypes } = await connect();
+    const eventType = { name: "eventTypes/cleared", description: "A" };
+    await eventTypes.updateEventType({ eventType: { ...eventType, public: true } });
+    await expectNamed(eventTypes.updateEventType({ eventType, ...mask("*") }), ["public"]);
   });
 });

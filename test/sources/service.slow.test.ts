@@ -158,6 +158,15 @@ test("the lists of what a source keeps stay until an update names them", async (
     updateMask: { paths: ["kept_headers"] },
   });
   expect(cleared.source).toMatchObject({ ...lists, keptHeaders: [] });
+  expect(cleared.clearedFields).toEqual([]);
+  const replaced = await operator.sources.updateSource({
+    source: { name, scheme: GITHUB },
+    updateMask: { paths: ["*"] },
+  });
+  const clearedFields = ["description", "kept_query_parameters"];
+  expect(replaced.clearedFields.toSorted()).toEqual(clearedFields);
+  const { auditEntries } = await operator.audit.listAuditEntries({ pageSize: 1 });
+  expect(auditEntries[0]!.detail!["outcome"]).toEqual({ clearedFields: replaced.clearedFields });
 });
 
 test("a source without a secret says so, until a rotation gives it one", async () => {

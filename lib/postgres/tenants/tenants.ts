@@ -4,7 +4,7 @@ import { eq, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { type Tx } from "../db/tx.ts";
+import { transaction, type Tx } from "../db/tx.ts";
 import { tenants } from "../schema/tables/tenants.ts";
 import { resetBudget } from "./budget.ts";
 
@@ -73,18 +73,25 @@ export async function lockTenants(tx: Tx, ids: readonly string[]): Promise<void>
     .onConflictDoUpdate({ target: tenants.id, set: { id: sql`excluded.id` } });
 }
 
-/** Changes a tenant, and gives it a row if it has none. */
-export async function updateTenant(db: Database, id: string, changes: TenantChanges): Promise<void> {
-  const limits = sql`${JSON.stringify(changes.limits)}::jsonb`;
-  await orm(db.pool)
-    .insert(tenants)
-    .values({ ...changes, id, limits: sql`jsonb_strip_nulls(${limits})` })
-    .onConflictDoUpdate({
-      target: tenants.id,
-      set: { ...changes, limits: sql`jsonb_strip_nulls(${tenants.limits} || ${limits})` },
-    });
+/** Changes a tenant, and gives it a row if it has none. Returns its settings before the change. */
+export async function updateTenant(
+  db: Database,
+  id: string,
+  changes: TenantChanges,
+): Promise<typeof tenants.$inferSelect> {
+  const before = await transaction(db, async (tx) => {
+    await lockTenants(tx, [id]);
+    const [row] = await orm(tx).select().from(tenants).where(eq(tenants.id, id));
+    const limits = sql`jsonb_strip_nulls(${tenants.limits} || ${JSON.stringify(changes.limits)}::jsonb)`;
+    await orm(tx)
+      .update(tenants)
+      .set({ ...changes, limits })
+      .where(eq(tenants.id, id));
+    return row!;
+  });
   // The wait was worked out at the old rate.
   if (changes.limits.requestsPerSecond !== undefined) await resetBudget(db.pool, id);
+  return before;
 }
 
 /** Deletes a tenant's row, its tokens, its viewer keys and its budget. */

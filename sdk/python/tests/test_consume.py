@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 from conftest import LIMIT, Proxy, lose_response, respond, stored, until
-from protobuf.wkt import Duration
+from protobuf.wkt import Duration, FieldMask
 
 import weir
 from weir._deliveries.consume import Consumer
@@ -14,7 +14,13 @@ from weir._new_event import oneof
 from weir.gen.weir.v1 import delivery_pb as pb
 from weir.gen.weir.v1.delivery_connect import DeliveryServiceClientSync
 from weir.gen.weir.v1.subscription_connect import SubscriptionServiceClientSync
-from weir.gen.weir.v1.subscription_pb import CreateSubscriptionRequest, Pull, RetryPolicy, Subscription
+from weir.gen.weir.v1.subscription_pb import (
+    CreateSubscriptionRequest,
+    Pull,
+    RetryPolicy,
+    Subscription,
+    UpdateSubscriptionRequest,
+)
 
 DELIVERED = pb.DeliveryState.DELIVERED
 
@@ -183,3 +189,11 @@ def test_raises_what_a_retry_would_not_help(client: weir.Client) -> None:
     with pytest.raises(weir.WeirError) as raised:
         client.consume("missing", print)
     assert raised.value.reason == "SUBSCRIPTION_NOT_FOUND"
+
+
+def test_an_update_warns_of_what_it_cleared(client: weir.Client, source: str, caplog: pytest.LogCaptureFixture) -> None:
+    name = subscribe(client, source, ["a"], max_per_second=5)
+    subscription = Subscription(name=name, destination=oneof("pull", Pull(lease=Duration(seconds=LIMIT))))
+    request = UpdateSubscriptionRequest(subscription=subscription, update_mask=FieldMask(paths=["pull"]))
+    client.service(SubscriptionServiceClientSync).update_subscription(request)
+    assert "UpdateSubscription cleared what its mask selects and the request left out: pull.max_per" in caplog.text

@@ -2,7 +2,7 @@
 
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 import pyqwest
@@ -14,6 +14,8 @@ from ._transport import Transport
 from .gen.weir.v1.search_pb import ExportEventsRequest, SearchEventsRequest, Summary
 
 Service = TypeVar("Service", bound=ConnectClientSync | ConnectClient)
+Request = TypeVar("Request")
+Response = TypeVar("Response")
 
 
 class BaseClient:
@@ -43,7 +45,7 @@ class BaseClient:
             self._url,
             timeout_ms=self._timeout_ms if timeout is None else to_timeout_ms(timeout),
             send_compression=None,
-            interceptors=[self._interceptor],
+            interceptors=[self._interceptor, ClearedFields(self._log)],
             http_client=http_class(self._transport),
         )
 
@@ -80,3 +82,32 @@ class Interceptor:
 
     async def on_end(self, token: None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
         pass
+
+
+class ClearedFields:
+    """Warns of the settings that an update has cleared, for both kinds of generated client."""
+
+    def __init__(self, log: Log) -> None:
+        self._log = log
+
+    def intercept_unary_sync(
+        self,
+        call_next: Callable[[Request, RequestContext[Any, Any]], Response],
+        request: Request,
+        ctx: RequestContext[Any, Any],
+    ) -> Response:
+        return self._report(ctx.method.name, request, call_next(request, ctx))
+
+    async def intercept_unary(
+        self,
+        call_next: Callable[[Request, RequestContext[Any, Any]], Awaitable[Response]],
+        request: Request,
+        ctx: RequestContext[Any, Any],
+    ) -> Response:
+        return self._report(ctx.method.name, request, await call_next(request, ctx))
+
+    def _report(self, method: str, request: object, response: Response) -> Response:
+        is_change = method.startswith("Update") and not getattr(request, "validate_only", False)
+        if is_change and (cleared := getattr(response, "cleared_fields", None)):
+            self._log.warn("%s cleared what its mask selects and the request left out: %s.", method, ", ".join(cleared))
+        return response
