@@ -91,7 +91,10 @@ export function createEventTypeService(
           : await withPermit(context, () => saveDescription(database, changed));
         publicTypes.invalidate();
         if (saved === undefined) continue;
-        context.values.get(auditKey)!.isPublic = saved.public;
+        const note = context.values.get(auditKey)!;
+        note.isPublic = saved.public;
+        // `weir restore --release` looks for this.
+        if (saved.public && !description.public && !validateOnly) note.outcome = { madePublic: true };
         const versions = {
           before: toMessage(description),
           request: eventType,

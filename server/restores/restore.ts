@@ -21,6 +21,7 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { formatErasureName } from "../erasures/mappers.ts";
 import { describeHold, formatTime } from "./describe.ts";
+import { warnOfLateChanges } from "./late-changes.ts";
 import { resendAfterRestore, warnBeforeStarting, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
 
 const command = (args: string): string => `\`${weirCommand(args)}\``;
@@ -76,11 +77,14 @@ export async function holdRestored(
     (await listForReview(db)).map(describeReview).join("\n"),
     ...warnBeforeStarting((await findHold(db.pool)) ?? hold),
     `Next:
-  1. Start the servers and workers. If you use an API key, get one that is not on hold:
+  1. Start the servers, but no worker yet. If you use an API key, get one that is not on hold:
      ${weirCommand("keys create ID --local")}
-  2. Repeat ${changes}. The servers' logs have them, as
+  2. Look up ${changes}. The servers' logs have them, as
      "Audited change". docs/operating/backup.md says how.
-  3. Run ${command("restore --release")}.`,
+  3. Create subscriptions and expectations, widen filters and make types public again. An event that is stored before that
+     gets no delivery from them.
+  4. Start the workers, wait until they have stored everything, and repeat the other changes.
+  5. Run ${command("restore --release")}.`,
   ].join("\n\n");
 }
 
@@ -104,10 +108,11 @@ export async function releaseRestored(db: Database): Promise<string> {
               `until they have stored what the event log has. Follow it with ${command(`erasures get ${name}`)}, then run this again.`,
       );
     }
+    const late = await warnOfLateChanges(tx, hold);
     await releaseHold(tx, hold);
     const released = "The hold has ended. API keys, tenants' access, webhooks, pulls and retention resume.";
     const noList = `${NO_LIST} If you have not done so, run ${command("erasures apply FILE --yes")} now.`;
-    return [released, ...(hold.hasErasedList ? [] : [noList]), ...warnOfOutboxes(hold)].join("\n\n");
+    return [released, ...(hold.hasErasedList ? [] : [noList]), ...warnOfOutboxes(hold), ...late].join("\n\n");
   });
 }
 

@@ -1,6 +1,7 @@
 import { weirCommand } from "#runtime/installation.ts";
 import { isUniqueViolation } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
+import { NOTE_STORING } from "../restores/hold.ts";
 import { terminateStalledSessionsDuring } from "./stalled-sessions.ts";
 import { type Tx } from "../db/tx.ts";
 
@@ -45,6 +46,7 @@ export function isDifferentLog(logId: string | undefined, topicId: string | unde
 // A takeover saves the log id and, unless it begins at the log start, a first batch that skips to its offset. A backup
 // can be older than the first takeover, so after `weir restore` every partition counts as begun.
 const TAKE_OVER = `
+with noted as (${NOTE_STORING})
 insert into consumer.checkpoint as known (group_id, topic, partition, owner, epoch)
 values ($1, $2, $3, $4, 1)
 on conflict (group_id, topic, partition)

@@ -18,6 +18,17 @@ export function predatesHold(time: string): string {
   return `exists (select from admin.restore where released_at is null and held_at > ${time})`;
 }
 
+/**
+ * SQL: since when events may have been stored during the hold in the row `restore`, or null. A worker that was running before
+ * the hold has noted no time.
+ */
+export const STORING_SINCE =
+  "coalesce(storing_since, (select held_at from consumer.checkpoint where updated_at > held_at limit 1))";
+
+/** SQL: the statement that notes that storing begins, if the database is on hold. */
+export const NOTE_STORING: string = `update admin.restore set storing_since = coalesce(${STORING_SINCE}, now())
+  where released_at is null and storing_since is null`;
+
 /** Returns the current hold, if there is one. */
 export async function findHold(target: Queryable): Promise<Hold | undefined> {
   const [hold] = await selectHold(target);
@@ -36,7 +47,8 @@ function selectHold(target: Queryable) {
 
 /** Puts the database on hold, unless it is, and returns the locked hold. */
 export async function placeHold(tx: Tx): Promise<Hold> {
-  await orm(tx).insert(restores).values({}).onConflictDoNothing();
+  const lastStoredAt = sql`(select max(updated_at) from consumer.checkpoint)`;
+  await orm(tx).insert(restores).values({ lastStoredAt }).onConflictDoNothing();
   // It is missing only if it was released between the two statements.
   return (await lockHold(tx)) ?? placeHold(tx);
 }

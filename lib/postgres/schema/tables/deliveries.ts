@@ -57,6 +57,8 @@ export const subscriptions = schema.table("subscription", {
   createdAt: defaultNow("created_at"),
   updatedAt: defaultNow("updated_at"),
   deletedAt: timestampMicros("deleted_at"),
+  /** A trigger sets it. */
+  filterChangedAt: timestampMicros("filter_changed_at"),
 });
 
 export const subscriptionList = schema.table("subscription_list", {
