@@ -18,7 +18,7 @@ import {
   getDelivery,
   listDeliveries,
   readAttempts,
-  readKeptSince,
+  readCoverage,
 } from "#postgres/deliveries/read.ts";
 import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
 import { type CallerSelection, findSelectedRetries } from "#postgres/deliveries/summary/selection.ts";
@@ -154,11 +154,16 @@ export function createRecordMethods(
         const page = rows.slice(0, size);
         const deliveries = await describe(page, context, { limit: 1, signal });
         const endsPeriod = rows.length <= size && subscription !== undefined && query.since !== undefined;
+        const coverage = endsPeriod && (await readCoverage(database, subscription, signal));
         return {
           deliveries: deliveries.map((delivery) => ({ ...delivery, attempts: [] })),
           nextPageToken: rows.length > size ? tokenAfter(page.at(-1)!) : "",
           selectionApplied: query.selection !== undefined,
-          ...(endsPeriod && { keptSince: fromMicros(await readKeptSince(database, subscription, signal)) }),
+          ...(coverage && {
+            keptSince: fromMicros(coverage.keptSince),
+            filterSince: fromMicros(coverage.filterSince),
+            ...(coverage.restoredAt !== null && { restoreTime: fromMicros(coverage.restoredAt) }),
+          }),
         };
       });
     },

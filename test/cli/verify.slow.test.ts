@@ -6,6 +6,7 @@ import { applyRetention } from "#postgres/deliveries/cleanup.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { purgeFinished } from "#postgres/retention/deliveries.ts";
 
+import { formatTimestamp } from "../../cli/command/time.ts";
 import { ErasureState, type WeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
 import { markHandled, recordEvent } from "../../sdk/outbox.ts";
@@ -63,10 +64,14 @@ const effectType = ({ source }: TestSubscription): string => `invoice.${source.s
 const run = (orders: TestSubscription, ...args: string[]): Promise<Run> =>
   cli("deliveries", "verify", orders.name, "--expect", `type = ${effectType(orders)}`, ...args);
 
+const createTimeOf = async ({ name }: TestSubscription): Promise<string> =>
+  formatTimestamp((await client.subscriptions.getSubscription({ name })).subscription!.createTime!);
+
 /** The exit code, the summary, and "id outcome: reason" for each listed delivery. */
 async function verify(orders: TestSubscription, ...args: string[]) {
   const until = args.includes("--until") ? [] : ["--until", "now"];
-  const { code, stdout, stderr } = await run(orders, "--json", ...until, ...args);
+  const since = args.includes("--since") ? [] : ["--since", await createTimeOf(orders)];
+  const { code, stdout, stderr } = await run(orders, "--json", ...since, ...until, ...args);
   if (stdout === "") throw new Error(stderr);
   const lines = stdout
     .trim()
@@ -121,7 +126,9 @@ test("the guide's commands find a skipped order, and repair it although its inbo
       .match(/'.*?'|\S+/g)!;
     return cli(...words.slice(1).map((word) => word.replaceAll("'", "")));
   };
-  const check = (has: string): Promise<Run> => follow(has, /invoicing/, `${orders.name} --until now`);
+  const period = `--since ${await createTimeOf(orders)} --until now`;
+  const check = (has: string): Promise<Run> =>
+    follow(has, /invoicing(.*?)(?: --since \S+|$)/m, `${orders.name}$1 ${period}`);
   async function handleOne({ isFixed }: { isFixed: boolean }): Promise<void> {
     const stop = new AbortController();
     let invoice: string | undefined;
@@ -333,7 +340,8 @@ test("does not pass if retention has removed a delivery of the period, even that
 
   const retention = { deliveredMs: 0, failedMs: 86_400_000, expiryMs: 86_400_000 };
   await applyRetention(db, createEventStore(db), retention, new AbortController().signal);
-  expect(await verify(orders, ...advice)).toMatchObject({ code: 4, warnings: listing(/^Retention/) });
+  const warnings = listing(/^Retention/, /nothing to check/);
+  expect(await verify(orders, ...advice)).toMatchObject({ code: 4, warnings });
 });
 
 test("the operator can verify a tenant's subscription, and the tenant cannot", async () => {
@@ -349,7 +357,9 @@ test("the operator can verify a tenant's subscription, and the tenant cannot", a
   const orders = { ...(await fixture.pull()), name: "tenants/acme/subscriptions/own" };
   await orders.publish({ id: "a", type: "order.public", tenant: "acme" }, effect(orders, "a"));
   await client.deliveries.ackDeliveries(await pull(orders));
-  expect(await verify({ ...orders, name: "own" }, "--tenant", "acme")).toMatchObject({
+  expect(
+    await verify({ ...orders, name: "own" }, "--tenant", "acme", "--since", await createTimeOf(orders)),
+  ).toMatchObject({
     code: 0,
     verified: 1,
   });

@@ -175,7 +175,8 @@ async function isIdle(weir: WeirClient, service: string): Promise<true | undefin
 /** Counts the deliveries to billing that led to an invoice, according to `weir deliveries verify`. */
 async function countVerified(platform: Platform): Promise<number> {
   const verify = `weir deliveries verify billing --expect 'type = "${PREFIX}invoice.created"' --until now --json`;
-  return JSON.parse(await runAsOperator(platform, verify)).summary.verified;
+  // The period begins before the subscription does, and can include a restore, so the exit code is 4.
+  return JSON.parse(await runAsOperator(platform, `${verify} || [ $? = 4 ]`)).summary.verified;
 }
 
 async function namesOf({ databaseUrl }: Platform, type: string): Promise<string[]> {

@@ -12,7 +12,13 @@ const STORING_BEHIND_MS = 10_000;
 const CLOCK_SKEW_MS = 60_000;
 
 /** The findings of the status which say that accepted events may be gone. */
-const LOSS_CODES = new Set(["OUTBOX_EVENTS_LOST", "EVENTS_MAY_BE_LOST", "TOPIC_DELETED", "TOPIC_REPLACED"]);
+const LOSS_CODES = new Set([
+  "RESTORE_HOLD",
+  "OUTBOX_EVENTS_LOST",
+  "EVENTS_MAY_BE_LOST",
+  "TOPIC_DELETED",
+  "TOPIC_REPLACED",
+]);
 /** If one of these checks has failed, the status would not show such a finding. */
 const LOSS_CHECKS = new Set(["checks/outboxes", "checks/storing"]);
 

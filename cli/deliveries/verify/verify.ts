@@ -1,5 +1,6 @@
 import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
 
+import { type ListDeliveriesResponse } from "../../../sdk/gen/weir/v1/delivery_pb.ts";
 import { createWeirClient, Summary, type WeirClient } from "../../../sdk/index.ts";
 import { timestamp } from "../../command/arguments.ts";
 import { type WeirCommand } from "../../command/command.ts";
@@ -14,6 +15,7 @@ import { openOutput } from "../../output/output.ts";
 import { formatCount, plural, showProgress } from "../../output/progress.ts";
 import { filterOption, type Selection } from "../recover.ts";
 import { addTenantOption, subscriptionName, type TenantOption } from "../subcommand.ts";
+import { findGaps } from "./coverage.ts";
 import { type ErasedEffect, findErased, findLosses, findUnstored } from "./doubts.ts";
 import { type Evidence, type Expectation, gatherEvidence, toMicros } from "./evidence.ts";
 import { type Circumstances, judge, type Verdict } from "./judge.ts";
@@ -73,10 +75,10 @@ async function verify(options: Options, subscription: string): Promise<number> {
   const output = openOutput();
   const counts: Counts = { verified: 0, missing: 0, duplicated: 0, unknown: 0, undelivered: 0, skipped: 0 };
   using progress = showProgress(process.stderr, () => `${formatCount(counts.verified)} verified`);
-  let pageToken = "";
-  let keptSince: Timestamp | undefined;
+  let page: ListDeliveriesResponse | undefined;
   do {
-    const page = await client.deliveries.listDeliveries({ parent, ...period, pageSize: 200, pageToken });
+    const pageToken: string = page?.nextPageToken ?? "";
+    page = await client.deliveries.listDeliveries({ parent, ...period, pageSize: 200, pageToken });
     for (const evidence of await gatherEvidence(client, page.deliveries, options)) {
       const verdict = await judge(evidence, circumstances);
       counts[verdict.outcome]++;
@@ -84,11 +86,12 @@ async function verify(options: Options, subscription: string): Promise<number> {
       progress.clear();
       await output.write(describeDelivery(evidence, verdict, options));
     }
-    [pageToken, keptSince] = [page.nextPageToken, page.keptSince];
-  } while (pageToken !== "");
+  } while (page.nextPageToken !== "");
+  const { subscription: current } = await client.subscriptions.getSubscription({ name: parent });
 
   const total = counts.verified + counts.missing + counts.duplicated + counts.unknown + counts.undelivered;
-  const warnings = [...warningsAbout(period, keptSince, total), ...losses];
+  const nothing = total === 0 ? [`There was nothing to check. ${INCLUDE_RECENT}`] : [];
+  const warnings = [...findGaps(period.since, current!, page), ...nothing, ...losses];
   const [since, until] = [formatTimestamp(period.since), formatTimestamp(period.until)];
   const others = Object.entries(counts).filter(([outcome, count]) => outcome !== "verified" && count > 0);
   const text = toText([
@@ -155,16 +158,6 @@ async function readCircumstances(
       return `Its effect may be ${effect.name}, which was erased.`;
     },
   };
-}
-
-function warningsAbout({ since }: Period, keptSince: Timestamp | undefined, total: number): string[] {
-  if (keptSince === undefined)
-    return ["The server does not say whether retention has removed deliveries of this period. Upgrade it."];
-  if (toMicros(keptSince) > toMicros(since))
-    return [
-      `Retention may have removed deliveries of this period. To check only what is complete, use --since ${formatTimestamp(keptSince)}`,
-    ];
-  return total === 0 ? [`There was nothing to check. ${INCLUDE_RECENT}`] : [];
 }
 
 function describeDelivery(

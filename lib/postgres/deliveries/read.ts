@@ -16,6 +16,7 @@ import { ITS_SUBSCRIPTION } from "../schema/delivery-lookups.ts";
 import { IS } from "../schema/delivery-states.ts";
 import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { attempts, deliveries, purged, subscriptions } from "../schema/tables/deliveries.ts";
+import { restores } from "../schema/tables/restores.ts";
 import { keptEvents } from "../schema/tables/retention.ts";
 import {
   allowedBy,
@@ -166,17 +167,38 @@ export async function listDeliveries(
   return selectViews(db, sql`${deliveries.id} = any(array(${ids}))`, limit, signal);
 }
 
-/**
- * Returns the creation time from which all of a subscription's deliveries are still kept, or 0 if none was removed. Call it
- * after listing them, so that a removal in between is seen.
- */
-export async function readKeptSince(
-  db: Database,
-  subscription: number,
-  signal: AbortSignal,
-): Promise<bigint> {
-  const [row] = await ormRead(db, signal).select().from(purged).where(eq(purged.subscription, subscription));
-  return row === undefined ? 0n : row.newestCreatedAt + 1n;
+/** The times before which a subscription's deliveries can be incomplete. */
+export interface Coverage {
+  /** All that were created from then on are still kept. 0 if none was removed. */
+  readonly keptSince: bigint;
+  /** The subscription has existed with its current filter since then. */
+  readonly filterSince: bigint;
+  /** When the latest hold after a restore began. */
+  readonly restoredAt: bigint | null;
+}
+
+/** Call it after listing the deliveries, so that a removal in between is seen. */
+export async function readCoverage(db: Database, key: number, signal: AbortSignal): Promise<Coverage> {
+  const [row] = await ormRead(db, signal)
+    .select({
+      purgedAt: purged.newestCreatedAt,
+      createdAt: subscriptions.createdAt,
+      changedAt: subscriptions.filterChangedAt,
+      restoredAt: restores.heldAt,
+    })
+    .from(subscriptions)
+    .leftJoin(purged, eq(purged.subscription, subscriptions.key))
+    .leftJoin(restores, sql`true`)
+    .where(eq(subscriptions.key, key))
+    .orderBy(desc(restores.id))
+    .limit(1);
+  // The subscription of a deleted tenant can be gone by now.
+  const { purgedAt = null, createdAt = 0n, changedAt, restoredAt = null } = row ?? {};
+  return {
+    keptSince: purgedAt === null ? 0n : purgedAt + 1n,
+    filterSince: changedAt ?? createdAt,
+    restoredAt,
+  };
 }
 
 /** Returns one delivery, even if its subscription was deleted. */
