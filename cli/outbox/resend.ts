@@ -39,14 +39,20 @@ async function resendAll(
       dryRun,
       pageToken: total.nextPageToken,
     });
-    for (const count of ["resent", "erased", "expired"] as const) total[count] += page[count];
+    for (const count of ["resent", "erased", "expired", "deadLettered"] as const) total[count] += page[count];
     total.nextPageToken = page.nextPageToken;
   }
   return total;
 }
 
-function describe(verb: string, { resent, erased, expired }: Awaited<ReturnType<typeof resendAll>>): string {
+function describe(
+  verb: string,
+  { resent, erased, expired, deadLettered }: Awaited<ReturnType<typeof resendAll>>,
+): string {
+  const letters = deadLettered === 0n ? "" : `, ${deadLettered} dead-lettered`;
   const leftOut =
-    erased + expired === 0n ? "" : `Left out: ${erased} erased, ${expired} older than the retention.\n`;
+    erased + expired + deadLettered === 0n
+      ? ""
+      : `Left out: ${erased} erased, ${expired} older than the retention${letters}.\n`;
   return `${verb} ${plural(Number(resent), "entry", "entries")}. Events that Weir already has are not delivered again.\n${leftOut}`;
 }

@@ -2,6 +2,7 @@ import { formatEventName } from "#core/event-name.ts";
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { periodOfSize } from "#core/store/periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { findDeadLettered } from "#postgres/dead-letters/records.ts";
 import { findItems } from "#postgres/erasures/list.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 import {
@@ -40,14 +41,15 @@ export interface Resent {
   readonly resent: number;
   readonly erased: number;
   readonly expired: number;
+  readonly deadLettered: number;
   readonly warnings: readonly string[];
   /** What is left, if the time ran out. */
   readonly rest: PublishedRange | undefined;
 }
 
 /**
- * Makes published entries pending again, oldest first, unless their events were erased or may have expired. Each batch
- * commits by itself, so it is safe to interrupt and to repeat.
+ * Makes published entries pending again, oldest first, unless their events were erased, may have expired or are dead letters,
+ * which would become new, unresolved ones. Each batch commits by itself, so it is safe to interrupt and to repeat.
  *
  * @throws OutboxError if the outbox's database fails.
  */
@@ -59,7 +61,7 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
   const cutoffs = [resend.expiredBefore, expiryCutoff(await readLastRetention(db))];
   const mayHaveExpired = (time: bigint): boolean =>
     cutoffs.some((cutoff) => cutoff !== undefined && time < cutoff);
-  const counts = { resent: 0, erased: 0, expired: 0 };
+  const counts = { resent: 0, erased: 0, expired: 0, deadLettered: 0 };
   // The range has a fixed end, because a relay puts the resent entries back with a new time.
   let rest = resend.rest ?? { publishedAt: since, seq: 0n, until: span.now };
   do {
@@ -80,13 +82,16 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
         isTimeless: false,
       })),
     );
+    const letters = await findDeadLettered(db, batch);
     const {
       erased = [],
+      deadLettered = [],
       expired = [],
       wanted = [],
-    } = Object.groupBy(batch, ({ occurredAt }, index) => {
+    } = Object.groupBy(batch, (entry, index) => {
       if (listed[index] !== undefined) return "erased";
-      return mayHaveExpired(occurredAt) ? "expired" : "wanted";
+      if (letters.has(entry)) return "deadLettered";
+      return mayHaveExpired(entry.occurredAt) ? "expired" : "wanted";
     });
     // Deleting comes first, because it also removes the repeats of an erased event, which are not on the list.
     if (erased.length > 0)
@@ -95,6 +100,7 @@ export async function resendEntries(resend: Resend): Promise<Resent> {
     if (!dryRun && counts.resent === 0 && wanted.length > 0) await saveResendTime(db, outbox.id, span.now);
     counts.resent += dryRun ? wanted.length : await makePending(outbox, wanted);
     counts.expired += expired.length;
+    counts.deadLettered += deadLettered.length;
     rest = { ...rest, publishedAt: last.publishedAt, seq: last.seq };
   } while (performance.now() < deadline);
   return { ...counts, warnings, rest };

@@ -142,7 +142,7 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
       return withOutbox(id, context, async (outbox) => {
         // The store also knows what an earlier, shorter retention has removed.
         const kept = await options.retained(context.signal);
-        const { resent, erased, expired, warnings, rest } = await resendEntries({
+        const { resent, erased, expired, deadLettered, warnings, rest } = await resendEntries({
           ...selection,
           db: options.database,
           outbox,
@@ -153,11 +153,12 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
           budgetMs: RESEND_BUDGET_MS,
         });
         const note = context.values.get(auditKey);
-        if (note !== undefined) note.outcome = { resent, erased, expired };
+        if (note !== undefined) note.outcome = { resent, erased, expired, deadLettered };
         return {
           resent: BigInt(resent),
           erased: BigInt(erased),
           expired: BigInt(expired),
+          deadLettered: BigInt(deadLettered),
           warnings: [...warnings],
           dryRun: selection.dryRun,
           nextPageToken: rest === undefined ? "" : toResendToken(request, rest),

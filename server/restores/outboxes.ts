@@ -5,6 +5,7 @@ import { itemsOf, keysOf } from "#postgres/erasures/list.ts";
 import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
 import { readOutboxStatus } from "#postgres/outbox/status.ts";
+import { findHashedKeys } from "#postgres/persist/idempotency-keys.ts";
 import { type Hold } from "#postgres/restores/hold.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
@@ -55,7 +56,7 @@ async function resendOne(
       : "WARNING: It was left alone, because a worker has relayed it in the last minute. Unless this is a rehearsal, stop " +
           "every worker, wait a minute, and run this again.";
   const deleted = await applyErasedList(db, hold, outbox);
-  const { resent, erased, expired, warnings } = await resendEntries({
+  const { resent, erased, expired, deadLettered, warnings } = await resendEntries({
     db,
     outbox,
     since: hold.resendSince!,
@@ -64,7 +65,8 @@ async function resendOne(
     isRelayed: false,
     dryRun: false,
   });
-  const counts = `${resent} pending again. Left out: ${deleted + erased} erased, ${expired} older than the retention.`;
+  const letters = deadLettered === 0 ? "" : `, ${deadLettered} dead-lettered`;
+  const counts = `${resent} pending again. Left out: ${deleted + erased} erased, ${expired} older than the retention${letters}.`;
   return [counts, ...warnings].join("\n    WARNING: ");
 }
 
@@ -74,7 +76,8 @@ async function applyErasedList(db: Database, { erasure }: Hold, outbox: OutboxDa
   for (let after = 0n, deleted = 0; ;) {
     const items = await itemsOf(db, erasure, after, ERASED_BATCH);
     if (items.length === 0) return deleted;
-    deleted += await deletePublishedEntries(outbox, keysOf(items));
+    const keys = keysOf(items);
+    deleted += await deletePublishedEntries(outbox, keys, await findHashedKeys(db.pool, keys));
     after = items.at(-1)!.id;
   }
 }

@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
@@ -6,6 +7,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "v
 import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { ResendOutboxEntriesRequestSchema } from "#gen/weir/admin/v1/outbox_pb.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { EVENT_COLUMNS } from "#postgres/outbox/columns.ts";
 import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
@@ -17,6 +19,7 @@ import { toResendToken } from "../../server/outbox/resend-request.ts";
 import { resendEntries } from "../../server/outbox/resend.ts";
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
 import { runInProcess, startCommand } from "../cli/command.ts";
+import { erase } from "../erasures/fixture.ts";
 import {
   type Application,
   begin,
@@ -25,6 +28,8 @@ import {
   record,
 } from "../outbox/application.ts";
 import { openDatabase } from "../postgres/fixture.ts";
+import { createClients } from "../server/clients.ts";
+import { sketch, toMessage } from "../server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
@@ -39,18 +44,16 @@ let weir: Weir;
 let db: Database;
 let outbox: OutboxDatabase;
 
+function openOutbox(id: string, { relayUrl: url }: Application): OutboxDatabase {
+  const limits = { poolSize: 1, connectTimeoutMs: 10_000, timeoutMs: 10_000 };
+  return openOutboxDatabase({ id, url, applicationName: "test", log: silentLogger, ...limits });
+}
+
 beforeAll(async () => {
   shop = stack.use(await createApplication());
   weir = stack.use(await startWeir({ env: { WEIR_OUTBOXES: `shop=${shop.relayUrl}` } }));
   db = stack.use(openDatabase(weir.databaseUrl));
-  const pool = {
-    applicationName: "test",
-    poolSize: 1,
-    connectTimeoutMs: 10_000,
-    timeoutMs: 10_000,
-    log: silentLogger,
-  };
-  outbox = stack.use(openOutboxDatabase({ id: "shop", url: shop.relayUrl, ...pool }));
+  outbox = stack.use(openOutbox("shop", shop));
   await cli("publish", "--source", "/other", "--type", "in.backup");
 });
 afterAll(() => stack.disposeAsync());
@@ -64,8 +67,8 @@ beforeEach(async () => {
 const cli = async (...args: string[]) =>
   runInProcess([...args, "--url", weir.baseUrl, "--token", await weir.token()]);
 const resend = (since: string, flag = "--yes") => cli("outbox", "resend", "shop", "--since", since, flag);
-const restore = (erased: readonly ErasedItem[] = []) =>
-  holdRestored(db, erased, { databases: [outbox], outboxRetentionMs: 7 * DAY_MS, eventRetention: undefined });
+const restore = (erased: readonly ErasedItem[] = [], databases = [outbox]) =>
+  holdRestored(db, erased, { databases, outboxRetentionMs: 7 * DAY_MS, eventRetention: undefined });
 let worker: Promise<unknown> | undefined;
 const startWorkerOnce = () => (worker ??= weir.startWorker());
 const rowsOf = async (table: string) =>
@@ -311,6 +314,56 @@ test.each([
   await resend(since!);
   await relayed();
   expect(await lostSince()).toBeUndefined();
+});
+
+const clients = async () => createClients(weir.baseUrl, await weir.token());
+const deadLetters = async () =>
+  (await (await clients()).deadLetters.listDeadLetters({ unresolved: true })).deadLetters;
+
+test.each([{}, { tenant: "acme" }])(
+  "an erasure deletes the repeats of an event that came by HTTP: %j",
+  async (of) => {
+    await startWorkerOnce();
+    const [id, extensions] = [randomUUID(), { weiridempotencykey: '"é\\😀', ...of }];
+    const event = toMessage(sketch({ id, source: "/shop", ...extensions }));
+    await (await clients()).ingest.createEvent({ event, waitFor: Stage.STORED });
+    await record(shop.app, { id: "repeat", extensions });
+    await record(shop.app, { id: "other-tenant", extensions: { ...extensions, tenant: id } });
+    await record(shop.app, { id: "other-source", source: `/${id}`, extensions });
+    await relayed();
+    await erase(await clients(), `id = "${id}"`);
+    expect(await idsOf("published")).toEqual(["other-tenant", "other-source"]);
+  },
+);
+
+test("a restore does not resend the repeat of an erased event that the backup has", async () => {
+  await startWorkerOnce();
+  await using billing = await createApplication();
+  await using unrelayed = openOutbox("billing", billing);
+  const [time, extensions] = [new Date().toISOString(), { weiridempotencykey: "in-backup" }];
+  const event = toMessage(sketch({ id: "in-backup", time, source: "/shop", ...extensions }));
+  await (await clients()).ingest.createEvent({ event, waitFor: Stage.STORED });
+  await record(billing.app, { id: "repeat", extensions });
+  await markAsPublished(billing.owner, { topic: weir.topic, partition: 0, offset: 1_000 });
+  const [name, at] = [formatEventName("/shop", "in-backup"), BigInt(Date.parse(time)) * 1_000n];
+  const list = [{ name, time: at, isTimeless: false, erasedAt: at, erasedBy: "alice" }];
+  expect(await restore(list, [unrelayed])).toContain("0 pending again. Left out: 1 erased");
+});
+
+test("a resend leaves a resolved conflict resolved, and erasing the conflict deletes only its own entry", async () => {
+  await startWorkerOnce();
+  const twice = { id: "conflict", time: new Date().toISOString(), extensions: { partitionkey: "one" } };
+  for (const subject of ["first", "private"]) await record(shop.app, { ...twice, subject });
+  await expect.poll(deadLetters, SLOWLY).toHaveLength(1);
+  await relayed();
+  await cli("dead-letters", "resolve", "--all", "--note", "test", "--yes");
+  expect((await resend("now-1h")).stdout).toMatch(/Resent 1 entry.*\n.*1 dead-lettered/);
+  await relayed();
+  // An erasure waits until everything that was accepted is stored.
+  await erase(await clients(), "id = none");
+  expect(await deadLetters()).toEqual([]);
+  await erase(await clients(), "subject = private");
+  expect(await rowsOf("published")).toMatchObject([{ subject: "first" }]);
 });
 
 test("a duplicate, an entry of another log and a record that retention has deleted are not lost", async () => {

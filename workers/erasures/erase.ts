@@ -3,12 +3,18 @@ import { type ErasureCounts } from "#core/erasures/erasure.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type ErasedKey } from "#core/store/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { eraseDeadLetters, findDeadLettersOf } from "#postgres/erasures/dead-letters.ts";
+import {
+  type DeadLetterKey,
+  eraseDeadLetters,
+  findDeadLettersOf,
+  findRecordsOf,
+} from "#postgres/erasures/dead-letters.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
 import { type ClaimedErasure, JUST_ERASED, noteWait, saveProgress } from "#postgres/erasures/erasures.ts";
 import { itemsOf, keysOf, STEP_ITEMS } from "#postgres/erasures/list.ts";
 import { OutboxError } from "#postgres/outbox/database.ts";
-import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
+import { deleteEntriesOfRecords, deletePublishedEntries } from "#postgres/outbox/retention.ts";
+import { findHashedKeys } from "#postgres/persist/idempotency-keys.ts";
 import { deleteKeptEvents } from "#postgres/retention/kept-events.ts";
 
 import { type ErasureOptions } from "./options.ts";
@@ -33,7 +39,7 @@ export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasu
     await transaction(db, (tx) => deleteKeptEvents(tx, keys));
   }
   const cancelledDeliveries = await eraseDeliveries(db, keys);
-  const { outboxEntries, unreachedOutboxes } = await eraseFromOutboxes(options, erasure, keys);
+  const { outboxEntries, unreachedOutboxes } = await eraseFromOutboxes(options, erasure, keys, letters);
   await saveProgress(db, erasure, async (tx) => {
     const deadLetters = await eraseDeadLetters(tx, [...letters, ...ofEvents]);
     const counts = addCounts(erasure.counts, { cancelledDeliveries, outboxEntries, deadLetters });
@@ -53,20 +59,25 @@ async function eraseFromOutboxes(
   { db, outboxes, log }: ErasureOptions,
   erasure: ClaimedErasure,
   keys: readonly ErasedKey[],
+  letters: readonly DeadLetterKey[],
 ) {
   const unreached = new Set([
     ...erasure.unreachedOutboxes,
     ...erasure.outboxes.filter((id) => !outboxes.has(id)),
   ]);
+  const hashedKeys = outboxes.size === 0 ? [] : await findHashedKeys(db.pool, keys);
+  // A conflict is listed under the id of its replay, which no entry has.
+  const records = outboxes.size === 0 ? [] : await findRecordsOf(db, letters);
   let outboxEntries = 0;
   for (const [id, outbox] of outboxes) {
-    if (unreached.has(id) || keys.length === 0) continue;
+    if (unreached.has(id) || keys.length + records.length === 0) continue;
     const why =
       `Deleting from weir.published in ${formatOutboxName(id)} is taking long. The table may be locked, or its ` +
       "database unreachable. At the time limit, the erasure goes on without this outbox.";
     const timer = setTimeout(() => void noteWait(db, erasure, why).catch(() => {}), SLOW_MS);
     try {
-      outboxEntries += await deletePublishedEntries(outbox, keys);
+      outboxEntries += await deletePublishedEntries(outbox, keys, hashedKeys);
+      if (records.length > 0) outboxEntries += await deleteEntriesOfRecords(outbox, records);
     } catch (error) {
       if (!(error instanceof OutboxError)) throw error;
       log.warn("An erasure could not delete the published entries of an outbox", { outbox: id, error });

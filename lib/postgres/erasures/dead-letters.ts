@@ -1,4 +1,6 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
+import { type EventIdentity } from "#core/event-name.ts";
+import { type LogPosition } from "#core/event.ts";
 import { type EventWriter, type FullKey } from "#core/store/writer.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
 
@@ -63,6 +65,25 @@ export async function findDeadLettersOf(
   });
 }
 
+const RECORDS = `
+select source, id, topic, partition, "offset"
+from unnest($1::text[], $2::text[], $3::int4[], $4::int8[], $5::timestamptz[]) as named (g, t, p, o, at)
+join consumer.dead_letter on (group_id, topic, partition, "offset", record_time) = (g, t, p, o, at)
+where source is not null and id is not null`;
+
+/** Returns the source, id and position of the record of each dead letter that has them. An erasure keeps them. */
+export async function findRecordsOf(
+  db: Database,
+  letters: readonly DeadLetterKey[],
+): Promise<readonly (EventIdentity & LogPosition)[]> {
+  if (letters.length === 0) return [];
+  const { rows } = await db.pool.query<EventIdentity & Pick<Row, keyof LogPosition>>(
+    RECORDS,
+    valuesOf(letters),
+  );
+  return rows.map((row) => ({ ...row, offset: BigInt(row.offset) }));
+}
+
 // The row stays, because it accounts for an offset. With an event_time, reading the record again restores no attribute.
 // Rows are locked in the same order as by a replay, so that the two cannot deadlock.
 const CLEAR = `
@@ -78,7 +99,10 @@ where erased_at is null and (group_id, topic, partition, "offset") in (
 
 /** Clears these dead letters from the index. Returns how many were not cleared before. */
 export async function eraseDeadLetters(tx: Tx, letters: readonly DeadLetterKey[]): Promise<number> {
+  return (await tx.query({ text: CLEAR, values: valuesOf(letters) })).rowCount ?? 0;
+}
+
+function valuesOf(letters: readonly DeadLetterKey[]): unknown[] {
   const times = letters.map(({ recordTime }) => recordTime);
-  const values = [...namesAsArrays(letters), encodeArray("timestamptz", times)];
-  return (await tx.query({ text: CLEAR, values })).rowCount ?? 0;
+  return [...namesAsArrays(letters), encodeArray("timestamptz", times)];
 }

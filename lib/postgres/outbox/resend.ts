@@ -1,3 +1,4 @@
+import { type LogPosition } from "#core/event.ts";
 import { type FullKey } from "#core/store/writer.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
@@ -14,8 +15,8 @@ export interface PublishedRange {
   readonly until: bigint;
 }
 
-/** A published entry, with the identity of its event. */
-export interface PublishedKey extends FullKey {
+/** A published entry, with the identity of its event and the position of its record. */
+export interface PublishedKey extends FullKey, LogPosition {
   readonly publishedAt: bigint;
   readonly seq: bigint;
 }
@@ -25,9 +26,11 @@ const BATCH_ENTRIES = 1_000;
 const BATCH_BYTES = 16 * 1024 * 1024;
 
 const NEXT_BATCH = `
-  select seq, source, id as "eventId", ${microsSql("occurred_at")} as "occurredAt", ${microsSql("published_at")} as "publishedAt"
+  select seq, source, id as "eventId", ${microsSql("occurred_at")} as "occurredAt", ${microsSql("published_at")} as "publishedAt",
+    kafka_topic as topic, kafka_partition as partition, kafka_offset as "offset"
   from (
-    select seq, source, id, occurred_at, published_at, sum(size) over (order by published_at, seq) - size as bytes_before
+    select seq, source, id, occurred_at, published_at, kafka_topic, kafka_partition, kafka_offset,
+      sum(size) over (order by published_at, seq) - size as bytes_before
     from weir.published
     where published_at between ($1::timestamptz[])[1] and $1[2] and (published_at > $1[1] or seq > $2::int8)
     order by published_at, seq limit ${BATCH_ENTRIES}
@@ -48,6 +51,8 @@ export async function readPublishedBatch(
   return rows.map((row) => ({
     ...row,
     seq: BigInt(row.seq),
+    partition: Number(row.partition),
+    offset: BigInt(row.offset),
     occurredAt: BigInt(row.occurredAt),
     publishedAt: BigInt(row.publishedAt),
   }));

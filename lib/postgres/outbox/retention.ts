@@ -1,8 +1,11 @@
+import { type EventIdentity } from "#core/event-name.ts";
+import { type LogPosition } from "#core/event.ts";
 import { IDEMPOTENCY_KEY_EXTENSION } from "#core/idempotency-key.ts";
 import { type FullKey } from "#core/store/writer.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
+import { type HashedKey, keyHashSql } from "../persist/idempotency-keys.ts";
 import { type OutboxDatabase } from "./database.ts";
 
 /** The most published entries that one transaction deletes. */
@@ -29,15 +32,23 @@ export function deleteExpiredEntries(db: OutboxDatabase, retentionMs: number): P
 
 const KEY = `nullif(extensions ->> '${IDEMPOTENCY_KEY_EXTENSION}', '')`;
 const TENANT = `coalesce(extensions ->> '${TENANT_EXTENSION}', '')`;
+const HASH = keyHashSql("published.source", `extensions ->> '${TENANT_EXTENSION}'`, KEY);
 
-// No index has the keys, so the table is read only if an erased entry has one. An earlier entry with other data is not a
-// repeat: it is the event with which the erased one was in conflict.
+// No index has the keys, so the table is read only if an erased event has one. If Weir knows that the key belongs to that event,
+// every entry with it is a repeat. A restore can have lost that knowledge, and then the key comes from the erased entry. An
+// earlier entry with other data is then no repeat: it is the event with which the erased one was in conflict.
 const DELETE_ERASED = `
   with erased as (
     delete from weir.published using unnest($1::timestamptz[], $2::text[], $3::text[]) as given (time, source, id)
     where id_hash = any (array(select hashtext(one collate "C") from unnest($3::text[]) as one))
       and (occurred_at, published.source, published.id) = (given.time, given.source, given.id)
-    returning seq, published.source, ${TENANT} as tenant, ${KEY} as key, sha256(data) as digest
+    returning seq, published.source, ${TENANT} as tenant, sha256(data) as digest,
+      case when ${HASH} <> all ($5::text[]) then ${KEY} end as key
+  ), of_known_keys as (
+    delete from weir.published using unnest($4::text[], $5) as known (source, hash)
+    where cardinality($5) > 0 and ${KEY} is not null and published.source = any ($4) and seq not in (select seq from erased)
+      and (published.source, ${HASH}) = (known.source, known.hash)
+    returning 1
   ), repeats as (
     delete from weir.published using erased
     where exists (select from erased where key is not null) and published.seq not in (select seq from erased)
@@ -45,10 +56,18 @@ const DELETE_ERASED = `
       and (published.seq > erased.seq or sha256(data) is not distinct from erased.digest)
     returning 1
   )
-  select ((select count(*) from erased) + (select count(*) from repeats))::int as count`;
+  select ((select count(*) from erased) + (select count(*) from of_known_keys) + (select count(*) from repeats))::int as count`;
 
-/** Deletes the published entries of these events and their repeats by idempotency key, and returns how many. */
-export function deletePublishedEntries(db: OutboxDatabase, keys: readonly FullKey[]): Promise<number> {
+/**
+ * Deletes the published entries of these events and their repeats by idempotency key, and returns how many.
+ *
+ * @param hashedKeys those that belong to the events. Without them, only the repeats of an event that has an entry are found.
+ */
+export function deletePublishedEntries(
+  db: OutboxDatabase,
+  keys: readonly FullKey[],
+  hashedKeys: readonly HashedKey[] = [],
+): Promise<number> {
   const times = keys.map(({ occurredAt }) => occurredAt);
   return db.transaction(async (tx) => {
     // A nested loop could read the table once for each key.
@@ -59,8 +78,26 @@ export function deletePublishedEntries(db: OutboxDatabase, keys: readonly FullKe
         encodeArray("timestamptz", times),
         keys.map(({ source }) => source),
         keys.map(({ eventId }) => eventId),
+        hashedKeys.map(({ source }) => source),
+        hashedKeys.map(({ hash }) => hash),
       ],
     });
     return rows[0]!.count;
   });
+}
+
+const DELETE_RECORDS = `
+  delete from weir.published
+  where id_hash = any (array(select hashtext(one collate "C") from unnest($2::text[]) as one))
+    and (source, id, kafka_topic, kafka_partition, kafka_offset)
+      in (select * from unnest($1::text[], $2, $3::text[], $4::int4[], $5::int8[]))`;
+
+/** Deletes the entries that were published as these records, and returns how many. Other entries of the same event stay. */
+export async function deleteEntriesOfRecords(
+  db: OutboxDatabase,
+  records: readonly (EventIdentity & LogPosition)[],
+): Promise<number> {
+  const fields = ["source", "id", "topic", "partition", "offset"] as const;
+  const values = fields.map((field) => records.map((record) => String(record[field])));
+  return (await db.transaction((tx) => tx.query({ text: DELETE_RECORDS, values }))).rowCount ?? 0;
 }

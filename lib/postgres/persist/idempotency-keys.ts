@@ -36,6 +36,11 @@ const FIND_KEYS = `
 select nth::int, ${microsSql("occurred_at")} as micros, event_id
 from unnest($1::uuid[]) with ordinality as wanted (event_hash, nth) join events.timeless_key using (event_hash)`;
 
+const KEYS_OF_EVENTS = `
+select source, replace(event_hash::text, '-', '') as hash
+from unnest($1::timestamptz[], $2::text[], $3::text[]) as event (time, source, id)
+join events.timeless_key on occurred_at = time and event_id = id where occurred_at = any($1)`;
+
 interface KeyRow {
   readonly hash: string;
   readonly micros: string;
@@ -155,6 +160,23 @@ export async function findKeyOwners(
   });
 }
 
+/** The hash of an idempotency key. It stands for an event's key only if {@link keyHashSql} gives it with this source. */
+export interface HashedKey {
+  readonly source: string;
+  readonly hash: string;
+}
+
+/** Returns the hashes of the idempotency keys that belong to these events. Unlike the keys, they outlast an erasure. */
+export async function findHashedKeys(
+  tx: Pick<Tx, "query">,
+  events: readonly FullKey[],
+): Promise<readonly HashedKey[]> {
+  const times = events.map(({ occurredAt }) => occurredAt);
+  const [sources, ids] = [events.map(({ source }) => source), events.map(({ eventId }) => eventId)];
+  const values = [encodeArray("timestamptz", times), sources, ids];
+  return (await tx.query<HashedKey>({ text: KEYS_OF_EVENTS, values })).rows;
+}
+
 /** Claims each new key for the first event with it, and returns the claims on all keys. */
 async function lockKeys(
   tx: Pick<Tx, "query">,
@@ -190,6 +212,11 @@ function hashOf(stored: StoredAttributes): string | undefined {
   const { source, extensions } = stored.event;
   const key = keyOf(stored);
   return key && hash("sha256", JSON.stringify([source, extensions.get(TENANT_EXTENSION), key])).slice(0, 32);
+}
+
+/** SQL: what `hashOf` returns, given SQL for the source, the tenant or null, and the key. */
+export function keyHashSql(source: string, tenant: string, key: string): string {
+  return `left(encode(sha256(convert_to(to_json(array[${source}, ${tenant}, ${key}])::text, 'UTF8')), 'hex'), 32)`;
 }
 
 function hashesOf(events: readonly StoredEvent[]): ReadonlyMap<StoredEvent, string> {
