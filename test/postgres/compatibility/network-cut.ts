@@ -3,6 +3,7 @@ import { describe, test } from "vitest";
 
 import { Client } from "#postgres-client/client.ts";
 import { runPipeline } from "#postgres/db/pipeline.ts";
+import { type DatabaseOptions } from "#postgres/db/pool.ts";
 
 import { openDatabase } from "../fixture.ts";
 import { type LossyLink, startLossyLink } from "../lossy-link.ts";
@@ -17,11 +18,11 @@ export const LIMIT_MS = 4_000;
 /** A healthy session ends too if its process stalls for half of the limit, as it can for seconds on a busy machine. */
 const HEALTHY_LIMIT_MS = 12_000;
 
-const withLimit = (ms: number) => ({
+const withLimit = (ms: number): Partial<DatabaseOptions> => ({
   settings: { idle_session_timeout: `${ms}`, idle_in_transaction_session_timeout: `${ms}` },
 });
 /** The options of a pool with the short limit. */
-export const IMPATIENT = withLimit(LIMIT_MS);
+export const IMPATIENT: Partial<DatabaseOptions> = withLimit(LIMIT_MS);
 
 /** Resolves when the link is cut. The statement never gets its answer. */
 const during = (cut: Promise<unknown>, statement: Promise<unknown>): Promise<unknown> =>
