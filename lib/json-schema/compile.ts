@@ -5,8 +5,10 @@ import { RE2JS } from "re2js";
 import { printedField } from "#core/filter/print.ts";
 import { quote } from "#core/violations.ts";
 import { KEYWORDS } from "./keywords.ts";
-import { acceptAllProtoJson, PROTOBUF_KEYWORDS } from "./protobuf-fields.ts";
+import { OMITTED } from "./omitted-rules.ts";
+import { acceptAllProtoJson, FIELDS, PROTOBUF_KEYWORDS } from "./protobuf-fields.ts";
 import { typeOf } from "./type-of.ts";
+import { acceptValidatorInput, MIN_LENGTH, VALIDATOR_FORMATS } from "./validator-input.ts";
 
 /** One way in which a payload differs from a schema. It names members, but has no value from the payload. */
 export interface Mismatch {
@@ -47,7 +49,10 @@ const DRAFTS = [
  */
 export function compileSchema(text: string): Validate {
   try {
-    const { draft, schema } = readSchema(text);
+    const written = JSON.parse(text) as Record<string, unknown> | null;
+    const isValidator = written?.[OMITTED] !== undefined && !(FIELDS in written);
+    const reviver = isValidator ? acceptValidatorInput(written) : acceptAllProtoJson;
+    const { draft, schema } = readSchema(JSON.parse(text, reviver));
     if (draft.meta.validateSchema(schema) !== true) {
       const [{ instancePath, message }] = draft.meta.errors as [ErrorObject];
       throw new InvalidSchemaError(`${quote(`#${instancePath}`)} in the schema ${message}.`);
@@ -59,10 +64,11 @@ export function compileSchema(text: string): Validate {
       meta: false,
       validateSchema: false,
       inlineRefs: false,
+      formats: isValidator ? VALIDATOR_FORMATS : {},
       code: { regExp: Object.assign(compilePattern, { code: "re2js" }), optimize: false },
     });
-    formats.default(ajv, { keywords: false });
-    for (const definition of [...KEYWORDS, ...PROTOBUF_KEYWORDS])
+    if (!isValidator) formats.default(ajv, { keywords: false });
+    for (const definition of [...KEYWORDS, ...(isValidator ? [MIN_LENGTH] : PROTOBUF_KEYWORDS)])
       ajv.removeKeyword(definition.keyword).addKeyword(definition);
     const validate = ajv.compile(schema);
     // Overflows the stack if the schema refers to itself without going deeper into the data.
@@ -73,8 +79,7 @@ export function compileSchema(text: string): Validate {
   }
 }
 
-function readSchema(text: string): { readonly draft: (typeof DRAFTS)[number]; readonly schema: Schema } {
-  const root: unknown = JSON.parse(text, acceptAllProtoJson);
+function readSchema(root: unknown): { readonly draft: (typeof DRAFTS)[number]; readonly schema: Schema } {
   if (typeof root === "boolean") return { draft: DRAFTS[0]!, schema: root };
   if (typeOf(root) !== "object") throw new InvalidSchemaError("A schema must be a JSON object.");
   // With $async, which is not JSON Schema, Ajv would return a promise.

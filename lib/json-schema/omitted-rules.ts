@@ -5,5 +5,9 @@
 export const OMITTED = "x-omitted";
 /** The keyword that lists those of one value. */
 export const OMITTED_HERE = "x-omitted-here";
+/** The keyword that holds a hash of the definitions of one value's omitted rules. */
+export const HASH = "x-omitted-hash";
+/** The keyword at the root that names the library. Weir 0.8 wrote neither this nor any hash. */
+export const VALIDATOR = "x-validator";
 /** The rule that stands for a default such as a random id or the current time. */
 export const COMPUTED_DEFAULT = "a computed default";

@@ -46,7 +46,7 @@ export function withoutEncoding(type: string): string {
 
 /**
  * A reviver for `JSON.parse` that makes each message's schema accept what its readers do: null for a field, the field's name
- * in the .proto file, and a number in a string. The result needs {@link PROTOBUF_KEYWORDS}.
+ * in the .proto file, a number in a string, and any kind of base64. The result needs {@link PROTOBUF_KEYWORDS}.
  */
 export function acceptAllProtoJson(_: string, value: unknown): unknown {
   const fields = protobufFieldsOf(value);
@@ -57,7 +57,7 @@ export function acceptAllProtoJson(_: string, value: unknown): unknown {
   for (const field of fields) {
     const written = properties.get(field.jsonName);
     if (written === undefined) continue;
-    properties.set(field.jsonName, { if: { type: "null" }, else: withQuotedNumbers(written, field) });
+    properties.set(field.jsonName, { if: { type: "null" }, else: withOtherForms(written, field) });
     if (!properties.has(field.name)) properties.set(field.name, properties.get(field.jsonName)!);
   }
   return { ...message, properties: Object.fromEntries(properties) };
@@ -88,15 +88,18 @@ export const PROTOBUF_KEYWORDS: readonly (FuncKeywordDefinition & { readonly key
   },
 ];
 
-function withQuotedNumbers(written: Schema, { type, mapKey }: ProtobufField): Schema {
-  const numeric = (name: string): Schema | undefined =>
-    /(32|64|float|double)$/.test(name) ? { [NUMBER]: withoutEncoding(name) } : undefined;
-  if (written.items !== undefined) return { ...written, items: numeric(type) ?? written.items };
-  if (mapKey === undefined) return numeric(type) ?? written;
+function formsOf(type: string): Schema | undefined {
+  if (type === "bytes") return { type: "string", pattern: String.raw`^[\w+/=\s-]*$` };
+  return /(32|64|float|double)$/.test(type) ? { [NUMBER]: withoutEncoding(type) } : undefined;
+}
+
+function withOtherForms(written: Schema, { type, mapKey }: ProtobufField): Schema {
+  if (written.items !== undefined) return { ...written, items: formsOf(type) ?? written.items };
+  if (mapKey === undefined) return formsOf(type) ?? written;
   return {
     ...written,
-    propertyNames: mapKey === "bool" ? { enum: ["true", "false"] } : (numeric(mapKey) ?? true),
-    additionalProperties: numeric(type) ?? written.additionalProperties ?? true,
+    propertyNames: mapKey === "bool" ? { enum: ["true", "false"] } : (formsOf(mapKey) ?? true),
+    additionalProperties: formsOf(type) ?? written.additionalProperties ?? true,
   };
 }
 

@@ -1,6 +1,7 @@
 import { type DescEnum, type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { FeatureSet_FieldPresence as Presence, isWrapperDesc } from "@bufbuild/protobuf/wkt";
 import { type Schema } from "#core/openapi.ts";
+import { OMITTED } from "./omitted-rules.ts";
 import { FIELDS, type ProtobufField, VALUES } from "./protobuf-fields.ts";
 
 // ProtoJSON as JSON Schema, for the OpenAPI document and the catalogue of event types.
@@ -90,12 +91,14 @@ function exclusionsOf({ fields }: { readonly fields: readonly DescField[] }): [s
 /** Returns a self-contained schema of a message. As in Protobuf, no field is required, and unknown ones are allowed. */
 export function messageToJsonSchema(root: DescMessage): Schema {
   const referred = new Set<DescMessage | DescEnum>();
+  const omitted = new Set<string>();
   function refer(type: DescMessage | DescEnum): Schema {
     if (type === root) return { $ref: "#" };
     referred.add(type);
     return { $ref: `#/$defs/${type.typeName}` };
   }
   function define(type: DescMessage | DescEnum): Schema {
+    if (type.typeName === "google.protobuf.Any") omitted.add("the content of an Any");
     if (Object.hasOwn(WELL_KNOWN, type.typeName)) return WELL_KNOWN[type.typeName]!;
     // A value that its writer does not know is written as its number.
     if (type.kind === "enum") {
@@ -106,6 +109,7 @@ export function messageToJsonSchema(root: DescMessage): Schema {
       (field) => [field.jsonName, fieldSchema(field, refer, "string or number")] as const,
     );
     if (isWrapperDesc(type)) return fields[0]![1];
+    if (type.proto.extensionRange.length > 0) omitted.add(`the extensions of ${type.name}`);
     return {
       type: "object",
       properties: Object.fromEntries(fields),
@@ -117,7 +121,11 @@ export function messageToJsonSchema(root: DescMessage): Schema {
   const $defs: Record<string, Schema> = {};
   // The set grows during the loop.
   for (const type of referred) $defs[type.typeName] = define(type);
-  return referred.size > 0 ? { ...schema, $defs } : schema;
+  return {
+    ...schema,
+    ...(referred.size > 0 && { $defs }),
+    ...(omitted.size > 0 && { [OMITTED]: [...omitted] }),
+  };
 }
 
 function describeField(field: DescField): ProtobufField {

@@ -1,12 +1,14 @@
-import type { DescEnum, DescMessage } from "@bufbuild/protobuf";
+import { type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
+import { parseTimestamp } from "../../lib/core/encoding/timestamp.ts";
 import { warnOnce } from "../logger.ts";
 import { summarize } from "./json.ts";
 import { childPath } from "./path.ts";
 import type { SchemaOptions } from "./schema.ts";
-import { type Container, isExtensionName, pathOf, type Step } from "./walk.ts";
+import { type Container, isExtensionName, pathOf, type Step, type ValueType } from "./walk.ts";
 
 const MAX_NAME_LENGTH = 100;
+const NUMBER = /^(-?\d+(\.\d+)?([eE][+-]?\d+)?|NaN|-?Infinity)$/;
 
 /** A part of an event that Protobuf reads without an error, but probably not as its producer meant it. */
 export interface Misreading {
@@ -16,15 +18,26 @@ export interface Misreading {
   readonly isAddition?: boolean;
 }
 
-/** Adds to `found` if the enum has no value of this name. */
-export function checkEnumName(
-  type: DescEnum,
-  name: string,
+/** Adds to `found` if an enum lacks this value, or if it is a malformed number or time, such as " " or 30 February. */
+export function checkValue(
+  type: ValueType,
+  json: unknown,
   steps: readonly Step[],
   found: Misreading[],
 ): void {
-  if (type.values.some((value) => value.name === name || value.jsonName === name)) return;
-  found.push({ steps: [...steps], problem: `${type.typeName} has no value ${quote(name)}` });
+  const isText = typeof json === "string";
+  const name = (type.enum ?? type.message)?.typeName ?? ScalarType[type.scalar!].toLowerCase();
+  let isValid: unknown = true;
+  if (type.enum !== undefined)
+    isValid =
+      json === null ||
+      type.enum.values.some((each) => [each.name, each.jsonName, each.number].includes(json as string));
+  else if (!isText) return;
+  else if (name === "google.protobuf.Timestamp") isValid = parseTimestamp(json);
+  else if (name === "google.protobuf.Duration") isValid = /^[-\d.]+s$/.test(json);
+  else if (!type.message && /\d|float|double/.test(name)) isValid = NUMBER.test(json);
+  if (!isValid)
+    found.push({ steps: [...steps], problem: `${name} has no value ${isText ? quote(json) : Number(json)}` });
 }
 
 /** Adds to `found` if an object's unknown members include an extension, or may be the new or old name of a field. */

@@ -19,7 +19,7 @@ import {
   roundedValuesOf,
 } from "./integers.ts";
 import { checkInit } from "./message-init.ts";
-import { checkEnumName, checkUnknownMembers, type Misreading } from "./misreadings.ts";
+import { checkUnknownMembers, checkValue, type Misreading } from "./misreadings.ts";
 import { childPath, classOf } from "./path.ts";
 import { type Container, keyOf, pathOf, walkProtoJson } from "./walk.ts";
 
@@ -63,7 +63,9 @@ export function readProtoJson(
   let rounded: ReadonlySet<unknown> | undefined;
   const json = walkProtoJson(schema, JSON.parse(text), registry, {
     unknown: (...args) => checkUnknownMembers(...args, found),
+    key: (...args) => checkValue(...args, found),
     value(type, value, steps) {
+      checkValue(type, value, steps, found);
       if (isInt64(type.scalar)) {
         // ProtoJSON allows 9007199254740993, which `JSON.parse` rounds, and "1e3", which protobuf-es rejects.
         if (typeof value === "number" && !Number.isSafeInteger(value)) {
@@ -72,7 +74,6 @@ export function readProtoJson(
         }
         return typeof value === "string" ? (digitsOf(value) ?? value) : value;
       }
-      if (type.enum !== undefined && typeof value === "string") checkEnumName(type.enum, value, steps, found);
       const isFloat = type.scalar === ScalarType.DOUBLE || type.scalar === ScalarType.FLOAT;
       // The numbers in a Struct or Value are doubles too.
       if (isFloat || (type.message !== undefined && typeof value !== "string")) {

@@ -30,8 +30,8 @@ export interface SchemaOptions<Events = unknown> extends LoggerOptions {
   /** Validates the data of these event types when it is sent, and parses it when it is read. Other types pass unchanged. */
   readonly schemas?: (Events & EventSchemas) | undefined;
   /**
-   * An event does not fit its Protobuf schema if it has an unknown name of an enum value, or a field that seems to have been
-   * renamed. By default it is read without that value, with a warning. An added field alone always fits.
+   * An event does not fit its Protobuf schema if it has an unknown enum value, a malformed number or time, or a field that
+   * seems to have been renamed. By default it is read, with a warning. An added field alone always fits.
    */
   readonly strict?: boolean | undefined;
   /** Extensions, and types that an `Any` can hold, besides those of a message's own file and its imports. */

@@ -6,7 +6,8 @@ import { childPath } from "./path.ts";
 export type Container = Record<PropertyKey, unknown>;
 
 type Field = DescField | DescExtension;
-type ValueType = Partial<Pick<Field, "scalar" | "enum" | "message">>;
+/** The type of a field, or of the items of a list or map. */
+export type ValueType = Partial<Pick<Field, "scalar" | "enum" | "message">>;
 
 /** A step of a path: the name of a field, or the index or key of an item in a list or map. */
 export type Step = string | { readonly item: string | number };
@@ -15,6 +16,8 @@ export type Step = string | { readonly item: string | number };
 interface Visitor {
   /** Returns the replacement for a scalar, an enum value, or a message with its own JSON form, such as a Struct. */
   value(type: ValueType, json: unknown, steps: readonly Step[]): unknown;
+  /** Called for each key of a map. */
+  key?(type: ValueType, key: unknown, steps: readonly Step[]): void;
   /** Called for an object with members that are not fields of its message. */
   unknown?(schema: DescMessage, json: Container, names: readonly string[], steps: readonly Step[]): void;
 }
@@ -42,8 +45,10 @@ export function walkProtoJson(
     const items = parent[name];
     if (!isContainer(items)) return;
     steps.push(name);
-    for (const item of Array.isArray(items) ? items.keys() : Object.keys(items))
+    for (const item of Array.isArray(items) ? items.keys() : Object.keys(items)) {
+      if (field.fieldKind === "map") visitor.key?.({ scalar: field.mapKey }, item, steps);
       visitChild(field, items, { item });
+    }
     steps.pop();
   }
   function visitMessage(schema: DescMessage, json: unknown): unknown {

@@ -236,7 +236,9 @@ test.each([
 test.each([
   ["z.number().transform((x) => x / 100)", "z.number()", "NOT_COMPARED"],
   ["z.number().refine(Boolean).optional()", "z.number().optional()", "NOT_COMPARED"],
-  ["z.number().transform((x) => x / 100)", "z.number().transform((x) => x)", "unchecked"],
+  ["z.number().transform((x) => x / 100)", "z.number().transform((x) => x)", "NOT_COMPARED"],
+  ["z.number().refine(Boolean, 'Is 0')", "z.number().refine(Boolean, 'Is zero').describe('A')", "unchecked"],
+  ["z.object({}).refine(Boolean)", "z.object({ b: z.int().optional() }).refine(Boolean)", "unchecked"],
   ["z.coerce.number()", "z.number()", "NOT_COMPARED"],
   ["z.number().catch(0)", "z.number().meta({ default: 0 })", "NOT_COMPARED"],
   ["z.coerce.bigint()", "z.coerce.bigint().min(1n)", "NOT_COMPARED"],
@@ -294,6 +296,9 @@ test("a message's schema in the catalogue accepts what its reader does", () => {
     "1e3",
     "lots",
     "9223372036854775808",
+    " ",
+    "0x10",
+    "2026-02-30T00:00:00Z",
     "KIND_GIFT",
     "2026-01-01T00:00:00Z",
     {},
@@ -312,7 +317,11 @@ test("a message's schema in the catalogue accepts what its reader does", () => {
     { amountCents: 1, amount_cents: 1 },
   ];
   const isRead = (data: object): boolean => read(message, JSON.stringify(data)).dataError === undefined;
-  expect(payloads.filter((data) => isRead(data) !== (validate(data).length === 0))).toEqual([]);
+  // Only a strict reader rejects an unknown number of an enum.
+  expect(payloads.filter((data) => isRead(data) !== (validate(data).length === 0))).toEqual([
+    { kind: -1 },
+    { refund: { kind: -1 } },
+  ]);
 });
 
 test("a message that Weir 0.7 pushed has findings only if it has changed", () => {

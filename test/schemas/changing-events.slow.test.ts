@@ -30,10 +30,10 @@ function moduleOf(proto: string): string {
 }
 
 /** Runs one of the guide's commands on a module. */
-function run(command: "breaking" | "push", path: string): Promise<Run> {
+function run(command: "breaking" | "check" | "push", path: string): Promise<Run> {
   const words = blocksIn("sh")
-    .find((text) => text.includes(command))!
-    .trim()
+    .flatMap((text) => text.split("\n"))
+    .find((line) => line.includes(command))!
     .split(" ");
   return suite.types(...words.slice(2).map((word) => (word === "schemas.ts" ? path : word)));
 }
@@ -107,6 +107,14 @@ test("the guide's plain rename fails in CI, and no step of the safe ones bills 0
   for (const { message } of [first, sameJson]) expect(await bill(message, oldest, kept)).toEqual([1n, 2n]);
   await store(suite.client, TYPE, [{ order: "", price_cents: 1 }]);
   expect(await run("breaking", sameJson.path)).toMatchObject({ code: 1 });
+
+  await store(suite.client, TYPE, [{ order: "", priceCents: 1, tip: "none" }]);
+  const withTip = moduleOf(protos[0]!.replace("}", "optional int32 tip = 9; }"));
+  expect(await run("breaking", withTip)).toMatchObject({ code: 0 });
+  expect(await run("check", withTip)).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining("data.tip: "),
+  });
 
   expect(await run("breaking", both.path)).toMatchObject({
     code: 0,

@@ -14,7 +14,9 @@ import { captureWarnings } from "./warnings.ts";
 const registry = compileProtos({
   "bill.proto": `edition = "2023";
     import "google/protobuf/any.proto";
+    import "google/protobuf/duration.proto";
     import "google/protobuf/struct.proto";
+    import "google/protobuf/timestamp.proto";
     enum Kind { KIND_UNSPECIFIED = 0; }
     message Line { int64 amount_cents = 1 [features.field_presence = IMPLICIT]; bool test = 2; extensions 100 to 199; }
     message Bill {
@@ -26,6 +28,9 @@ const registry = compileProtos({
       google.protobuf.Any extra = 6;
       google.protobuf.Struct notes = 7;
       double ratio = 8;
+      google.protobuf.Timestamp due = 9;
+      google.protobuf.Duration term = 10;
+      map<int64, Line> by_id = 11;
     }`,
   "other.proto": `edition = "2023"; import "bill.proto"; message Refund { int64 id = 1; } extend Line { int64 tax = 100; }`,
 });
@@ -51,13 +56,19 @@ function clientOf(schema: EventSchema, options: SchemaOptions = {}) {
 
 describe("a schema that differs from the producer's", () => {
   test.each([
-    ['{"items":[],"kinds":[],"by_name":{}}', "data.lines", "data.lines"],
+    ['{"items":[],"kinds":[],"by_name":{},"byId":{}}', "data.lines", "data.lines"],
     ['{"lines":[{},{"cents":4200},{"price":1}]}', "data.lines[1].amountCents", "data.lines[*].amountCents"],
     ['{"extra":{"@type":"a/Line","cents":1}}', "data.extra.amountCents", "data.extra.amountCents"],
     ['{"kind":"NEW"}', "data.kind", "data.kind"],
     ['{"kinds":["NEW","NEWER"]}', "data.kinds[0]", "data.kinds[*]"],
     ['{"byName":{"a":"NEW","b":"NEW"}}', "data.byName.a", "data.byName[*]"],
     ['{"chosen":"NEW"}', "data.chosen", "data.chosen"],
+    ['{"kind":7}', "data.kind", "data.kind"],
+    ['{"lines":[{"amountCents":" "}]}', "data.lines[0].amountCents", "data.lines[*].amountCents"],
+    ['{"byId":{" ":{}}}', "data.byId", "data.byId"],
+    ['{"ratio":"0x10"}', "data.ratio", "data.ratio"],
+    ['{"due":"2026-02-30T00:00:00Z"}', "data.due", "data.due"],
+    ['{"term":"1s 500ms"}', "data.term", "data.term"],
   ])("reads %s with one warning, and not at all if it is strict", async (text, path, warnedPath) => {
     const warnings = captureWarnings();
     const [lenient, strict] = [clientOf(Bill), clientOf(Bill, { strict: true })];
@@ -70,8 +81,9 @@ describe("a schema that differs from the producer's", () => {
 
   test.each([
     '{"lines":[{"amountCents":0,"added":1},{"amount_cents":null,"added":1},{}]}',
-    '{"extra":{"@type":"a/Line"},"notes":{"kind":"NEW"},"kinds":[7,"KIND_UNSPECIFIED"]}',
+    '{"extra":{"@type":"a/Line"},"notes":{"kind":"NEW"},"kinds":[0,"KIND_UNSPECIFIED"]}',
     '{"lines":[{"amountCents":"9007199254740993"}],"ratio":9007199254740992}',
+    '{"kind":null,"ratio":"-1.5e3","due":"2028-02-29T00:00:00.5+01:00","term":"-1.5s","byId":{"-1":{}}}',
   ])("finds no mistake in %s", async (text) => {
     const warnings = captureWarnings();
     expect(await clientOf(Bill, { strict: true }).read(text)).toHaveProperty("data");

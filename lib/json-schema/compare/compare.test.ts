@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
+import { ANY_ELEMENT } from "#core/search/terms.ts";
 import { compileSchema } from "../compile.ts";
 import { compareSchemas } from "./compare.ts";
-import { formatPath, schemaRequiring } from "./path.ts";
+import { formatPath, isWithin, schemaRequiring } from "./path.ts";
 
 const [text, number] = [{ type: "string" }, { type: "number" }];
 const object = (properties: object, ...required: string[]): object => ({
@@ -35,6 +36,11 @@ test.each<[string[], unknown, unknown]>([
   [["WIDENED data"], { minimum: 2 }, { minimum: 1 }],
   [["NOT_COMPARED data"], { type: "object", additionalProperties: true }, object({ a: text })],
   [["NARROWED data"], true, false],
+  [[], { prefixItems: [object({})] }, { prefixItems: [object({ a: text })] }],
+  [[], { items: [text], additionalItems: false }, { prefixItems: [text], items: false }],
+  [["WIDENED data[1]"], { prefixItems: [text], items: false }, { prefixItems: [text, text], items: false }],
+  [["WIDENED data[0]"], { unevaluatedItems: false }, { prefixItems: [true], unevaluatedItems: false }],
+  [["NARROWED data[0]"], { type: "array" }, { type: "array", prefixItems: [text] }],
   [["VALUE_REMOVED data", "VALUE_ADDED data"], { enum: ["a"] }, { enum: ["b"] }],
   [["VALUE_ADDED data.kind"], variant("x", text), { oneOf: [variant("y", text), variant("x", text)] }],
   [["NOT_COMPARED data"], { pattern: "a" }, { pattern: "b" }],
@@ -50,7 +56,9 @@ test.each<[string[], (a: object) => object]>([
   [["TYPE_CHANGED data.a"], (a) => ({ oneOf: [variant("x", text), variant("y", a)] })],
   [["NOT_COMPARED data"], (a) => ({ anyOf: [object({ b: text }), object({ a })] })],
   [["NOT_COMPARED data"], (a) => ({ not: ref, $defs: { a } })],
-  [["NOT_COMPARED data"], (a) => ({ prefixItems: [a] })],
+  [["TYPE_CHANGED data[1]"], (a) => ({ prefixItems: [text, a] })],
+  [["TYPE_CHANGED data[0].a"], (a) => ({ items: [object({ a })] })],
+  [["TYPE_CHANGED data[*]"], (a) => ({ items: [text], additionalItems: a })],
   [["NOT_COMPARED data[*]"], (a) => ({ items: { $ref: "#a" }, $defs: { a: { $anchor: "a", ...a } } })],
 ])("finds %j for a new type inside a schema (%#)", (expected, around) => {
   expect(compare(around(text), around(number))).toEqual(expected);
@@ -79,4 +87,19 @@ test("a payload has a path if any item or value has it, under either name", () =
   const having = [[{}, { k: { aB: 1 } }], [{ j: 1, k: { a_b: 1 } }]];
   const lacking = [[], [{}], [{ k: {} }], [{ k: { aB: 2 } }], {}, null];
   expect([...having, ...lacking].filter((data) => validate(data).length === 0)).toEqual(having);
+});
+
+test("payloads and filters have a tuple's path only at its position", () => {
+  const validate = compileSchema(schemaRequiring([1], ["a"]));
+  expect([["b", "a"], ["a"], ["a", "b"]].map((data) => validate(data).length === 0)).toEqual([
+    true,
+    false,
+    false,
+  ]);
+  expect(([1, ANY_ELEMENT, 0, "1"] as const).map((segment) => isWithin([segment], [1]))).toEqual([
+    true,
+    true,
+    false,
+    false,
+  ]);
 });

@@ -1,7 +1,7 @@
 import { type Schema } from "#core/openapi.ts";
 import { FLAGS } from "../flagged-patterns.ts";
 import { canonicalText } from "../keywords.ts";
-import { OMITTED, OMITTED_HERE } from "../omitted-rules.ts";
+import { HASH, OMITTED, OMITTED_HERE, VALIDATOR } from "../omitted-rules.ts";
 import { FIELDS, VALUES } from "../protobuf-fields.ts";
 import {
   areAlike,
@@ -11,6 +11,7 @@ import {
   NotComparableError,
   parseDocument,
 } from "./document.ts";
+import { compareProtobufEnums } from "./enums.ts";
 import { type Compare, compareFields, describeNewDefault, describeNewType } from "./fields.ts";
 import { type Finding, finding } from "./finding.ts";
 import { compareRanges, describeLimit, mergeOpposites, RANGE } from "./limits.ts";
@@ -32,7 +33,18 @@ interface Context {
 const MAX_DEPTH = 64;
 const MAX_STEPS = 50_000;
 /** The keywords that `compareKeyword` leaves to others. */
-const STRUCTURE = new Set(["type", "properties", "required", "additionalProperties", FIELDS, EXCLUSIVE]);
+const STRUCTURE = new Set([
+  "type",
+  "properties",
+  "required",
+  "additionalProperties",
+  "items",
+  "prefixItems",
+  "additionalItems",
+  FIELDS,
+  VALUES,
+  EXCLUSIVE,
+]);
 const LIMIT = /^(min|max)(Length|Items|Properties)$/;
 /** The keywords that can only exclude values, whatever stands beside them. */
 const RESTRICTION = /^(enum|pattern|format|multipleOf)$/;
@@ -42,13 +54,14 @@ const RESTRICTION = /^(enum|pattern|format|multipleOf)$/;
  * readers with the new one make of stored events. It assumes that producers write only the fields that their schema names.
  */
 export function compareSchemas(oldText: string, newText: string): Comparison {
-  // Weir 0.7 did not record Protobuf's details, the flags of patterns or omitted rules.
+  // Weir 0.7 did not record Protobuf's details, the flags of patterns or omitted rules, and 0.8 no hashes.
   const has = (text: string, keyword: string): boolean => text.includes(JSON.stringify(keyword));
   const [wasMessage, isMessage] = [has(oldText, FIELDS), has(newText, FIELDS)];
   const ignored = [
     ...(wasMessage && isMessage ? [] : [FIELDS, VALUES]),
-    ...(has(oldText, FLAGS) ? [] : [FLAGS]),
+    ...(has(oldText, OMITTED) || has(oldText, FLAGS) ? [] : [FLAGS]),
     ...(has(oldText, OMITTED) ? [] : [OMITTED_HERE]),
+    ...(has(oldText, VALIDATOR) ? [] : [HASH]),
   ];
   const [before, after] = [parseDocument(oldText, ignored), parseDocument(newText, ignored)];
 
@@ -63,9 +76,9 @@ export function compareSchemas(oldText: string, newText: string): Comparison {
     "The catalogue lacks Protobuf's field numbers, exact types and presence, so only the JSON was compared. The next push records them.";
   const omitted = new Set([before, after].flatMap(({ root }) => rulesIn((root as Schema)[OMITTED])));
   const notes = [...omitted].map((rule) => `Could not compare ${rule}.`);
-  if (has(newText, OMITTED) && !has(oldText, OMITTED))
+  if (!isMessage && [OMITTED, VALIDATOR].some((keyword) => has(newText, keyword) && !has(oldText, keyword)))
     notes.push(
-      "The catalogue does not say whether its schema had refinements or transforms. The next push records that.",
+      "The catalogue may not record all the refinements and transforms of its schema. The next push records them.",
     );
   return { findings, notes: isMessage && !wasMessage ? [note, ...notes] : notes };
 }
@@ -76,7 +89,7 @@ function rulesIn(list: unknown): readonly string[] {
 
 function withJsonNameAdvice(found: Finding): Finding {
   if (found.code !== "FIELD_RENAMED") return found;
-  const option = `[json_name = ${JSON.stringify(found.path.at(-1)![0])}]`;
+  const option = `[json_name = ${JSON.stringify((found.path.at(-1) as readonly string[])[0])}]`;
   return {
     ...found,
     remedy: `Keep the JSON name with ${option}, or add the new field before you remove the old one.`,
@@ -203,12 +216,30 @@ function byConstant(
 
 function* compareKeywords(context: Context, was: Schema, is: Schema, path: Path): Generator<Finding> {
   if ((was.type ?? "object") === "object") yield* compareFields(was, is, path, context.compare);
+  if ((was.type ?? "array") === "array") yield* compareItems(was, is, path, context.compare);
+  if (VALUES in was && VALUES in is) yield* compareProtobufEnums(was, is, path);
   yield* compareRanges(was, is, path);
   for (const keyword of keywordsOf(was, is)) {
     const isOneof = keyword === "dependentSchemas" && FIELDS in was && FIELDS in is;
     if (!STRUCTURE.has(keyword) && !RANGE.test(keyword) && !isOneof)
       yield* compareKeyword(context, keyword, was, is, path);
   }
+}
+
+/** Compares the items of two lists: those of a tuple by their position, and then the rest. */
+function* compareItems(was: Schema, is: Schema, path: Path, compare: Compare): Generator<Finding> {
+  const [before, after] = [itemsOf(was), itemsOf(is)];
+  for (let index = 0; index < Math.max(before.tuple.length, after.tuple.length); index += 1)
+    yield* compare(before.tuple[index] ?? before.rest, after.tuple[index] ?? after.rest, [...path, index]);
+  if (before.rest !== after.rest) yield* compare(before.rest, after.rest, [...path, "item"]);
+}
+
+function itemsOf(list: Schema): { readonly tuple: readonly unknown[]; readonly rest: unknown } {
+  const { items, prefixItems = [], additionalItems = true, unevaluatedItems = true } = list;
+  // Draft-07 has a tuple in `items`.
+  return Array.isArray(items)
+    ? { tuple: items, rest: additionalItems }
+    : { tuple: prefixItems as unknown[], rest: items ?? unevaluatedItems };
 }
 
 function compareKeyword(
@@ -219,8 +250,6 @@ function compareKeyword(
   path: Path,
 ): Iterable<Finding> {
   const [a, b] = [was[keyword], is[keyword]];
-  if (keyword === "items" && !Array.isArray(a) && !Array.isArray(b))
-    return context.compare(a ?? true, b ?? true, [...path, "item"]);
   if (areAlike(context.before, context.after, { [keyword]: a }, { [keyword]: b })) return [];
   if (keyword === "enum" && was.enum && is.enum) return compareValues(was.enum, is.enum, path, VALUES in was);
   if (keyword === "default") return [describeNewDefault(path)];
@@ -228,19 +257,11 @@ function compareKeyword(
     const [from, to] = [a, b].map((list) => rulesIn(list).join(" and ") || "none");
     return [finding("NOT_COMPARED", path, `The rules that only its code has change from ${from} to ${to}.`)];
   }
-  if (keyword === VALUES) {
-    const numbers = new Map(Object.entries(b ?? {}));
-    const isRenumbered = Object.entries(a ?? {}).some(
-      ([name, number]) => (numbers.get(name) ?? number) !== number,
-    );
-    return isRenumbered
-      ? [
-          finding(
-            "BINARY_CHANGED",
-            path,
-            "Its values change their numbers, so a number or a missing value is misread.",
-          ),
-        ]
+  if (keyword === HASH) {
+    const message = "A rule that only its code has, such as a transform, is added, changed or removed.";
+    // If the kinds of the rules differ, that is reported instead.
+    return String(was[OMITTED_HERE]) === String(is[OMITTED_HERE])
+      ? [finding("NOT_COMPARED", path, message)]
       : [];
   }
   const isAddedOrRemoved = a === undefined || b === undefined;

@@ -2,7 +2,7 @@ import { type Schema } from "#core/openapi.ts";
 import { FLAGS, restorePattern } from "../flagged-patterns.ts";
 import { canonicalText } from "../keywords.ts";
 import { isAssertion } from "../not-a-schema.ts";
-import { OMITTED_HERE } from "../omitted-rules.ts";
+import { HASH, OMITTED_HERE } from "../omitted-rules.ts";
 import { FIELDS, VALUES } from "../protobuf-fields.ts";
 import { typeOf } from "../type-of.ts";
 
@@ -36,6 +36,7 @@ const MODIFIERS = new Set([
   VALUES,
   FLAGS,
   OMITTED_HERE,
+  HASH,
   EXCLUSIVE,
 ]);
 const DATA = new Set(["const", "enum", "default", FIELDS, VALUES]);

@@ -173,7 +173,15 @@ function* compareField(old: Field, next: Field, compare: Compare): Generator<Fin
     yield describeNewType(path, typeNameOf(was), typeNameOf(is));
     return;
   }
-  yield* compare(old.schema, next.schema, path);
+  const found = compare(old.schema, next.schema, path);
+  // An enum's first value is the default only of a single field that has none of its own.
+  const usesFirst = ({ isRequired, proto, schema }: Field): boolean =>
+    !isRequired &&
+    proto?.default === undefined &&
+    proto?.oneof === undefined &&
+    (schema as Schema).type === undefined;
+  const ignoresFirst = was?.type === "enum" && !usesFirst(old) && !usesFirst(next);
+  yield* ignoresFirst ? found.filter(({ code }) => code !== "DEFAULT_CHANGED") : found;
   if (was === undefined || is === undefined) return;
   if (was.name !== is.name) {
     const lost = was.name === was.jsonName ? is.name : was.name;

@@ -29,6 +29,7 @@ type Code =
   | "DEFAULT_CHANGED"
   | "VALUE_ADDED"
   | "VALUE_REMOVED"
+  | "VALUE_RENAMED"
   | "ONEOF_EXTENDED"
   | "ONEOF_RENAMED"
   | "ONEOF_CHANGED"
@@ -62,6 +63,7 @@ const KINDS: Readonly<Record<Code, readonly [Finding["severity"], remedy: string
     "Strict readers, and those with a validator such as zod, must deploy first, before any producer writes it.",
   ],
   VALUE_REMOVED: ["breaking", "Stop writing it, but keep it in the schema while stored events have it."],
+  VALUE_RENAMED: ["breaking", "Keep it first among the aliases of its number."],
   ONEOF_EXTENDED: ["warning", READERS_FIRST],
   ONEOF_RENAMED: ["warning", "Update the code that reads it, because the generated message changes."],
   ONEOF_CHANGED: ["breaking", ADD_FIRST],
