@@ -1,5 +1,6 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
+import { CLOSED_CIRCUIT, withoutStaleHolds } from "#core/deliveries/circuit.ts";
 import { describeFailure, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { describeMissingKey } from "#core/deliveries/misconfiguration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
@@ -106,7 +107,7 @@ function toHealthMessage(
 ): MessageInitShape<typeof SubscriptionHealthSchema> {
   const { subscription, queue, failures, missingKey, backlog, failed, countLimit, catchUp, lateness } = view;
   const lastErrorAt = failures?.lastErrorAt ?? null;
-  const holdUntil = queue.circuit?.holdUntil ?? 0;
+  const holdUntil = withoutStaleHolds(queue.circuit ?? CLOSED_CIRCUIT, Date.now()).holdUntil ?? 0;
   return {
     backlog: BigInt(backlog),
     backlogCapped: view.isBacklogCapped,

@@ -1,4 +1,10 @@
-import { type Circuit, type CircuitSettings, CLOSED_CIRCUIT, nextCircuit } from "#core/deliveries/circuit.ts";
+import {
+  type Circuit,
+  type CircuitSettings,
+  CLOSED_CIRCUIT,
+  nextCircuit,
+  withoutStaleHolds,
+} from "#core/deliveries/circuit.ts";
 import { type Attempt, describeFailure } from "#core/deliveries/delivery.ts";
 import { isOwnEvent } from "#core/own-events.ts";
 import { type DueDelivery } from "#postgres/deliveries/gate.ts";
@@ -29,8 +35,11 @@ export function createEndpointHealth(
   settings: HealthSettings,
   clock: () => number = Date.now,
 ): EndpointHealth {
+  let circuit = stored ?? CLOSED_CIRCUIT;
   const health = {
-    circuit: stored ?? CLOSED_CIRCUIT,
+    get circuit() {
+      return withoutStaleHolds(circuit, clock());
+    },
     failure: undefined as string | undefined,
     disable: undefined as string | undefined,
     observe(delivery: ObservedDelivery, attempt: Attempt, retryAfterMs?: number): void {
@@ -47,10 +56,10 @@ export function createEndpointHealth(
         // An opened circuit is an event. If delivering it could open another circuit, the two could feed each other.
         mayOpen: !isOwnEvent(delivery.stored),
       };
-      health.circuit = nextCircuit(health.circuit, input, settings, now);
+      circuit = nextCircuit(circuit, input, settings, now);
       if (outcome === "SUCCEEDED") return;
       health.failure = describeFailure(attempt);
-      const since = health.circuit.unavailableSince;
+      const since = circuit.unavailableSince;
       if (outcome === "GONE") health.disable = "The endpoint returned 410 Gone.";
       else if (since !== undefined && now - since >= settings.disableAfterMs)
         health.disable = `The endpoint has been unavailable since ${new Date(since).toISOString()}. Last failure: ${health.failure}`;

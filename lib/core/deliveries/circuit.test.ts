@@ -1,6 +1,12 @@
 import { describe, expect, it } from "vitest";
 
-import { type Circuit, type CircuitInput, CLOSED_CIRCUIT, nextCircuit } from "./circuit.ts";
+import {
+  type Circuit,
+  type CircuitInput,
+  CLOSED_CIRCUIT,
+  nextCircuit,
+  withoutStaleHolds,
+} from "./circuit.ts";
 
 const SETTINGS = { probeDelayMs: 30_000, maxProbeDelayMs: 300_000 };
 
@@ -64,6 +70,13 @@ describe("a circuit", () => {
     expect(throttled).toMatchObject({ state: "CLOSED", holdUntil: 9_000, unavailableSince: 0 });
     const { holdUntil, unavailableSince } = after(throttled, { outcome: "SUCCEEDED" });
     expect([holdUntil, unavailableSince]).toEqual([9_000, undefined]);
+  });
+
+  it("does not wait an hour longer after the clock is set back by an hour", () => {
+    const throttled = after(CLOSED_CIRCUIT, { ...THROTTLED, now: 3_600_000 });
+    expect(withoutStaleHolds(throttled, 3_590_000).holdUntil).toBe(3_601_000);
+    expect(withoutStaleHolds(throttled, 0).holdUntil).toBeUndefined();
+    expect(after(throttled, THROTTLED).holdUntil).toBe(2_000);
   });
 
   it("doubles short pauses in a row, once for all the requests that were in flight", () => {

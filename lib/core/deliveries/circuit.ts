@@ -20,6 +20,8 @@ export interface Circuit {
   readonly holdUntil?: number | undefined;
   /** Before this time, only a delivery that has had no attempt may be a probe. */
   readonly retriesHeldUntil?: number | undefined;
+  /** The time of the last attempt that left one of those waits in place. */
+  readonly heldAt?: number | undefined;
   /** The queue position of the last probe that succeeded. Deliveries before it count as the backlog that it overtook. */
   readonly probedPosition?: number | undefined;
   /** Since when the circuit has been open, or every response has been Retry-After. */
@@ -62,8 +64,27 @@ const FEW_FAILURES = 12;
 /** The shortest wait when throttled. It doubles each time in a row, because a throttled request uses no attempt. */
 const MIN_THROTTLE_MS = 1_000;
 
+/** The clocks of two processes may differ by this much, without one of them having been set back. */
+export const MAX_CLOCK_SKEW_MS = 60_000;
+
+/** Ends the waits that began after `now`. The clock has been set back since, and they would last that much too long. */
+export function withoutStaleHolds(circuit: Circuit, now: number): Circuit {
+  if ((circuit.heldAt ?? 0) <= now + MAX_CLOCK_SKEW_MS) return circuit;
+  return { ...circuit, holdUntil: undefined, retriesHeldUntil: undefined, heldAt: undefined };
+}
+
 /** Returns the circuit after an attempt that ended at `now`. */
 export function nextCircuit(
+  circuit: Circuit,
+  input: CircuitInput,
+  settings: CircuitSettings,
+  now: number,
+): Circuit {
+  const next = afterOutcome(withoutStaleHolds(circuit, now), input, settings, now);
+  return (next.holdUntil ?? next.retriesHeldUntil) === undefined ? next : { ...next, heldAt: now };
+}
+
+function afterOutcome(
   circuit: Circuit,
   input: CircuitInput,
   settings: CircuitSettings,

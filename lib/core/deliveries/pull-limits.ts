@@ -51,7 +51,9 @@ export function afterLeasing({ maxPerSecond }: PullLimits, usage: Usage, count: 
 }
 
 function firstUnusedAt(maxPerSecond: number, { now, nextLeaseAt }: Usage): number {
-  return Math.max(nextLeaseAt, now - savedLeases(maxPerSecond) * intervalOf(maxPerSecond));
+  const earliest = now - savedLeases(maxPerSecond) * intervalOf(maxPerSecond);
+  // Even the lowest rate allows a lease within a second, so a later time was stored before the clock was set back.
+  return nextLeaseAt > now + intervalOf(1) ? earliest : Math.max(nextLeaseAt, earliest);
 }
 
 /** Only whole leases are saved, so that a limit of one a second never allows two within a second. */

@@ -13,6 +13,7 @@ import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
 import { WORKERS } from "./push/workers.ts";
 import { firstDueOf } from "../schema/delivery-lookups.ts";
+import { IS_CIRCUIT_OPEN } from "../schema/circuit.ts";
 
 /** Totals over the operator's own subscriptions in one state. */
 export interface StateStatistics {
@@ -52,7 +53,7 @@ const OWN_SUBSCRIPTIONS = `
 own as materialized (
   select key, state, ordered,
     not ${EXPECTS_FOLLOW_UPS} and ${firstDueOf("key")} is not null as is_busy,
-    (select circuit ->> 'state' <> 'CLOSED' from delivery.queue where subscription = key) as is_open,
+    (select ${IS_CIRCUIT_OPEN} from delivery.queue where subscription = key) as is_open,
     (select true from delivery.failure_summary where subscription = key) as has_failed
   from delivery.subscription where tenant is null and deleted_at is null
 ), busy as materialized (

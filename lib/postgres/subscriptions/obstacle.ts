@@ -1,6 +1,7 @@
 import { type Obstacle } from "#core/deliveries/wait.ts";
 
 import { IS_HELD } from "../restores/hold.ts";
+import { IS_CIRCUIT_OPEN, isThrottled } from "../schema/circuit.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
 import { type QueueLock } from "./queue.ts";
 
@@ -10,8 +11,8 @@ export const OBSTACLE: string = `(
     when ${IS_HELD} then 'RESTORE_HOLD'
     when subscription.state in ('PAUSED', 'DISABLED') then subscription.state
     when subscription.destination -> 'missingCredentials' is not null then 'CREDENTIALS_MISSING'
-    when circuit ->> 'state' <> 'CLOSED' then 'CIRCUIT_OPEN'
-    when to_timestamp((circuit ->> 'holdUntil')::float8 / 1000) > statement_timestamp() then 'THROTTLED'
+    when ${IS_CIRCUIT_OPEN} then 'CIRCUIT_OPEN'
+    when ${isThrottled()} then 'THROTTLED'
     when ${AWAITED_RECOVERY} is not null then 'RECOVERY'
   end from delivery.queue where queue.subscription = subscription.key)`;
 

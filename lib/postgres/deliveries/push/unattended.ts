@@ -1,5 +1,6 @@
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
+import { IS_CIRCUIT_OPEN, isThrottled } from "../../schema/circuit.ts";
 import { IS_SENDABLE, QUEUE_FRONTS } from "./leases.ts";
 import { IS_BLOCKED } from "../ordering.ts";
 
@@ -26,12 +27,11 @@ from front, cutoff, lateral (
 ) as found, lateral (
   select from delivery.queue
   where queue.subscription = front.subscription and (lease_until is null or lease_until < now())
-    and failing_since is null and coalesce(circuit ->> 'state', 'CLOSED') = 'CLOSED'
-    and coalesce((circuit ->> 'holdUntil')::float8, 0) < date_part('epoch', cutoff.time) * 1000
+    and failing_since is null and not ${IS_CIRCUIT_OPEN} and not ${isThrottled("date_part('epoch', cutoff.time) * 1000")}
     and coalesce(last_success_at, '-infinity') < cutoff.time
     and exists (
       select from (
-        select * from delivery.delivery where subscription = queue.subscription and due_at < cutoff.time
+        select * from delivery.delivery where subscription = queue.subscription and due_at >= front.due_at and due_at < cutoff.time
         order by due_at, position limit 100
       ) as delivery where not ${IS_BLOCKED})
   offset 0
