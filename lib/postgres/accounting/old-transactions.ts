@@ -35,3 +35,24 @@ order by transactions desc, written desc nulls last, since, id`;
 export async function findOldTransactions(db: Database, limits: AgeLimits): Promise<OldTransaction[]> {
   return (await db.pool.query<OldTransaction>(FIND, [limits.ageMs, limits.transactions])).rows;
 }
+
+/** A table in which vacuum is far behind. */
+export interface BloatedTable {
+  readonly name: string;
+  /** PostgreSQL's estimate. */
+  readonly deadRows: number;
+}
+
+// Autovacuum lets a share of a table die before it starts, so only what exceeds twice that share counts.
+const MOST_BLOATED = `
+select relid::regclass::text as name, pg_stat_get_dead_tuples(relid)::float8 as "deadRows"
+from (select oid as relid, reloptions from pg_class where relnamespace = to_regnamespace('delivery') and relkind = 'r') as tables
+where pg_stat_get_dead_tuples(relid) >= $1 + 2 * pg_stat_get_live_tuples(relid) * coalesce(
+  (select option_value from pg_options_to_table(reloptions) where option_name = 'autovacuum_vacuum_scale_factor'),
+  current_setting('autovacuum_vacuum_scale_factor'))::float8
+order by 2 desc limit 1`;
+
+/** Finds the delivery table with the most dead rows, if it has `excess` more than autovacuum would leave. */
+export async function findBloatedTable(db: Database, excess: number): Promise<BloatedTable | undefined> {
+  return (await db.pool.query<BloatedTable>(MOST_BLOATED, [excess])).rows[0];
+}
