@@ -15,6 +15,7 @@ import {
   type Workload,
 } from "./consumers.ts";
 import { measureSharing, SHARING_CASES } from "./sharing.ts";
+import { comparePullsBesideSnapshot } from "./snapshot-pulls.ts";
 
 /** As fast as the release, allowing for the noise of a measurement. */
 const AS_FAST = 0.95;
@@ -97,7 +98,7 @@ export async function run(args: readonly string[]): Promise<void> {
       seconds: { type: "string", default: "3" },
     },
   });
-  const chosen = choose(values.only, [...Object.keys(CASES), ...SHARING_CASES]);
+  const chosen = choose(values.only, [...Object.keys(CASES), ...SHARING_CASES, "snapshot"]);
   const names = chosen.filter((name) => name in CASES);
   const distances = choose(values.distances, ["near", "far"], "distances");
   const seconds = positive(values, "seconds");
@@ -105,6 +106,7 @@ export async function run(args: readonly string[]): Promise<void> {
   for (const name of chosen.filter((each) => SHARING_CASES.includes(each)))
     for (const distance of distances)
       await measureSharing(name, { distance, databaseDelayMs: DELAYS_MS[distance], seconds, rounds });
+  if (chosen.includes("snapshot")) await comparePullsBesideSnapshot(seconds);
   if (names.length === 0) return;
   const comparison = await compareVersions(values, describe, async (version, isRelease) => {
     const own = names.filter((name) => !isRelease || CASES[name]!.baseline === "release");

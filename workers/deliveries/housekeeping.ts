@@ -4,12 +4,14 @@ import {
   applyRetention,
   cancelDeleted,
   cancelPrivate,
+  correctQueueTimes,
   type DeliveryRetention,
   expirePullLeases,
   removeDeletedTenants,
 } from "#postgres/deliveries/cleanup.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
+import { maintainStarts } from "#postgres/deliveries/starts.ts";
 import { reencryptSecrets, type SecretsKind } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type BackOff, createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
@@ -58,6 +60,8 @@ export function createHousekeeping(
     poll("Cancelling the deliveries of deleted subscriptions", (signal) => cancelDeleted(db, signal)),
     poll("Removing what deleted tenants left", (signal) => removeDeletedTenants(db, signal)),
     poll("Cancelling tenants' deliveries of private types", (signal) => cancelPrivate(db, signal)),
+    poll("Moving the starts of queues", () => maintainStarts(db)),
+    poll("Correcting deliveries that were queued in the future", (signal) => correctQueueTimes(db, signal)),
     createPeriodicTask("Delivery retention", retentionIntervalMs, log, async (signal) => {
       retainedUpTo = await applyRetention(db, store, retention, signal, retainedUpTo);
     }),

@@ -28,14 +28,16 @@ import {
   subscriptions,
 } from "../schema/tables/deliveries.ts";
 import { extendByHolds, findHold } from "../restores/hold.ts";
-import { IS, IS_LEASE_EXPIRED } from "../schema/delivery-states.ts";
+import { CHANGE, IS, IS_LEASE_EXPIRED, unindexed } from "../schema/delivery-states.ts";
 import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
+import { IS_IN_RANGE, QUEUE_RANGES } from "../schema/queue-starts.ts";
 import { IS_UNFINISHED, isInBacklogSince, OWN_START } from "../subscriptions/backlog.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { expire } from "./expiry.ts";
 import { queuesWithPrivateTypes } from "./private-types.ts";
 import { expireLeases } from "./pull/leases.ts";
+import { QUEUE_FRONTS } from "./push/leases.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY } from "./transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
@@ -66,14 +68,34 @@ const inBacklogIndex = (condition: string): Search => ({
 const UNFINISHED = inBacklogIndex(IS_UNFINISHED);
 const ALL: Search = { order: sql`${deliveries.state}, ${deliveries.createdAt}` };
 
+const WITH_EXPIRED_LEASES = `
+with recursive ${QUEUE_RANGES}
+select key from queue_range, lateral (
+  select distinct on (subscription) subscription as key from delivery.delivery where ${IS_IN_RANGE} and ${IS_LEASE_EXPIRED}
+  order by subscription, due_at) as expired`;
+
 /** Records expired pull leases, even if nobody pulls any more. */
 export async function expirePullLeases(db: Database, store: EventSource, signal: AbortSignal): Promise<void> {
-  const found = await orm(db.pool)
-    .selectDistinctOn([deliveries.subscription], { key: deliveries.subscription })
-    .from(deliveries)
-    .where(sql.raw(IS_LEASE_EXPIRED))
-    .orderBy(deliveries.subscription, deliveries.dueAt);
-  await drain(db, found, (locked) => expireLeases(locked, store), signal);
+  const { rows } = await db.pool.query<{ key: number }>(WITH_EXPIRED_LEASES);
+  await drain(db, rows, (locked) => expireLeases(locked, store), signal);
+}
+
+const queuedInFuture = (key: string): string => `
+select id from delivery.delivery
+where subscription = ${key} and state = 'PENDING' and created_at > now() + interval '1 s' and ${unindexed("queued_at > now() + interval '1 s'")}
+order by created_at, id`;
+
+/** After the database's clock has been set back, makes the deliveries due that were queued at what is now the future. */
+export async function correctQueueTimes(db: Database, signal: AbortSignal): Promise<void> {
+  const { rows } = await db.pool.query<{ key: number }>({
+    name: "deliveries.queued-in-future",
+    text: `with recursive ${QUEUE_FRONTS}
+      select subscription as key from front, lateral (${queuedInFuture("front.subscription")} limit 1) as first`,
+  });
+  const text = CHANGE.correctQueueTime(`array(${queuedInFuture("$1")} limit ${BATCH})`);
+  const correct = async ({ tx, subscription }: LockedQueue): Promise<number> =>
+    (await tx.query({ text, values: [subscription.key] })).rowCount ?? 0;
+  await drain(db, rows, correct, signal);
 }
 
 /** Cancels the unfinished deliveries of deleted subscriptions. */

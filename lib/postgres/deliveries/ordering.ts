@@ -2,6 +2,7 @@ import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { leasesOf } from "../schema/delivery-lookups.ts";
 import { CHANGE, IS, IS_DUE } from "../schema/delivery-states.ts";
+import { positionFrom } from "../schema/queue-starts.ts";
 import { FIRST_OF_KEY } from "../subscriptions/backlog.ts";
 import { type QueuePosition } from "./position.ts";
 
@@ -14,13 +15,11 @@ import { type QueuePosition } from "./position.ts";
  * SQL: whether the row `delivery` must wait, because another unfinished delivery of its order key is earlier
  * or leased. $1 must be an array of the keys of the subscriptions in which to look for leases.
  */
-export const IS_BLOCKED = `(delivery.order_key is not null and (
-  delivery.position > (
-    select other.position from delivery.delivery as other
-    where other.subscription = delivery.subscription and other.order_key = delivery.order_key and other.finished_at is null
-    order by other.position limit 1)
+export const IS_BLOCKED: string = `(delivery.order_key is not null and (
+  delivery.position > (select first.position from ${FIRST_OF_KEY})
   or (delivery.subscription, delivery.order_key) in (
-    select subscription, order_key from ${leasesOf("any((select $1::int4[])::int4[])")} where order_key is not null)))`;
+    select subscription, order_key from unnest((select $1::int4[])) as leasing_key, lateral ${leasesOf("leasing_key")}
+    where order_key is not null)))`;
 
 /** SQL: the id of the first unfinished delivery of the same order key, if the row `delivery` waits behind it. Otherwise null. */
 export const FIRST_AHEAD: string = `case when delivery.order_key is not null and delivery.finished_at is null then (
@@ -41,6 +40,7 @@ export function unparkFirstOf(keys: string): string {
   return CHANGE.unpark(`array(
     select (
       select id from delivery.delivery where subscription = freed.key and order_key = freed.order_key and not ${IS.finished}
+        and position >= ${positionFrom("freed.key")}
       order by position limit 1
     ) from ${keys} as freed (key, order_key))`);
 }
@@ -79,7 +79,8 @@ export function unparkNext(
 const INHERIT = CHANGE.inheritSchedule(`(
   select next.id, least(max(ended.not_before), now()) from delivery.delivery as ended, lateral (
     select id, position from delivery.delivery
-    where subscription = ended.subscription and order_key = ended.order_key and not ${IS.finished} order by position limit 1
+    where subscription = ended.subscription and order_key = ended.order_key and not ${IS.finished}
+      and position >= ${positionFrom("ended.subscription")} order by position limit 1
   ) as next
   where ended.id = any($1::int8[]) and ended.position < next.position group by next.id)`);
 

@@ -1,6 +1,6 @@
-// While an old snapshot is open, finished deliveries stay in the index of due ones, and a read from the front of a
-// queue walks over all of them. So most reads start from a position. A delivery can still appear behind it, for example
-// if its transaction commits late, and only a pass from the front finds that one (invariant 8 in docs/internals/architecture.md).
+// A webhook's read goes on from the position at which the last one ended. A delivery can still appear behind it, for example if its
+// transaction commits late, and only a pass from the front finds that one (invariant 8 in docs/internals/architecture.md). Beside an
+// old snapshot, such a pass begins at the queue's start instead (starts.ts), which no unfinished delivery is before.
 
 /** A point in the order in which a queue's deliveries are due. */
 export interface QueuePosition {

@@ -1,5 +1,6 @@
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { IS, IS_DUE } from "../schema/delivery-states.ts";
+import { laterOfStartAnd } from "../schema/queue-starts.ts";
 import { IS_ISOLATED } from "./gate.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 
@@ -17,7 +18,7 @@ export interface Selection {
 
 const dueWhere = (condition: string): string => `
 select *, ${IS_BLOCKED} as is_blocked, 0 as run_index from delivery.delivery
-where subscription = key and (due_at, position) >= (queue.time, queue.place) and ${IS_DUE} and ${condition}
+where subscription = key and (due_at, position) >= (${laterOfStartAnd("key", "queue.time", "queue.place")}) and ${IS_DUE} and ${condition}
 order by due_at, position limit queue.size`;
 
 const DUE_EXCEPT = dueWhere("id not in (select unnest((select $5::int8[])))");

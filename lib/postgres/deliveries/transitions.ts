@@ -6,6 +6,7 @@ import { type Tx } from "../db/tx.ts";
 import { replaceNul, truncateText } from "../db/encoding/text.ts";
 import { CHANGE } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
+import { startOf } from "../schema/queue-starts.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { addChanges } from "../subscriptions/notices.ts";
 import { trimAttempts } from "./attempt-history.ts";
@@ -34,7 +35,8 @@ const UPDATE = `${CHANGE.applyTransitions(`unnest(
   $1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::float8[], $8::timestamptz[], $9::int4[], $10::text[])`)}
 returning delivery.id, ${HAS_HELD_KEY} as has_held_key`;
 
-// A queue has been failing since the first attempt after its last success.
+// A queue has been failing since the first attempt after its last success. Beside an old snapshot, each update leaves a version of
+// its row that every later lookup must pass. So a queue with a start notes a further success only every few seconds.
 const RECORD_ATTEMPTS = `
 with inserted as (
   insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe, location,
@@ -47,7 +49,9 @@ update delivery.queue
 set failing_since = coalesce(case when not has_succeeded then queue.failing_since end, new.failing_since),
   last_success_at = case when has_succeeded then now() else last_success_at end
 from unnest($9::int4[], $10::bool[], $11::timestamptz[]) as new (key, has_succeeded, failing_since)
-where subscription = any($9::int4[]) and subscription = new.key`;
+where subscription = any($9::int4[]) and subscription = new.key
+  and (new.failing_since is null and queue.failing_since is null and last_success_at between now() - interval '5 s' and now()
+    and ${startOf("new.key", "version")} is not null) is not true`;
 
 /**
  * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.

@@ -78,6 +78,14 @@ export const CHANGE = {
   bringForward: (ids: string, time: string): string =>
     update(ids, IS.waiting, `due_at = least(due_at, ${notEarly(time)})`),
 
+  /** Makes unfinished deliveries count as queued now. A lease, a schedule and a backoff keep their ends. */
+  correctQueueTime: (ids: string): string =>
+    update(
+      ids,
+      `not ${IS.finished}`,
+      `queued_at = now(), due_at = case when ${IS.waiting} and due_at = queued_at then ${notEarly("now()")} else due_at end`,
+    ),
+
   /**
    * Leases deliveries to a pull client. `time` becomes `leased_at`, which tells this lease from a delivery's
    * other leases. It also takes parked deliveries, because those that follow the first in a run may be parked.

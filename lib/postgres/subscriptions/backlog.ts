@@ -1,4 +1,5 @@
 import { IS } from "../schema/delivery-states.ts";
+import { backlogFrom, positionFrom } from "../schema/queue-starts.ts";
 
 // An unfinished delivery is either scheduled or in the backlog. It is scheduled until its `not_before`, and while the first
 // delivery of its order key is. For example, in an ordered subscription at 10:00:
@@ -15,8 +16,9 @@ import { IS } from "../schema/delivery-states.ts";
 export const ITS_DELIVERIES = "delivery.delivery where delivery.subscription = subscription.key";
 
 /** SQL: what follows `from` to select the first unfinished delivery with the order key of the row `delivery`. */
-export const FIRST_OF_KEY = `delivery.delivery as first
+export const FIRST_OF_KEY: string = `delivery.delivery as first
   where first.subscription = delivery.subscription and first.order_key = delivery.order_key and first.finished_at is null
+    and first.position >= ${positionFrom("delivery.subscription")}
   order by first.position limit 1`;
 
 const KEY_NOT_BEFORE = `case when delivery.order_key is not null then (select first.not_before from ${FIRST_OF_KEY}) end`;
@@ -47,7 +49,13 @@ const NOW = "(select clock_timestamp())";
 
 const byOwnStart = (comparison: string, limit: number): string => `(
   select * from ${ITS_DELIVERIES} and ${IS_UNFINISHED} and ${OWN_START} ${comparison}
+    and ${OWN_START} >= ${backlogFrom("subscription.key")}
   order by ${OWN_START} limit ${limit}) as delivery`;
+
+/** SQL: a table `delivery` with the first unfinished deliveries by {@link OWN_START}, scheduled or not. */
+export function firstUnfinished(limit: number): string {
+  return byOwnStart("<= 'infinity'", limit);
+}
 
 /** SQL: a table `delivery` with the oldest unfinished deliveries that were created by `time`, and have no later `not_before`. */
 export function oldestUnfinished(time: string, limit: number): string {

@@ -3,6 +3,8 @@ import { type ConditionCode, CONDITIONS } from "#core/subscriptions/condition.ts
 
 import { and, type SQL, sql } from "../db/drizzle.ts";
 import { IS_BACKING_OFF } from "../schema/delivery-states.ts";
+import { IS_CIRCUIT_OPEN, isThrottled } from "../schema/circuit.ts";
+import { dueFrom } from "../schema/queue-starts.ts";
 import { BACKLOG_SINCE, isKeyFreeSince, ITS_DELIVERIES } from "./backlog.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
 import { HAS_CONSUMER, HAS_LIVE_LEASE, HAS_LOST_CONSUMERS, MAY_BE_HANDLING } from "./consumers.ts";
@@ -29,7 +31,8 @@ const LAST_ATTEMPT_AT = "greatest(queue.last_success_at, failure_summary.last_er
 const HAS_BACKLOG = `${BACKLOG_SINCE} is not null`;
 
 const dueSince = (time: string): string => `
-  (select * from ${ITS_DELIVERIES} and due_at < ${time} order by due_at limit 10000) as delivery where ${isKeyFreeSince(time)}`;
+  (select * from ${ITS_DELIVERIES} and due_at >= ${dueFrom("subscription.key")} and due_at < ${time}
+    order by due_at limit 10000) as delivery where ${isKeyFreeSince(time)}`;
 
 /** SQL: deliveries have been due since `time`, a pull would get them, and no lease is live. */
 const isUnattendedSince = (time: string): string => `${deserveFinding(dueSince(time))}
@@ -51,8 +54,6 @@ const IS_NOT_PULLED = `${IS_PULL} and greatest(subscription.updated_at, ${LAST_A
 
 /** A long `late_after` must not delay the news of a complete outage. */
 const STILL_SUCCEEDS = `queue.last_success_at > greatest(${LATE_CUTOFF}, now() - interval '15 min')`;
-
-const IS_THROTTLED = "(queue.circuit ->> 'holdUntil')::float8 > date_part('epoch', now()) * 1000";
 
 // An outage of Weir ends the lease of a long handler too. So a live consumer is not blamed for an expired lease until the retry
 // has failed as well.
@@ -102,8 +103,8 @@ export function conditionOf(
     when ${sql.raw(HAS_NO_CONSUMER)} then 'NO_CONSUMER'
     when ${sql.raw(IS_NOT_PULLED)} then
       case when ${isFailing} or ${hasRecentFailures} then 'NOT_PULLED_WITH_FAILURES' else 'NOT_PULLED' end
-    when queue.circuit ->> 'state' <> 'CLOSED' then 'CIRCUIT_OPEN'
-    when ${sql.raw(IS_THROTTLED)} then 'THROTTLED'
+    when ${sql.raw(IS_CIRCUIT_OPEN)} then 'CIRCUIT_OPEN'
+    when ${sql.raw(isThrottled())} then 'THROTTLED'
     when ${isFailing} and not ${isLateButWorking} and not ${sql.raw(AWAITS_SECOND_LEASE)} or ${isUnsignable} then
       case when ${sql.raw(IS_PULL)} then 'HANDLER_FAILING' when ${failedAt} is null then 'RETRYING' else 'FAILING' end
     when ${hasRecentFailures} then 'RECENT_FAILURES'

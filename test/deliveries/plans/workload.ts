@@ -3,6 +3,7 @@ import { expect, vi } from "vitest";
 
 import { DeliveryGrouping, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { moveStarts } from "#postgres/deliveries/starts.ts";
 import { readOverview } from "#postgres/deliveries/statistics.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
@@ -41,6 +42,11 @@ export async function runWorkload(fixture: DeliveryFixture, db: Database, count:
 
   await makeLate(db, subscriptionId);
   await inspect(fixture, subscription, webhook);
+  const { rows: queues } = await db.pool.query<{ key: number }>(
+    "select key from delivery.subscription where id = $1",
+    [subscriptionId],
+  );
+  await moveStarts(db, [queues[0]!.key]);
   const { subscriptions: metrics } = await readOverview(db, AbortSignal.timeout(25_000));
   expect(metrics.find(({ id }) => id === subscriptionId)!.late).toBeGreaterThan(0);
 

@@ -12,6 +12,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { expirePullLeases } from "#postgres/deliveries/cleanup.ts";
 import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
 import { retryDelivery } from "#postgres/deliveries/repair.ts";
+import { moveStarts } from "#postgres/deliveries/starts.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
 import { startCatchUp } from "#postgres/recoveries/catch-up.ts";
@@ -199,7 +200,11 @@ export async function createRealSubscription(
     checkUpdate: (changes) => current().then((before) => checkUpdate(db, before, { ...before, ...changes })),
     update,
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
-    wait: (hours) => clock.advance(hours * HOUR),
+    async wait(hours) {
+      await clock.advance(hours * HOUR);
+      // As beside an old snapshot. The model has no starts, because they must change nothing.
+      if (key % 2 === 0) await moveStarts(db, [key]);
+    },
     setDelay: (hours) => update({ delayMs: Math.round(hours * HOUR) }),
     setSharing: (next) => update({ destination: { ...pulled, ...next } }),
     async count() {

@@ -2,14 +2,17 @@ import pg from "pg";
 import { beforeAll, describe, expect, it, vi } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
-import { type PullDestination } from "#core/subscriptions/subscription.ts";
+import { type Destination, type PullDestination } from "#core/subscriptions/subscription.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { correctQueueTimes } from "#postgres/deliveries/cleanup.ts";
 import { release } from "#postgres/deliveries/pull/leases.ts";
 import { type LeasedDelivery, pull } from "#postgres/deliveries/pull/pull.ts";
 import { PULL_SETTINGS } from "#postgres/deliveries/pull/queue.ts";
+import { claimQueues } from "#postgres/deliveries/push/leases.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
 import { groupKey } from "#postgres/schema/keys.ts";
+import { findObstacle } from "#postgres/subscriptions/obstacle.ts";
 import { updateSubscription } from "#postgres/subscriptions/store.ts";
 
 import { type Clock, CLOCK_SETTINGS, installClock } from "../../deliveries/reference/clock.ts";
@@ -203,5 +206,39 @@ describe("with a limit", () => {
     await clock.advance(60 * MINUTE);
     await queue.pull({ isWaitOnly: true });
     expect(sorted(await queue.pull())).toBe("a1 a2 a3");
+  });
+
+  it("goes on at its rate, and in order, after the clock is set back by an hour", async () => {
+    await clock.reset();
+    await clock.stop();
+    await clock.advance(60 * MINUTE);
+    const queue = await sharedQueue({ maxPerSecond: 1 }, true);
+    await queue.add("a1", "a2", "a3");
+    const first = await queue.pull();
+    await clock.advance(-60 * MINUTE);
+    await queue.add("a4");
+    await correctQueueTimes(db, new AbortController().signal);
+    const second = await queue.pull({}, first);
+    expect([first, second, await queue.pull({}, second)].map(sorted)).toEqual(["a1", "a2", ""]);
+    await clock.advance(1_000);
+    expect(sorted(await queue.pull())).toBe("a3");
+  });
+
+  it("claims a throttled webhook after the clock is set back, and not before", async () => {
+    await clock.reset();
+    const destination = { kind: "webhook", url: "https://example.com" } as Destination;
+    const queue = await createQueue(db, { destination });
+    await queue.store({ a: 0 });
+    async function claimIfHeldAt(heldAt: number) {
+      const circuit = { state: "CLOSED", heldAt, holdUntil: heldAt + 30 * MINUTE };
+      await db.pool.query("update delivery.queue set circuit = $2 where subscription = $1", [
+        queue.key,
+        circuit,
+      ]);
+      const claimed = await claimQueues(db, { workerId: "a", leaseMs: MINUTE }, [queue.key]);
+      return [claimed.length, await queue.locked(findObstacle)];
+    }
+    expect(await claimIfHeldAt(Date.now())).toEqual([0, "THROTTLED"]);
+    expect(await claimIfHeldAt(Date.now() + 60 * MINUTE)).toEqual([1, null]);
   });
 });

@@ -14,6 +14,7 @@ import { and, eq, type SQL, sql } from "../../db/drizzle.ts";
 import { type Orm, prepared } from "../../db/orm.ts";
 import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED, LEASEHOLDER } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
+import { skipsOldLeases } from "../../schema/delivery-lookups.ts";
 import { type QueueLock } from "../../subscriptions/queue.ts";
 import { type EventSource } from "../due.ts";
 import { expire } from "../expiry.ts";
@@ -193,7 +194,7 @@ with noted as (
 )
 select id, case when leased_at < (select pull_expired_at from delivery.queue where subscription = $1) then 0 else (
     select date_part('epoch', other.due_at - expired.due_at) * 1000 from delivery.delivery as other
-    where other.subscription = $1 and other.leased_at < expired.due_at and other.id <> expired.id
+    where other.subscription = $1 and other.leased_at < expired.due_at and other.id <> expired.id and ${skipsOldLeases("$1")}
     order by other.due_at limit 1
   ) end as next_expiry_ms
 from delivery.delivery as expired where id = any($2::int8[])`;
@@ -249,7 +250,9 @@ const readListed = prepared("deliveries.listed-leases", (db) =>
 );
 
 function selectInQueue(db: Orm, condition: SQL) {
-  return selectLeased(db, and(IS_LEASED_IN_QUEUE, condition)!).orderBy(deliveries.dueAt);
+  // The key is the first parameter, because its condition comes first.
+  const isRecent = sql.raw(skipsOldLeases("$1"));
+  return selectLeased(db, and(IS_LEASED_IN_QUEUE, isRecent, condition)!).orderBy(deliveries.dueAt);
 }
 
 function selectLeased(db: Orm, condition: SQL) {

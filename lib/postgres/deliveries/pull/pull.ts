@@ -1,9 +1,11 @@
+import { hasLimits } from "#core/deliveries/pull-limits.ts";
 import { permissionsOf, type PullPermissions } from "#core/deliveries/pull-permissions.ts";
 
 import { encodeArray, encodeTimestamptz } from "../../db/encoding/binary-format.ts";
 import { type Database } from "../../db/pool.ts";
 import { CHANGE } from "../../schema/delivery-states.ts";
 import { NO_GROUP } from "../../schema/keys.ts";
+import { startOf } from "../../schema/queue-starts.ts";
 import { type EventSource } from "../due.ts";
 import { type DueDelivery } from "../gate.ts";
 import { type Acknowledged, acknowledging, recordAcks } from "./acks.ts";
@@ -72,8 +74,10 @@ const LEASE = CHANGE.lease("$1::int8[]", {
   isInRun: "id in (select unnest($4::int8[]))",
 });
 
+// Beside an old snapshot, each update leaves a version of the row that every pull must pass. $4 says that this one can be left out.
 const SAVE_RATE_AND_TURN = `
-update delivery.queue set next_lease_at = $2, last_turn_delivery = coalesce($3, last_turn_delivery) where subscription = $1`;
+update delivery.queue set next_lease_at = $2, last_turn_delivery = coalesce($3, last_turn_delivery)
+where subscription = $1 and not ($4 and ${startOf("$1", "version")} is not null)`;
 
 /** Marks the deliveries of the leases that are still current as delivered, in two round trips. */
 export function acknowledge(
@@ -135,7 +139,7 @@ export function pull(
 function lease(
   { tx, subscription }: LockedPullQueue,
   queue: PullQueue,
-  { runs, usage }: Choice,
+  { runs, usage, nextDueMs }: Choice,
   holder: string | undefined,
 ): readonly LeasedDelivery[] {
   const { leaseMs, maxPerSecond, fairBy } = subscription.destination;
@@ -161,6 +165,8 @@ function lease(
         queue.key,
         maxPerSecond === undefined ? null : encodeTimestamptz(BigInt(usage.nextLeaseAt)),
         last.isIsolated ? null : last.id,
+        // No group is left waiting for its turn.
+        nextDueMs > 0 && !hasLimits(subscription.destination),
       ],
     });
   // OTHERS_TURN_MS counts from the next lease of an ordinary delivery, so a slow isolated one cannot use that time up.

@@ -8,6 +8,7 @@ import { microsSql } from "../../db/encoding/columns.ts";
 import { type Statement } from "../../db/pipeline.ts";
 import { leasesOf } from "../../schema/delivery-lookups.ts";
 import { IS_DUE, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
+import { dueFrom } from "../../schema/queue-starts.ts";
 import { type EventSource, type PendingRead, prepareRead } from "../due.ts";
 import { IS_ISOLATED } from "../gate.ts";
 import { FRONT } from "../position.ts";
@@ -60,7 +61,8 @@ select (${microsSql("statement_timestamp()")})::float8 as now, count(*)::int as 
     'remainingMs', date_part('epoch', due_at - statement_timestamp()) * 1000)) filter (where ${IS_ISOLATED}) as "isolatedLeases",
   ${isIsolatedDueElsewhere} or exists (
     select from (
-      select suspicion from delivery.delivery where subscription = $1 and ${IS_DUE} order by due_at, position limit $2
+      select suspicion from delivery.delivery where subscription = $1 and due_at >= ${dueFrom("$1")} and ${IS_DUE}
+      order by due_at, position limit $2
     ) as front where ${IS_ISOLATED}) as "isIsolatedDue"
 from ${leasesOf("$1")}`;
 

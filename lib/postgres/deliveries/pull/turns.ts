@@ -2,6 +2,7 @@ import { type Tx } from "../../db/tx.ts";
 import { leasesOf } from "../../schema/delivery-lookups.ts";
 import { CHANGE, IS, IS_DUE } from "../../schema/delivery-states.ts";
 import { NO_GROUP } from "../../schema/keys.ts";
+import { dueFrom, startOf } from "../../schema/queue-starts.ts";
 import { IS_ISOLATED } from "../gate.ts";
 import { IS_BLOCKED, MAX_PARKED_AT_ONCE } from "../ordering.ts";
 import { type Selection } from "../selections.ts";
@@ -17,8 +18,15 @@ import { selectUngrouped } from "./ungrouped.ts";
  */
 function byGroup(key: string, isIsolated: boolean, condition: string, limit = "1"): string {
   return `(select id, subscription, order_key, group_key, due_at, position from delivery.delivery
-    where subscription = ${key} and ${IS_ISOLATED}::int = ${Number(isIsolated)} and group_key is not null and ${IS.waiting} and ${condition}
+    where subscription = ${key} and ${IS_ISOLATED}::int = ${Number(isIsolated)} and group_key is not null and ${IS.waiting}
+      and due_at >= ${dueFrom(key)} and ${condition}
     order by group_key, due_at, position limit ${limit})`;
+}
+
+/** SQL: like {@link byGroup} for one group. It jumps over what is before the queue's start. */
+function ofGroup(isIsolated: boolean, group: string, limit: string): string {
+  const condition = `(group_key, due_at) >= (${group}, ${dueFrom("key")}) and group_key <= ${group}`;
+  return byGroup("key", isIsolated, condition, limit);
 }
 
 const HAS_COME = "due_at <= statement_timestamp()";
@@ -28,6 +36,16 @@ const LAST_GROUP = "(select group_key from last_turn)";
 const roomOf = (group: string): string => `case when $5::int is null then queue.size
   else least(queue.size, greatest(0, $5 - coalesce(((select counts from in_flight) ->> ${group}::text)::int, 0))) end`;
 
+const MAX_LISTED = 200;
+
+// Beside an old snapshot, the search for the next group passes the finished deliveries of every idle one. So a short queue takes
+// its groups from the index of due deliveries instead. `groups` is null for any other queue.
+const SHORT_QUEUE = `
+select case when ${startOf("key", "version")} is not null then (
+  select case when count(*) < ${MAX_LISTED} then coalesce(array_agg(distinct group_key order by group_key), '{}') end from (
+    select group_key from delivery.delivery where subscription = key and due_at >= ${dueFrom("key")} and ${IS_DUE}
+    order by due_at, position limit ${MAX_LISTED}) as due) end as groups`;
+
 // PostgreSQL evaluates a recursive query only as far as its rows are read, so the limits end the recursions.
 function turnsSql(isIsolated: boolean): string {
   const firstOfEachGroup = (after: string, condition: string): string => `(
@@ -35,7 +53,10 @@ function turnsSql(isIsolated: boolean): string {
       ${byGroup("key", isIsolated, `group_key > ${after} and ${condition}`)}
       union all
       select next.* from first, lateral ${byGroup("key", isIsolated, `group_key > first.group_key and ${condition}`)} as next)
-    select * from first)`;
+    select * from first where (select groups is null from short_queue)
+    union all
+    select first.* from unnest((select groups from short_queue)) as listed, lateral ${ofGroup(isIsolated, "listed", "1")} as first
+    where listed > ${after} and ${condition})`;
   const isAfterPrevious =
     "(group_key, due_at, position) > (previous.group_key, previous.due_at, previous.position)";
   const ungroupedRoom = roomOf(String(NO_GROUP));
@@ -43,6 +64,7 @@ function turnsSql(isIsolated: boolean): string {
 with recursive last_turn as (
   select coalesce((select group_key from delivery.delivery
     where id = (select last_turn_delivery from delivery.queue where subscription = key)), ${NO_GROUP}) as group_key
+), short_queue as materialized (${SHORT_QUEUE}
 ), in_flight as materialized (
   select jsonb_object_agg(group_key, count) as counts
   from (select coalesce(group_key, ${NO_GROUP}) as group_key, count(*) from ${leasesOf("key")} group by 1) as leased
@@ -58,7 +80,7 @@ with recursive last_turn as (
   from grouped as previous, lateral ${byGroup("key", isIsolated, `${isAfterPrevious} and group_key <= previous.group_key`)} as next
   where round < room and next.${HAS_COME}
 ), ungrouped as (
-  select id, due_at, position from ${byGroup("key", isIsolated, `group_key <= ${NO_GROUP}`, ungroupedRoom)} as keyed where ${HAS_COME}
+  select id, due_at, position from ${ofGroup(isIsolated, `${NO_GROUP}::int8`, ungroupedRoom)} as keyed where ${HAS_COME}
   union ${selectUngrouped(`${IS_ISOLATED} = ${isIsolated}`, ungroupedRoom)}
   order by due_at, position limit ${ungroupedRoom}
 )
@@ -93,7 +115,7 @@ const PARK = CHANGE.park(`array(
     select next.* from (
       select subscription as key, group_key, min(due_at) as time, ${MAX_PARKED_AT_ONCE} / count(*) over () as size from listed group by 1, 2
     ) as blocked, lateral (
-      ${byGroup("key", false, "group_key between blocked.group_key and blocked.group_key", "size")}
+      ${ofGroup(false, "blocked.group_key", "size")}
       union all (
         select id, subscription, order_key, group_key, due_at, position from delivery.delivery
         where blocked.group_key is null and subscription = key and due_at >= blocked.time and ${IS_DUE}

@@ -4,6 +4,7 @@ import { encodeTimestamptz } from "../../db/encoding/binary-format.ts";
 import { microsSql } from "../../db/encoding/columns.ts";
 import { type Statement } from "../../db/pipeline.ts";
 import { IS_DUE } from "../../schema/delivery-states.ts";
+import { laterOfStartAnd } from "../../schema/queue-starts.ts";
 import { IS_ISOLATED } from "../gate.ts";
 import { FRONT, type QueuePosition } from "../position.ts";
 
@@ -25,21 +26,22 @@ const STEP_ROWS = 5_000;
 /** A released delivery returns to its old place, which the cursor may have passed. So it starts again this long after it reached the end. */
 const RESTART_MICROS = 10_000_000n;
 
-const dueFrom = (key: string, from: string, limit: string): string => `(
+const dueFrom = (key: string, time: string, place: string, limit: string): string => `(
   select id, group_key, suspicion, due_at, position from delivery.delivery
-  where subscription = ${key} and (due_at, position) >= (${from}) and ${IS_DUE} order by due_at, position limit ${limit}) as due`;
+  where subscription = ${key} and (due_at, position) >= (${laterOfStartAnd(key, time, place)}) and ${IS_DUE}
+  order by due_at, position limit ${limit}) as due`;
 
 /** SQL for a `Selection` whose position is the cursor: the due deliveries without a group key that meet a condition. */
 export function selectUngrouped(condition: string, limit: string): string {
   const firstOf = (due: string): string =>
     `(select id, due_at, position from ${due} where group_key is null and ${condition} limit ${limit})`;
-  return `${firstOf(dueFrom("key", "'-infinity', 0", `queue.size + ${FRONT_ROWS}`))}
-    union ${firstOf(dueFrom("key", "queue.time, queue.place", String(STEP_ROWS)))}`;
+  return `${firstOf(dueFrom("key", "'-infinity'", "0", `queue.size + ${FRONT_ROWS}`))}
+    union ${firstOf(dueFrom("key", "queue.time", "queue.place", String(STEP_ROWS)))}`;
 }
 
 const STEP = `
 select ${microsSql("due_at")} as time, position, group_key is null as "isUngrouped", ${IS_ISOLATED} as "isIsolated"
-from (select *, row_number() over (rows unbounded preceding) as number from ${dueFrom("$1", "$2, $3", String(STEP_ROWS))}) as due
+from (select *, row_number() over (rows unbounded preceding) as number from ${dueFrom("$1", "$2::timestamptz", "$3", String(STEP_ROWS))}) as due
 where group_key is null or number = ${STEP_ROWS} limit 1`;
 
 /** The statement that finds the cursor's next position. Pass its result to {@link moveCursor}. */

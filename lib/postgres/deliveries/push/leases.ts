@@ -11,6 +11,9 @@ import { selectList } from "../../db/select-list.ts";
 import { IS_HELD } from "../../restores/hold.ts";
 import { deliveryWorkers, subscriptions } from "../../schema/tables/deliveries.ts";
 import { EXPECTS_FOLLOW_UPS, IS_PUSH, toDestination } from "../../schema/destination.ts";
+import { holdEnd } from "../../schema/circuit.ts";
+import { firstDueOf } from "../../schema/delivery-lookups.ts";
+import { IS_IN_RANGE, QUEUE_RANGES } from "../../schema/queue-starts.ts";
 import { UNANNOUNCED } from "../../subscriptions/failures.ts";
 import { KEY_ID } from "../../subscriptions/missing-keys.ts";
 import { unattempted } from "./probe.ts";
@@ -54,8 +57,8 @@ export const HAS_MAX_AGE = "retry ? 'maxAgeMs' and deleted_at is null";
 // outlasts a fresh one was written before the clock went back, so it counts as expired.
 const IS_CLAIMABLE = `
   (owner = $1 or lease_until is null or lease_until not between clock_timestamp() and ${leaseEnd("$2")})
-  and coalesce((circuit ->> 'holdUntil')::float8, 0) <= $3
-  and (coalesce((circuit ->> 'retriesHeldUntil')::float8, 0) <= $3 or (select true ${unattempted("queue.subscription")} limit 1))
+  and ${holdEnd("holdUntil", "$3::float8")} <= $3
+  and (${holdEnd("retriesHeldUntil", "$3::float8")} <= $3 or (select true ${unattempted("queue.subscription")} limit 1))
   and (select ${IS_SENDABLE} from delivery.subscription where key = queue.subscription)`;
 
 const SUBSCRIPTION_COLUMNS = selectList<PushSubscription>({
@@ -82,12 +85,15 @@ type StateRow = PushSubscription & Omit<DispatchState, "subscription">;
  * SQL: the recursive query `front`, with the first delivery of each queue. Each step jumps to the next subscription in
  * delivery_due_idx, so idle subscriptions cost nothing.
  */
-export const QUEUE_FRONTS = `front as (
-  (select subscription, due_at, position from delivery.delivery where due_at is not null
-    order by subscription, due_at, position limit 1)
+export const QUEUE_FRONTS: string = `${QUEUE_RANGES}, front as (
+  select first.*, end_key from queue_range, lateral (
+    select subscription, due_at, position from delivery.delivery where due_at is not null and ${IS_IN_RANGE}
+    order by subscription, due_at, position limit 1
+  ) as first
   union all
-  select next.* from front, lateral (
-    select subscription, due_at, position from delivery.delivery where due_at is not null and subscription > front.subscription
+  select next.*, end_key from front, lateral (
+    select subscription, due_at, position from delivery.delivery
+    where due_at is not null and subscription > front.subscription and subscription < end_key
     order by subscription, due_at, position limit 1
   ) as next
 )`;
@@ -171,9 +177,7 @@ with claimed as (
   update delivery.queue set owner = $1, epoch = epoch + 1, lease_until = ${leaseEnd("$2")}
   where subscription = any(array(
     select subscription from delivery.queue
-    where subscription = any((select $4::int4[])::int4[]) and ${IS_CLAIMABLE} and (
-      select due_at <= now() from delivery.delivery where subscription = queue.subscription and due_at is not null
-      order by due_at limit 1)
+    where subscription = any((select $4::int4[])::int4[]) and ${IS_CLAIMABLE} and ${firstDueOf("queue.subscription")} <= now()
     for no key update skip locked))
   returning subscription, epoch, circuit, lane, last_success_at
 )

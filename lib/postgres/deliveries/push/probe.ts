@@ -4,6 +4,7 @@ import { type Tx } from "../../db/tx.ts";
 import { type DueBatch, type DueRequest, type EventSource, readDue } from "../due.ts";
 import { IS_BLOCKED } from "../ordering.ts";
 import { FRONT } from "../position.ts";
+import { dueFrom } from "../../schema/queue-starts.ts";
 
 /** Asks for the next probe of a circuit that is not closed. */
 export interface ProbeRequest extends DueRequest {
@@ -17,7 +18,7 @@ export function isProbe(request: DueRequest): request is ProbeRequest {
 
 /** SQL: the due deliveries of a subscription that have had no attempt, newest first. */
 export function unattempted(key: string): string {
-  return `from delivery.delivery where subscription = ${key} and due_at <= now() and state = 'PENDING'
+  return `from delivery.delivery where subscription = ${key} and due_at between ${dueFrom(key)} and now() and state = 'PENDING'
     order by due_at desc, position desc`;
 }
 

@@ -209,6 +209,25 @@ export const finishCounts = schema.table(
   (table) => [primaryKey({ columns: [table.subscription, table.time] })],
 );
 
+export const queueStarts = schema.table(
+  "queue_start",
+  {
+    subscription: integer().notNull(),
+    version: int8().notNull(),
+    dueFrom: timestampMicros("due_from")
+      .notNull()
+      .default(sql`'-infinity'`),
+    backlogFrom: timestampMicros("backlog_from")
+      .notNull()
+      .default(sql`'-infinity'`),
+    positionFrom: int8("position_from").notNull().default(-9223372036854775807n),
+    proposedDueFrom: timestampMicros("proposed_due_from").notNull(),
+    proposedBacklogFrom: timestampMicros("proposed_backlog_from").notNull(),
+    proposedPositionFrom: int8("proposed_position_from").notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.subscription, table.version] })],
+);
+
 /** An outbox for the log. See lib/postgres/subscriptions/notices.ts for the bodies. */
 export const notices = schema.table(
   "notice",
