@@ -65,7 +65,10 @@ export function compileSchema(text: string): Validate {
       validateSchema: false,
       inlineRefs: false,
       formats: isValidator ? VALIDATOR_FORMATS : {},
-      code: { regExp: Object.assign(compilePattern, { code: "re2js" }), optimize: false },
+      code: {
+        regExp: Object.assign(isValidator ? compileValidatorPattern : compilePattern, { code: "re2js" }),
+        optimize: false,
+      },
     });
     if (!isValidator) formats.default(ajv, { keywords: false });
     for (const definition of [...KEYWORDS, ...(isValidator ? [MIN_LENGTH] : PROTOBUF_KEYWORDS)])
@@ -106,6 +109,16 @@ function compilePattern(pattern: string): { test(text: string): boolean; toStrin
   const native = attempt(() => new RegExp(strict, "u"));
   if (native !== undefined) return native;
   throw new InvalidSchemaError(`The pattern ${quote(pattern)} is not a valid JavaScript regular expression.`);
+}
+
+/** Without the flag u, JavaScript takes an emoji for two characters. The schema does not say which applies, so either may match. */
+function compileValidatorPattern(pattern: string): ReturnType<typeof compilePattern> {
+  const compiled = compilePattern(pattern);
+  return {
+    test: (text) =>
+      compiled.test(text) || compiled.test(text.replace(/[\u{10000}-\u{10FFFF}]/gu, "\uFFFD\uFFFD")),
+    toString: () => pattern,
+  };
 }
 
 /** Returns undefined if RE2 lacks the pattern's syntax. A pattern that is too costly for RE2 is not left to backtracking. */

@@ -35,6 +35,29 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       z.coerce.bigint()
       z.coerce.bigint().default(1n)
       z.coerce.bigint().default(2n)
+      z.coerce.date().nullable()
+      z.coerce.date().or(z.null())
+      z.union([z.number(), z.coerce.date()])
+      z.union([z.coerce.date(), z.number()])
+      z.union([z.boolean(), z.coerce.bigint().readonly()])
+      z.union([z.coerce.bigint().readonly(), z.boolean()])
+      z.union([z.literal("a").default("a"), z.literal(1).default(1)])
+      z.union([z.literal(1).default(1), z.literal("a").default("a")])
+      z.union([z.object({}), z.object({ x: z.number() })])
+      z.union([z.object({ x: z.number() }), z.object({})])
+      z.union([z.number(), z.string()])
+      z.string().regex(/^\\p{L}+$/u)
+      z.string().regex(/^\\p{L}+$/)
+      z.string().regex(/^..$/)
+      z.string().regex(/a/)
+      z.string().regex(/a/y)
+      z.number().default(1)
+      z.number().meta({ id: "Size", title: "Size", examples: [1], deprecated: true, owner: "shop" })
+      z.number().nullable().default(Infinity)
+      z.number().nullable().default(null)
+      z.object({ x: z.number().default(1) }).default({})
+      z.object({ x: z.number().default(1) }).prefault({})
+      z.object({ x: z.number(), constructor: z.string().optional() })
       z.tuple([z.string(), z.number()])
       z.tuple([z.string(), z.number().optional()])
       z.tuple([z.string()], z.number())
@@ -65,6 +88,17 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       z.coerce.number().min(1)
       z.coerce.date().min(new Date(0))
       z.coerce.date().min(new Date(2e12))
+      z.coerce.date().max(new Date())
+      z.number().catch(0).or(z.null())
+      z.union([z.object({ x: z.literal(1).catch(1) }), z.object({ x: z.literal(2).catch(2) })])
+      z.union([z.object({ x: z.literal(2).catch(2) }), z.object({ x: z.literal(1).catch(1) })])
+      z.number().optional().meta({ default: 1 })
+      z.number().max(5).meta({ maximum: 9 })
+      z.number().max(1).meta({ maximum: 9 })
+      z.number().max(1).optional().meta({ maximum: 9 })
+      z.number().max(5).optional().meta({ maximum: 9 })
+      z.number().meta({ type: ["number", "string"] })
+      z.string().min(2, { when: () => false })
       z.preprocess((x) => String(x), z.string())
       z.custom()
       z.custom((x) => typeof x === "string")
@@ -105,6 +139,16 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       v.array(v.string())
       v.array(v.lazy(() => v.string()))
       v.union([v.number(), v.string()])
+      v.union([v.object({}), v.array(v.string())])
+      v.union([v.array(v.string()), v.object({})])
+      v.tuple([v.union([v.optional(v.string(), "a"), v.optional(v.number(), 1)])])
+      v.tuple([v.union([v.optional(v.number(), 1), v.optional(v.string(), "a")])])
+      v.optional(v.nullable(v.number()), Infinity)
+      v.optional(v.nullable(v.number()), null)
+      v.optional(v.number(), 1)
+      v.pipe(v.number(), v.metadata({ title: "Size", owner: "shop" }))
+      v.pipe(v.string(), v.regex(/^..$/))
+      v.object({ x: v.number(), constructor: v.optional(v.string()) })
       v.record(v.string(), v.number())
       v.tuple([v.string()])
       v.strictTuple([v.string(), v.number()])
@@ -129,6 +173,13 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       v.fallback(v.pipe(v.number(), v.minValue(1)), 0)
       v.pipe(v.fallback(v.number(), 0), v.minValue(1))
       v.nullable(v.fallback(v.number(), 0))
+      v.union([v.fallback(v.number(), 0), v.null()])
+      v.union([v.null(), v.fallback(v.number(), 0)])
+      v.pipe(v.optional(v.number()), v.metadata({ default: 1 }))
+      v.pipe(v.number(), v.maxValue(5), v.metadata({ maximum: 9 }))
+      v.pipe(v.number(), v.maxValue(1), v.metadata({ maximum: 9 }))
+      v.pipe(v.string(), v.regex(/^..$/u))
+      v.pipe(v.string(), v.regex(/^[a-z]+$/y))
       v.nullish(v.number(), 1)
       v.optional(v.pipe(v.string(), v.toNumber()))
       v.array(v.pipe(v.string(), v.toNumber()))
@@ -163,6 +214,12 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       ["string", "...", "number[]"]
       { x: "number" }
       { x: "number = 1" }
+      { x: ["unknown", "=", Infinity] }
+      { x: ["unknown", "=", null] }
+      [["unknown", "=", null]]
+      { x: "number", "constructor?": "string" }
+      type("number").configure({ description: "a size", examples: [1] })
+      /^..$/
       scope({ node: { x: "number", "next?": "node" } }).export().node`),
     others: lines(`
       "string.trim"
@@ -176,6 +233,10 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       "number | string.trim"
       /^[a-z]+$/i
       /^[a-f]+$/i
+      /^..$/u
+      [["unknown", "=", Infinity]]
+      type("number <= 5").configure({ maximum: 9 })
+      type("number <= 1").configure({ maximum: 9 })
       type("string").narrow((x) => x.length > 1)
       type("string").narrow((x) => x.length > 2)
       type("string").pipe((x) => x.length, type("number < 9"))

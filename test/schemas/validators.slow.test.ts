@@ -169,6 +169,17 @@ test.each([
   expect(verdictOf(before!.schema, after!.schema)).toBe(expected);
 });
 
+test.each([
+  ["z.union([z.string(), z.number()])", "z.union([z.number(), z.string()])"],
+  ["z.string().nullable()", "z.string().or(z.null())"],
+  ["z.string().min(1)", 'z.string().min(1).meta({ title: "Name", examples: ["a"], owner: "shop" })'],
+  ["z.object({}).or(z.coerce.date())", "z.object({ b: z.int().optional() }).or(z.coerce.date())"],
+  ["z.object({}).prefault({})", "z.object({ b: z.int().optional() }).prefault({})"],
+])("from %s to %s is safe", async (was, is) => {
+  const [before, after] = await load(LIBRARIES["zod"]!, [was, is]);
+  expect(verdictOf(before!.schema, after!.schema)).toBe("safe");
+});
+
 test("a schema of another library is never safe", async () => {
   const source = '{ "~standard": { ...z.string()["~standard"], vendor: "other" } }';
   const { schema } = (await load(LIBRARIES["zod"]!, [source]))[0]!;

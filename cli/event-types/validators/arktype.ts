@@ -1,10 +1,21 @@
 import { COMPUTED_DEFAULT } from "../../../lib/json-schema/omitted-rules.ts";
-import { addToHash, type Convert, type Json, type Omissions, omitIfComputed } from "./omissions.ts";
+import {
+  addToHash,
+  type Convert,
+  hasKeywords,
+  isJson,
+  type Json,
+  METADATA,
+  type Omissions,
+  omitIfComputed,
+  reachableFrom,
+} from "./omissions.ts";
 
 /** A node of the tree that ArkType makes of a type. */
 interface Node {
   readonly kind: string;
   readonly inner: Json;
+  readonly meta?: Json;
   /** What an alias stands for. */
   readonly resolution?: Node;
 }
@@ -32,6 +43,7 @@ export function convertArkType(convert: Convert, { rules }: Omissions, type: obj
       examine(node, target as Json);
       return [];
     }
+    if (hidesRules(node)) return [node];
     const { kind, inner } = node;
     const [input, ...morphs] = (inner["morphs"] ?? []) as unknown[];
     if (kind === "morph" && isNode(input))
@@ -63,11 +75,8 @@ export function convertArkType(convert: Convert, { rules }: Omissions, type: obj
   const text = JSON.stringify(root);
   function examine(node: Node, json: Json): void {
     const omitted = descend(node, json).filter((part) => {
-      const nodes = new Set([part]);
-      // The set grows during the loop.
-      for (const each of nodes)
-        for (const child of childrenOf(each.resolution ?? each.inner)) nodes.add(child);
-      const found = [...nodes].flatMap((each) => ruleOf(each, text) ?? []);
+      const nodes = reachableFrom(part, (each) => childrenOf(each.resolution ?? each.inner));
+      const found = nodes.flatMap((each) => ruleOf(each, text) ?? (hidesRules(each) ? METADATA : []));
       for (const rule of found) rules.add(rule);
       return found.length > 0;
     });
@@ -104,13 +113,25 @@ function ruleOf({ kind, inner }: Node, text: string): string | undefined {
       return (signature as Node).kind === "domain" ? undefined : "a rule for keys";
     case "sequence":
       if (postfix !== undefined) return "the items after a tuple's rest";
-      return [defaultables].flat(2).some((each) => typeof each === "function" && !isNode(each))
-        ? COMPUTED_DEFAULT
-        : undefined;
+      return [defaultables]
+        .flat(2)
+        .filter((each) => !isNode(each))
+        .map(ruleOfDefault)
+        .find(Boolean);
     default:
-      if (typeof inner["default"] === "function") return COMPUTED_DEFAULT;
-      return UNDERSTOOD.has(kind) ? undefined : `the rule "${kind}"`;
+      return ruleOfDefault(inner["default"]) ?? (UNDERSTOOD.has(kind) ? undefined : `the rule "${kind}"`);
   }
+}
+
+function ruleOfDefault(value: unknown): string | undefined {
+  if (typeof value === "function") return COMPUTED_DEFAULT;
+  return isJson(value) ? undefined : "a value that JSON lacks";
+}
+
+/** ArkType's own keywords have a format or an encoding as metadata, which replaces no rule. */
+function hidesRules({ meta }: Node): boolean {
+  const { format: _, contentEncoding: _encoding, ...rest } = meta ?? {};
+  return hasKeywords(rest);
 }
 
 function isNode(value: unknown): value is Node {

@@ -2,7 +2,7 @@ import { disablePatterns } from "../../../lib/json-schema/flagged-patterns.ts";
 import { OMITTED, VALIDATOR } from "../../../lib/json-schema/omitted-rules.ts";
 import { type StandardSchema } from "../../../sdk/schemas/schema.ts";
 import { convertArkType } from "./arktype.ts";
-import { type Convert, type Json, type Omissions } from "./omissions.ts";
+import { addToHash, type Convert, type Json, type Omissions } from "./omissions.ts";
 import { convertValibot } from "./valibot.ts";
 import { convertZod } from "./zod.ts";
 
@@ -33,5 +33,14 @@ export function validatorToJsonSchema(schema: StandardSchema): Json {
   const rules = new Set(library ? [] : [`any rules that only ${JSON.stringify(vendor)} knows`]);
   const flagged: RegExp[] = [];
   const converted = library?.(convert, { rules, flagged }, schema) ?? convert({});
-  return disablePatterns({ ...converted, [OMITTED]: [...rules], [VALIDATOR]: vendor }, flagged) as Json;
+  const json = JSON.parse(JSON.stringify(converted), hashInheritedNames) as Json;
+  return disablePatterns({ ...json, [OMITTED]: [...rules], [VALIDATOR]: vendor }, flagged) as Json;
+}
+
+/** A reader finds a member such as `constructor` in every object, so adding one is not harmless even if it is optional. */
+function hashInheritedNames(_: string, value: Json | null): unknown {
+  const names = value?.["type"] === "object" ? Object.keys(value["properties"] ?? {}) : [];
+  const inherited = names.filter((name) => name in Object.prototype);
+  if (inherited.length > 0) addToHash(value!, inherited.toSorted());
+  return value;
 }

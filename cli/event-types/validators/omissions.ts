@@ -1,5 +1,7 @@
 import { hash } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 
+import { keywordsOf } from "../../../lib/json-schema/compare/document.ts";
 import { COMPUTED_DEFAULT, HASH, OMITTED_HERE } from "../../../lib/json-schema/omitted-rules.ts";
 
 /** A JSON Schema that is being written. */
@@ -7,6 +9,9 @@ export type Json = Record<string, unknown>;
 
 /** Runs a library's own conversion to JSON Schema, with its own options. */
 export type Convert = (libraryOptions: object) => Json;
+
+/** The rule that stands for metadata such as `maximum`, which a converter writes over what the reader really checks. */
+export const METADATA = "the rules behind metadata with keywords of JSON Schema";
 
 /** What the conversion of one schema has left out. */
 export interface Omissions {
@@ -20,7 +25,7 @@ export interface Omissions {
  * Adds a definition to the hash of a value, so that a change to it is seen. A function counts by its source text. `open` gives
  * what matters of one of the library's own objects, and returns any other as it is.
  */
-export function addToHash(json: Json, definition: unknown, open: (part: object) => object): void {
+export function addToHash(json: Json, definition: unknown, open = (part: object): object => part): void {
   const hashes = new Map<unknown, string>();
   function hashOf(value: unknown): string {
     if (Object(value) !== value) return `${typeof value} ${String(value)}`;
@@ -30,7 +35,7 @@ export function addToHash(json: Json, definition: unknown, open: (part: object) 
     let content: unknown;
     if (typeof part === "function") content = String(part).replace(/\s+/g, " ");
     else if (part instanceof RegExp) content = String(part);
-    else if (part instanceof Date) content = Number(part);
+    else if (part instanceof Date) content = isFromThisRun(part) ? "now" : Number(part);
     else {
       const members = Object.entries(Symbol.iterator in part ? [...(part as Iterable<unknown>)] : part);
       content = members.map(([key, each]) => `${key} ${hashOf(each)}`).toSorted();
@@ -39,6 +44,29 @@ export function addToHash(json: Json, definition: unknown, open: (part: object) 
     return hashes.get(value)!;
   }
   json[HASH] = hashOf([json[HASH], definition]);
+}
+
+/** A limit such as `new Date()` would otherwise have another hash on every run. */
+function isFromThisRun(date: Date): boolean {
+  return Number(date) >= Math.floor(performance.timeOrigin) && Number(date) <= Date.now();
+}
+
+/** Whether metadata has more than annotations. */
+export function hasKeywords(metadata: unknown): boolean {
+  return keywordsOf({ ...(metadata as object) }).length > 0;
+}
+
+/** Lists a part and all that `next` leads to, each once. */
+export function reachableFrom<T>(start: T, next: (part: T) => readonly (T | undefined)[]): readonly T[] {
+  const parts = new Set([start]);
+  // The set grows during the loop.
+  for (const part of parts) for (const each of next(part)) if (each !== undefined) parts.add(each);
+  return [...parts];
+}
+
+/** Whether JSON carries a value as it is, unlike Infinity or a date. */
+export function isJson(value: unknown): boolean {
+  return value === undefined || isDeepStrictEqual(value, JSON.parse(jsonOf(value) ?? "null"));
 }
 
 /** Names a pattern as omitted if it can reject more without its flags, and returns whether it can. */
@@ -54,10 +82,13 @@ export function hasFlags(value: unknown): value is RegExp {
   return value instanceof RegExp && /[imsv]/.test(value.flags);
 }
 
-/** Takes a default out of a value's schema, unless it is a constant that the schema has. Returns whether it did. */
+/** Takes a default out of a value's schema, unless it is a constant that the schema has. Returns whether it did. A constant that JSON alters is hashed. */
 export function omitIfComputed(json: Json, fallback: unknown): boolean {
-  if (typeof fallback !== "function" || ("default" in json && !varies(fallback as () => unknown)))
+  if (typeof fallback !== "function" || ("default" in json && !varies(fallback as () => unknown))) {
+    const value: unknown = typeof fallback === "function" ? fallback() : fallback;
+    if (!isJson(value)) addToHash(json, value);
     return false;
+  }
   delete json["default"];
   json[OMITTED_HERE] = [COMPUTED_DEFAULT];
   return true;

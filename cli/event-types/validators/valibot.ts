@@ -4,10 +4,13 @@ import {
   addToHash,
   type Convert,
   hasFlags,
+  hasKeywords,
   type Json,
+  METADATA,
   type Omissions,
   omitIfComputed,
   omitIfFlagged,
+  reachableFrom,
 } from "./omissions.ts";
 
 /** A schema of Valibot, or an action of its pipe. */
@@ -76,12 +79,17 @@ export function convertValibot(convert: Convert, omissions: Omissions): Json {
     const target = known.getterMap.get(schema.getter);
     if (target !== undefined) lazy.set(known.referenceMap.get(target)!, target);
     for (const [child, converted] of childrenOf(schema, json)) if (converted) examine(child, converted);
+    if (schema.type === "union") hashOrder(schema["options"] as readonly Step[], json);
+    // The converter requires every item of a tuple.
+    if ((schema["items"] as readonly Step[] | undefined)?.slice(-1).some(mayBeMissing))
+      json[ACCEPTS] = { ...json, minItems: 0 };
     return json;
   }
 
   function ruleOf(step: Step, index: number, steps: readonly Step[]): string | undefined {
     const { kind, type, requirement } = step;
     if (kind === "fallback") return "a fallback for invalid values";
+    if (kind === "metadata") return METADATA;
     if (kind === "schema") {
       if (type.startsWith("null") && step.default !== undefined) return "a default for null";
       const isUnderstood = index === 0 && SCHEMAS.has(type) && !failed.has(step) && !step.getter?.length;
@@ -101,7 +109,7 @@ export function convertValibot(convert: Convert, omissions: Omissions): Json {
     const first = rules.findIndex((rule) => rule !== undefined);
     if (first === -1) return;
     for (const rule of rules) if (rule !== undefined) omissions.rules.add(rule);
-    addToHash(json, steps.slice(first), open);
+    addToHash(json, steps.slice(rules.includes(METADATA) ? 0 : first), open);
     // The checks after a transformation, such as trimming, apply to its result.
     const change = steps.findIndex(({ kind }) => kind === "transformation");
     if (steps.some(({ kind }) => kind === "fallback") || head.getter?.length) json[ACCEPTS] = true;
@@ -115,6 +123,35 @@ export function convertValibot(convert: Convert, omissions: Omissions): Json {
   if (root === undefined) omissions.rules.add("the outermost pipe");
   else examine(root, json);
   return json;
+}
+
+/** The first option that matches wins. A comparison sees the order only among options of the same JSON type. */
+function hashOrder(options: readonly Step[], json: Json): void {
+  const readers = options.map(readersOf);
+  const all = readers.flat();
+  const has = (types: RegExp): boolean => all.some(({ type }) => types.test(type));
+  // Valibot reads a list as an object too.
+  const sharesLists = has(/object|record/) && has(/array|tuple/);
+  if (sharesLists || all.some((step) => "fallback" in step || step.default !== undefined))
+    addToHash(
+      json,
+      readers.map((steps) => steps.map(({ type, expects }) => [type, expects])),
+    );
+}
+
+/** A schema, and those to which it hands the whole value. */
+function readersOf(schema: Step): readonly Step[] {
+  return reachableFrom(schema, (step) => [
+    step["wrapped"] as Step | undefined,
+    step.getter?.(undefined),
+    ...(/^(union|variant|intersect)$/.test(step.type) ? (step["options"] as readonly Step[]) : []),
+  ]);
+}
+
+function mayBeMissing(schema: Step): boolean {
+  return readersOf(schema).some(
+    (step) => "fallback" in step || /^(optional|undefinedable|nullish|any|unknown)$/.test(step.type),
+  );
 }
 
 /** toStandardJsonSchema hides the schema that it wraps. But after the definitions, that is the first one to be looked up among them. */
@@ -153,7 +190,8 @@ function childrenOf(schema: Step, json: Json): readonly (readonly [Step, Json | 
 
 /** What a schema does, in order. A fallback follows the steps that it covers. */
 function stepsOf(step: Step): readonly Step[] {
-  if (step.kind === "metadata" || WITHOUT_EFFECT.has(step.type)) return [];
+  if (step.kind === "metadata") return hasKeywords(step["metadata"]) ? [step] : [];
+  if (WITHOUT_EFFECT.has(step.type)) return [];
   const { pipe, fallback } = step;
   const steps = pipe?.flatMap(stepsOf) ?? [step];
   // A pipe copies the members of its first schema.

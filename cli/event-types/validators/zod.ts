@@ -3,16 +3,20 @@ import { ACCEPTS } from "../../../lib/json-schema/validator-input.ts";
 import {
   addToHash,
   type Convert,
+  hasKeywords,
+  isJson,
   type Json,
   jsonOf,
+  METADATA,
   type Omissions,
   omitIfFlagged,
+  reachableFrom,
   varies,
 } from "./omissions.ts";
 
 /** A schema of zod, or one of its checks. A string format is its own first check. */
 interface Part {
-  readonly _zod: { readonly def: Definition };
+  readonly _zod: { readonly def: Definition; readonly innerType?: Part };
 }
 
 interface Definition {
@@ -27,6 +31,13 @@ interface Definition {
   readonly in?: Part;
   readonly keyType?: Part;
   readonly mode?: string;
+  readonly when?: () => boolean;
+  readonly innerType?: Part;
+  readonly left?: Part;
+  readonly right?: Part;
+  readonly options?: readonly Part[];
+  readonly values?: readonly unknown[];
+  readonly entries?: object;
 }
 
 /** What zod tells its hooks about the schema that it is converting. */
@@ -54,6 +65,8 @@ const EXPRESSED: Readonly<Record<string, RegExp>> = {
 const PLAIN_FORMAT = /^(type|check|checks|format|abort|error)$/;
 /** The members of a definition that hold the schemas which zod converts by themselves. */
 const CONVERTED = /^(checks|innerType|shape|catchall|element|items|rest|options|left|right|valueType)$/;
+/** The source text of the `when` that zod itself gives to each limit of a length. */
+const BUILT_IN_WHEN = /nullish\(val\) && val\.length !== undefined/;
 
 /** The JSON that carries a value for `z.coerce`. */
 const COERCED: Readonly<Record<string, Json>> = {
@@ -86,6 +99,12 @@ export function convertZod(convert: Convert, omissions: Omissions): Json {
     // zod leaves out the default of whatever contains a transform.
     const hidesDefault = "defaultValue" in def && (HASH in json || !("default" in json));
     if (all.length > 0 || hidesDefault) addToHash(json, omittedPartOf(def, checks), open);
+    const details = detailsOf(def, checks);
+    if (details.length > 0) addToHash(json, details, open);
+    if (hasKeywords(metadataOf(zodSchema))) {
+      omissions.rules.add(METADATA);
+      addToHash(json, zodSchema, open);
+    }
     if (json === unplaced) return;
     const inherited = (json[OMITTED_HERE] ?? []) as string[];
     if (rules.length > 0) json[OMITTED_HERE] = [...new Set([...inherited, ...rules])].toSorted();
@@ -115,6 +134,46 @@ function checksOf(schema: Part): readonly Definition[] {
     .filter(({ check = "meta" }) => !/^(describe|meta)$/.test(check));
 }
 
+function metadataOf(schema: Part): unknown {
+  // All copies of zod share this registry, and the parts of zod/mini have no method that reads it.
+  return (Reflect.get(globalThis, "__zod_globalRegistry") as WeakMap<Part, unknown> | undefined)?.get(schema);
+}
+
+/** What is fully known of a schema, but has no keyword. It is hashed without being an omitted rule. */
+function detailsOf(def: Definition, checks: readonly Definition[]): readonly unknown[] {
+  const details: unknown[] = checks.flatMap(({ pattern }) =>
+    /[uy]/.test(pattern?.flags ?? "") ? [pattern] : [],
+  );
+  // Unlike a default, it is parsed.
+  if (def.type === "prefault") details.push(def.type);
+  if (!varies(() => def.defaultValue) && !isJson(def.defaultValue)) details.push(def.defaultValue);
+  // The first option that matches wins. A comparison sees the order only among options of the same JSON type.
+  const options = def.options?.map(readersOf) ?? [];
+  if (
+    options
+      .flat()
+      .some(({ type, coerce }) => coerce || /^(catch|default|prefault|transform|success)$/.test(type!))
+  )
+    details.push(options.map((all) => all.map(({ type, values, entries }) => [type, values, entries])));
+  return details;
+}
+
+/** The definitions of a schema and of those to which it hands the whole value. */
+function readersOf(schema: Part): readonly Definition[] {
+  return reachableFrom(schema, ({ _zod: { def, innerType } }) => [
+    def.innerType ?? innerType,
+    def.in,
+    def.left,
+    def.right,
+    ...(def.options ?? []),
+  ]).map((each) => each["_zod"].def);
+}
+
+/** Whether a check that has a keyword may be skipped. */
+function isConditional({ check, when }: Definition): boolean {
+  return check !== "custom" && when !== undefined && !BUILT_IN_WHEN.test(String(when));
+}
+
 function rulesOfCheck(definition: Definition, { type = "" }: Definition): readonly string[] {
   const { check, format, pattern } = definition;
   if (check === "custom") return ["a refinement"];
@@ -140,6 +199,7 @@ function droppedRulesOf({ type = "", keyType, mode }: Definition, checks: readon
   // A string keeps all its patterns, but only its last format.
   const formats = checks.filter(({ check }) => check === "string_format").slice(0, -1);
   const rules = formats.filter(({ pattern }) => !pattern).map(({ format }) => `the format "${format}"`);
+  if (checks.some(isConditional)) rules.push('the option "when"');
   if (!KNOWN.has(type)) rules.push(`the type "${type}"`);
   const hasPlainKeys = /^(string|enum|literal|template_literal)$/.test(
     keyType?.["_zod"].def.type ?? "string",
@@ -157,6 +217,7 @@ function omittedPartOf(def: Definition, checks: readonly Definition[]): unknown 
   const omitted = checks.filter(
     (each, index) =>
       rulesOfCheck(each, def).length > 0 ||
+      isConditional(each) ||
       (each.check === "string_format" && each.pattern === undefined) ||
       (firstChange !== -1 && index > firstChange),
   );
@@ -175,7 +236,7 @@ function inputOf(def: Definition, checks: readonly Definition[]): Json | true | 
   if (def.mode === "loose") return { type: "object" };
   // The checks after a transform, such as trimming, apply to its result.
   const isChanged = checks.slice(0, -1).some(({ check }) => check === "overwrite");
-  return isChanged && type in EXPRESSED ? { type } : undefined;
+  return (isChanged || checks.some(isConditional)) && type in EXPRESSED ? { type } : undefined;
 }
 
 function isPreprocessed(def: Definition): boolean {

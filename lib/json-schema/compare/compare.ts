@@ -3,6 +3,7 @@ import { FLAGS } from "../flagged-patterns.ts";
 import { canonicalText } from "../keywords.ts";
 import { HASH, OMITTED, OMITTED_HERE, VALIDATOR } from "../omitted-rules.ts";
 import { FIELDS, VALUES } from "../protobuf-fields.ts";
+import { ACCEPTS } from "../validator-input.ts";
 import {
   areAlike,
   type Document,
@@ -209,7 +210,8 @@ function byConstant(
     variants.flatMap((variant) => {
       const [only, other] = document.alternativesOf(variant.properties?.[name] ?? true);
       const isConstant = variant.required?.includes(name) && other === undefined && only?.enum?.length === 1;
-      return isConstant ? [[only.enum![0], variant] as const] : [];
+      // With a fallback, say, a reader also takes the events of the other variants.
+      return isConstant && !(ACCEPTS in only) ? [[only.enum![0], variant] as const] : [];
     }),
   );
 }
