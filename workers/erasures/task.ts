@@ -8,15 +8,21 @@ import { createPeriodicTask, type PeriodicTask, UPKEEP_BACK_OFF_MS } from "#runt
 
 import { type WorkerContext } from "../context.ts";
 import { type ErasureOptions } from "./options.ts";
+import { createRepeatCleanup } from "./repeats.ts";
 import { takeStep } from "./steps.ts";
 
 /** A new erasure is announced, so this paces only retries and covers lost notifications. */
 const POLL_MS = 5_000;
 /** How often an erasure that waits looks again. */
 const WAIT_MS = 400;
+/** How often the outboxes are cleared of new repeats of erased events. */
+const CLEANUP_MS = 60_000;
 
-/** The task that runs erasures, one step of each in turn. Any number of workers can run it. */
-export function createErasureTask(context: WorkerContext): PeriodicTask {
+/**
+ * The task that runs erasures, one step of each in turn, and deletes later repeats of erased events from the outboxes. Any number
+ * of workers can run it.
+ */
+export function createErasureTask(context: WorkerContext): Pick<PeriodicTask, "run"> {
   const { config, db, workerId, resources } = context;
   const { connectTimeoutMs, statementTimeoutMs: timeoutMs } = config.database;
   const { admin, topics } = context.eventLog;
@@ -67,8 +73,12 @@ export function createErasureTask(context: WorkerContext): PeriodicTask {
     return true;
   }
 
-  return createPeriodicTask("Running erasures", POLL_MS, log, stepAll, {
+  const running = createPeriodicTask("Running erasures", POLL_MS, log, stepAll, {
     wakeOn: { listener: db.listener, channel: JOBS_CHANNEL },
     backOff: { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS },
   });
+  if (outboxes.size === 0) return running;
+  const cleanUp = createRepeatCleanup(options, config.outbox.retentionMs);
+  const cleaning = createPeriodicTask("Deleting the repeats of erased events", CLEANUP_MS, log, cleanUp);
+  return { run: async (signal) => void (await Promise.all([running.run(signal), cleaning.run(signal)])) };
 }
