@@ -12,9 +12,10 @@ const CHANGES: Readonly<Record<LateSubscription["change"], string>> = {
   publicType: "An event type was made public.",
 };
 
-/** Returns a warning if subscriptions were changed too late for the events that were stored during a hold that has not ended. */
-export async function warnOfLateChanges(tx: Tx, { lastStoredAt }: Hold): Promise<string[]> {
-  const late = await listLateSubscriptions(tx);
+/** Returns a warning if subscriptions were changed too late for the events that were stored during a hold that has ended. */
+export async function warnOfLateChanges(tx: Tx, hold: Hold): Promise<string[]> {
+  const { lastStoredAt } = hold;
+  const late = await listLateSubscriptions(tx, hold);
   if (late.length === 0) return [];
   // `--since` selects by the event's own time, which can be far older than the backup.
   const filter = lastStoredAt === null ? "" : ` --filter 'receive_time >= "${formatTime(lastStoredAt)}"'`;

@@ -6,6 +6,7 @@ import { findUnfinished, insertErasure } from "#postgres/erasures/erasures.ts";
 import {
   fenceSenders,
   findHold,
+  findLatestHold,
   type Hold,
   lockHold,
   markLogRestored,
@@ -89,7 +90,7 @@ export async function holdRestored(
 }
 
 /**
- * Ends the hold, if there is one. Returns the report for the operator.
+ * Ends the hold, if there is one. Returns the report for the operator, which names the late changes of the latest hold either way.
  *
  * @throws OperatorError while an erasure has not completed.
  */
@@ -97,7 +98,15 @@ export async function releaseRestored(db: Database): Promise<string> {
   await requireSchema(db);
   return transaction(db, async (tx) => {
     const hold = await lockHold(tx);
-    if (hold === undefined) return "Nothing is on hold.";
+    if (hold === undefined) {
+      const latest = await findLatestHold(tx);
+      const late = latest === undefined ? [] : await warnOfLateChanges(tx, latest);
+      if (late.length === 0) return "Nothing is on hold.";
+      return [
+        `Nothing is on hold. The latest hold ended at ${formatTime(latest!.releasedAt!)}.`,
+        ...late,
+      ].join("\n\n");
+    }
     const unfinished = await findUnfinished(tx, hold.erasure);
     if (unfinished !== undefined) {
       const name = formatErasureName(unfinished.id);
@@ -108,8 +117,8 @@ export async function releaseRestored(db: Database): Promise<string> {
               `until they have stored what the event log has. Follow it with ${command(`erasures get ${name}`)}, then run this again.`,
       );
     }
-    const late = await warnOfLateChanges(tx, hold);
     await releaseHold(tx, hold);
+    const late = await warnOfLateChanges(tx, hold);
     const released = "The hold has ended. API keys, tenants' access, webhooks, pulls and retention resume.";
     const noList = `${NO_LIST} If you have not done so, run ${command("erasures apply FILE --yes")} now.`;
     return [released, ...(hold.hasErasedList ? [] : [noList]), ...warnOfOutboxes(hold), ...late].join("\n\n");

@@ -22,7 +22,7 @@ export function predatesHold(time: string): string {
  * SQL: since when events may have been stored during the hold in the row `restore`, or null. A worker that was running before
  * the hold has noted no time.
  */
-export const STORING_SINCE =
+const STORING_SINCE =
   "coalesce(storing_since, (select held_at from consumer.checkpoint where updated_at > held_at limit 1))";
 
 /** SQL: the statement that notes that storing begins, if the database is on hold. */
@@ -38,6 +38,12 @@ export async function findHold(target: Queryable): Promise<Hold | undefined> {
 /** Like {@link findHold}, and keeps others from changing the hold until the transaction ends. */
 export async function lockHold(tx: Tx): Promise<Hold | undefined> {
   const [hold] = await selectHold(tx).for("update");
+  return hold;
+}
+
+/** Returns the hold that was placed last, whether or not it has ended. */
+export async function findLatestHold(target: Queryable): Promise<Hold | undefined> {
+  const [hold] = await orm(target).select().from(restores).orderBy(desc(restores.id)).limit(1);
   return hold;
 }
 
@@ -81,14 +87,14 @@ export async function fenceSenders(db: Database): Promise<void> {
 // An endpoint is disabled once it has been unavailable for long, and nobody has tried it during the hold.
 const RELEASE = `
 with released as (
-  update admin.restore set released_at = now() where id = $1
+  update admin.restore set released_at = now(), storing_since = ${STORING_SINCE} where id = $1
   returning round(extract(epoch from released_at - held_at) * 1000) as held_ms
 )
 update delivery.queue
 set circuit = jsonb_set(circuit, '{unavailableSince}', to_jsonb((circuit ->> 'unavailableSince')::numeric + held_ms))
 from released where circuit ->> 'unavailableSince' is not null`;
 
-/** Ends a locked hold. */
+/** Ends a locked hold. From then on, its `storingSince` is null only if nothing was stored during it. */
 export async function releaseHold(tx: Tx, { id }: Hold): Promise<void> {
   await tx.query({ text: RELEASE, values: [id] });
 }
