@@ -335,7 +335,7 @@ test("does not pass if retention has removed a delivery of the period, even that
   await purgeFinished(db, { before: BigInt(dayAgo) * 1_000n }, new AbortController().signal);
   const result = await verify(orders);
   expect(result).toMatchObject({ code: 4, verified: 1, listed: [], warnings: listing(/^Retention/) });
-  const advice: string[] = result.warnings[0].split(" ").slice(-2);
+  const advice: string[] = /--since .*/.exec(result.warnings[0])![0].split(" ");
   expect(await verify(orders, ...advice)).toMatchObject({ code: 0, verified: 1 });
 
   const retention = { deliveredMs: 0, failedMs: 86_400_000, expiryMs: 86_400_000 };

@@ -70,13 +70,19 @@ test("the end of a hold names the subscriptions that were changed after storing 
     eventType: { name: "eventTypes/refund", public: true },
     updateMask: { paths: ["public"] },
   });
-  const commands = [...(await releaseRestored(db)).matchAll(/deliveries recover (\S+) .*/g)];
+  const report = await releaseRestored(db);
+  const commands = [...report.matchAll(/deliveries recover (\S+) .*/g)];
   expect(commands.map(([, name]) => name)).toEqual([
     "tenants/acme/subscriptions/own",
     "subscriptions/late",
     "subscriptions/new-late",
     "subscriptions/paid",
   ]);
+  await change("subscriptions create after --tenant acme --pull");
+  await change("subscriptions update early --filter 'type = other'");
+  const [first, again] = (await releaseRestored(db)).split("\n\n");
+  expect([first, again]).toEqual([expect.stringMatching(/^Nothing is on hold/), report.split("\n\n").at(-1)]);
+
   for (const [command, name] of commands) {
     expect(await eventsOf(name!)).toEqual([]);
     await change(`${command} --yes`);
@@ -98,15 +104,18 @@ async function handle(orders: TestSubscription, id: string): Promise<void> {
 test("verify passes no period in which its subscription was replaced or refiltered, or the database restored", async () => {
   await startWorkerOnce();
   const orders = await fixture.pull();
-  const verify = (since = "") =>
-    weir(`deliveries verify ${orders.name} --expect 'type = invoice' --until now ${since}`);
-  let since = "";
+  const verify = (period = "") =>
+    weir(`deliveries verify ${orders.name} --expect 'type = invoice' ${period}`);
+  let period = "";
   async function passesOnlyFromNowOn(reason: RegExp, id: string): Promise<void> {
     await handle(orders, id);
-    const { code, stdout } = await verify(since);
+    const { code, stdout } = await verify();
     expect([code, stdout]).toEqual([4, expect.stringMatching(reason)]);
-    since = stdout.match(/--since \S+/g)!.at(-1)!;
-    expect(await verify(since)).toMatchObject({ code: 0, stdout: expect.stringMatching(/^1 of 1 /) });
+    const advice = stdout.match(/--since .*/g)!;
+    expect(advice).toHaveLength(1);
+    expect(await verify(period)).toMatchObject({ code: 4, stdout: expect.stringMatching(reason) });
+    period = advice[0];
+    expect(await verify(period)).toMatchObject({ code: 0, stdout: expect.stringMatching(/^1 of 1 /) });
   }
   await db.pool.query("delete from admin.restore");
 
@@ -115,10 +124,10 @@ test("verify passes no period in which its subscription was replaced or refilter
   await change(
     `subscriptions create ${orders.name.split("/")[1]} --pull --filter 'source = "${orders.source}"'`,
   );
-  await passesOnlyFromNowOn(/was created after/, "replaced");
+  await passesOnlyFromNowOn(/was created after.*if there was one/, "replaced");
 
   await change(`subscriptions update ${orders.name} --description text`);
-  expect(await verify(since)).toMatchObject({ code: 0 });
+  expect(await verify(period)).toMatchObject({ code: 0 });
   await change(`subscriptions update ${orders.name} --filter 'source = "${orders.source}" OR source = /web'`);
   await passesOnlyFromNowOn(/filter may have changed/, "refiltered");
 

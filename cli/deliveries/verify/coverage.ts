@@ -4,24 +4,26 @@ import { formatTimestamp, type Timestamp } from "../../command/time.ts";
 import { toMicros } from "./evidence.ts";
 
 /**
- * Describes each reason to think that a list lacks deliveries from a time on.
+ * Describes the latest reason to think that a list lacks deliveries from a time on, if there is one, and the period to check instead.
  *
+ * @param until a `--since` that is not before this time needs another `--until`.
  * @param subscription must have been read after the list, so that a change in between is seen.
  */
-export function findGaps(
+export function findGap(
   since: Timestamp,
+  until: Timestamp,
   { createTime, updateTime }: Subscription,
   lastPage: ListDeliveriesResponse,
-): string[] {
+): string | undefined {
   // A server of Weir 0.8 does not say when the filter changed, so any update counts.
   const { keptSince, filterSince = updateTime!, restoreTime } = lastPage;
   if (keptSince === undefined)
-    return ["The server does not say whether retention has removed deliveries of this period. Upgrade it."];
+    return "The server does not say whether retention has removed deliveries of this period. Upgrade it.";
   const starts: readonly (readonly [Timestamp | undefined, string])[] = [
     [keptSince, "Retention may have removed deliveries of this period."],
     [
       createTime,
-      "The subscription was created after this period began. The deliveries of an earlier one with its id cannot be checked.",
+      "The subscription was created after this period began. The deliveries of an earlier one with its id, if there was one, cannot be checked.",
     ],
     [
       toMicros(filterSince) > toMicros(createTime!) ? filterSince : undefined,
@@ -32,9 +34,10 @@ export function findGaps(
       "The database was restored after this period began, and lacks the deliveries since its backup.",
     ],
   ];
-  return starts.flatMap(([start, reason]) =>
-    start !== undefined && toMicros(start) > toMicros(since)
-      ? `${reason} To check only what is complete, use --since ${formatTimestamp(start)}`
-      : [],
-  );
+  let [latest, why]: [Timestamp, string?] = [since];
+  for (const [start, reason] of starts)
+    if (start !== undefined && toMicros(start) > toMicros(latest)) [latest, why] = [start, reason];
+  if (why === undefined) return undefined;
+  const end = toMicros(latest) < toMicros(until) ? "" : " --until now";
+  return `${why} To check only what is complete, use --since ${formatTimestamp(latest)}${end}`;
 }

@@ -15,7 +15,7 @@ import { openOutput } from "../../output/output.ts";
 import { formatCount, plural, showProgress } from "../../output/progress.ts";
 import { filterOption, type Selection } from "../recover.ts";
 import { addTenantOption, subscriptionName, type TenantOption } from "../subcommand.ts";
-import { findGaps } from "./coverage.ts";
+import { findGap } from "./coverage.ts";
 import { type ErasedEffect, findErased, findLosses, findUnstored } from "./doubts.ts";
 import { type Evidence, type Expectation, gatherEvidence, toMicros } from "./evidence.ts";
 import { type Circumstances, judge, type Verdict } from "./judge.ts";
@@ -69,7 +69,8 @@ async function verify(options: Options, subscription: string): Promise<number> {
   const { client } = connect(options, createWeirClient);
   const parent = subscriptionName(subscription, options);
   await checkRequest(client, options);
-  const period = await choosePeriod(client, parent, options);
+  const defaultUntil = await findDefaultUntil(client, parent);
+  const period = choosePeriod(options, defaultUntil);
   const losses = await findLosses(client);
   const circumstances = await readCircumstances(client, period, options, losses);
   const output = openOutput();
@@ -91,7 +92,10 @@ async function verify(options: Options, subscription: string): Promise<number> {
 
   const total = counts.verified + counts.missing + counts.duplicated + counts.unknown + counts.undelivered;
   const nothing = total === 0 ? [`There was nothing to check. ${INCLUDE_RECENT}`] : [];
-  const warnings = [...findGaps(period.since, current!, page), ...nothing, ...losses];
+  // The advice must work both with the given --until and without it.
+  const earlierUntil = toMicros(period.until) < toMicros(defaultUntil) ? period.until : defaultUntil;
+  const gap = findGap(period.since, earlierUntil, current!, page);
+  const warnings = [...(gap === undefined ? [] : [gap]), ...nothing, ...losses];
   const [since, until] = [formatTimestamp(period.since), formatTimestamp(period.until)];
   const others = Object.entries(counts).filter(([outcome, count]) => outcome !== "verified" && count > 0);
   const text = toText([
@@ -123,9 +127,13 @@ async function checkRequest(client: WeirClient, options: Options): Promise<void>
     await client.search.searchEvents({ filter, pageSize: 1, summaries: [Summary.NONE], allowPartial: true });
 }
 
-async function choosePeriod(client: WeirClient, name: string, options: Options): Promise<Period> {
+async function findDefaultUntil(client: WeirClient, name: string): Promise<Timestamp> {
   const { delay } = (await client.subscriptions.getSubscription({ name })).subscription!;
-  const { until = fromMillis(Date.now() - SETTLE_MS - (delay ? durationMs(delay) : 0)) } = options;
+  return fromMillis(Date.now() - SETTLE_MS - (delay ? durationMs(delay) : 0));
+}
+
+function choosePeriod(options: Options, defaultUntil: Timestamp): Period {
+  const { until = defaultUntil } = options;
   const { since = fromMillis(toDate(until).getTime() - DAY_MS) } = options;
   if (toDate(until).getTime() > Date.now()) throw new UsageError("--until cannot be in the future.");
   if (toMicros(since) >= toMicros(until))
