@@ -234,9 +234,10 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       /^[a-z]+$/i
       /^[a-f]+$/i
       /^..$/u
+      { "x?": type("number").configure({ default: 1 }) }
       [["unknown", "=", Infinity]]
-      type("number <= 5").configure({ maximum: 9 })
-      type("number <= 1").configure({ maximum: 9 })
+      type("number <= 5").configure({ jsonSchema: { type: "number" } })
+      type("number <= 1").configure({ jsonSchema: { type: "number" } })
       type("string").narrow((x) => x.length > 1)
       type("string").narrow((x) => x.length > 2)
       type("string").pipe((x) => x.length, type("number < 9"))

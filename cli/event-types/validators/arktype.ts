@@ -2,7 +2,6 @@ import { COMPUTED_DEFAULT } from "../../../lib/json-schema/omitted-rules.ts";
 import {
   addToHash,
   type Convert,
-  hasKeywords,
   isJson,
   type Json,
   METADATA,
@@ -128,10 +127,9 @@ function ruleOfDefault(value: unknown): string | undefined {
   return isJson(value) ? undefined : "a value that JSON lacks";
 }
 
-/** ArkType's own keywords have a format or an encoding as metadata, which replaces no rule. */
-function hidesRules({ meta }: Node): boolean {
-  const { format: _, contentEncoding: _encoding, ...rest } = meta ?? {};
-  return hasKeywords(rest);
+/** Whether metadata replaces a node's JSON Schema, or states a default that the reader does not apply. */
+function hidesRules({ meta = {} }: Node): boolean {
+  return "jsonSchema" in meta || "default" in meta;
 }
 
 function isNode(value: unknown): value is Node {
