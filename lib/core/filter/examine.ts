@@ -4,7 +4,8 @@ import { severityOf } from "../search/severity.ts";
 import { tagsOf } from "../search/tags.ts";
 import { type JsonScalar, termsOf } from "../search/terms.ts";
 import { toMicros } from "../encoding/timestamp.ts";
-import { type Decimal, decimalOf, isDecimal, toInteger } from "./decimal.ts";
+import { type Decimal, isDecimal, toInteger } from "./decimal.ts";
+import { exactRoot } from "./exact-root.ts";
 import { foldCase } from "./fold-case.ts";
 
 /**
@@ -50,7 +51,7 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
   const payload = lazily(() => readPayload(event));
   const json = lazily(() => {
     const found = payload();
-    return found !== undefined && "root" in found ? exactRoot(found.json, found.root) : undefined;
+    return found !== undefined && "root" in found ? exactRoot(found) : undefined;
   });
   const texts = (): readonly string[] => {
     const all = [event.id, event.source, event.type, event.subject ?? "", ...event.extensions.values()];
@@ -78,24 +79,6 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
 function lazily<T>(compute: () => T): () => T {
   let cached: { readonly value: T } | undefined;
   return () => (cached ??= { value: compute() }).value;
-}
-
-// Doubles keep decimals of up to 15 digits distinct and in order. The pattern is first run on the whole payload,
-// strings included. It rarely matches, which avoids a second parse.
-const MAY_BE_INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3}/;
-
-declare const JSON: {
-  parse(
-    text: string,
-    reviver: (name: string, value: JsonNode, context: { readonly source: string }) => JsonNode,
-  ): JsonNode;
-};
-
-function exactRoot(text: string, root: unknown): JsonNode {
-  if (!MAY_BE_INEXACT.test(text)) return root as JsonNode;
-  return JSON.parse(text, (_, value, { source }) =>
-    typeof value === "number" && MAY_BE_INEXACT.test(source) ? (decimalOf(source) ?? value) : value,
-  );
 }
 
 function integersOf(root: JsonNode): ReadonlySet<string> {
