@@ -12,6 +12,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   ["get", "Show one event with its data", () => import("./search/get.ts")],
   ["tail", "Follow events as they are stored", () => import("./tail/tail.ts")],
   ["export", "Export stored events with their data", () => import("./search/export.ts")],
+  ["stats", "Count and sum stored events, by group", () => import("./search/stats.ts")],
   ["where", "Show where an event is and how it got there", () => import("./journey/where.ts")],
   ["types", "List event types, and manage their schemas", () => import("./event-types/types.ts")],
   [

@@ -21,6 +21,7 @@ import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { CALL_KEYS, createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
+import type { Stats, StatsQuery } from "./stats/types.ts";
 import type { TailOptions } from "./tail/follow.ts";
 import type { WeirTenantClient } from "./tenants.ts";
 import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
@@ -53,7 +54,7 @@ const PUBLISH_TIMEOUT_MS = 30_000;
 const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress"];
 
 /**
- * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions,
+ * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for sums, tails, subscriptions,
  * event types, tenants and admin services is loaded on first use.
  *
  * `Events` is `typeof schemas`, or the interface that `weir types generate` writes. With it, an event's `type` decides the type of its
@@ -91,6 +92,19 @@ export interface WeirClient<Events = unknown>
     query?: ListQuery & { readonly withData?: HasData | undefined },
     options?: CallOptions,
   ): AsyncIterable<FoundEvent<Events, PlainEvent<Data>, HasData>>;
+  /**
+   * Counts all matching events and sums one of their fields exactly, in all and by group. It exports the events, and
+   * resumes after a transient failure. Check the result's `complete` before you rely on a sum.
+   *
+   * It never resolves with only some of the events. It rejects with a TypeError for an unknown key, a StatsError for a
+   * field that cannot be used or more than 10,000 groups, the signal's reason, or the error of a failed call.
+   *
+   * @example
+   * ```ts
+   * const { groups } = await weir.stats({ filter: "type = refund", sum: "data.amount", by: ["data.currency"] });
+   * ```
+   */
+  stats(query?: StatsQuery, options?: { readonly signal?: AbortSignal | undefined }): Promise<Stats>;
   /**
    * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
    * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
@@ -135,7 +149,7 @@ export interface WeirClient<Events = unknown>
 /**
  * Creates a Weir client for Node.js (20 or later), browsers, Bun, Deno and workerd. It speaks the Connect protocol
  * over fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
- * ConnectError, which `weirErrorOf` decodes. Only `publish`, publishers, tails and consumers retry automatically.
+ * ConnectError, which `weirErrorOf` decodes. Only `publish`, `stats`, publishers, tails and consumers retry automatically.
  *
  * Throws a TypeError for an invalid option.
  *
@@ -210,6 +224,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
         yield toParsedEvent(event, query.withData ? options : undefined);
     },
+    stats: async (...args) => await (await import("./stats/client.ts")).createStats(options)(...args),
     tail: (tailOptions = {}) =>
       lazyTail(
         async () => (await import("./tail/plain.ts")).createPlainTail(options, tailOptions),

@@ -40,6 +40,8 @@ export { type PlainTail } from "./lazy.ts";
 export type { Logger } from "./logger.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";
 export type { EventSchemas } from "./schemas/schema.ts";
+export { StatsError } from "./stats/stats-error.ts";
+export type { Stats, StatsGroup, StatsProgress, StatsQuery } from "./stats/types.ts";
 export { formatCloudEvent, type ParsedEvent, parseCloudEvent } from "./cloudevents/json-event.ts";
 export { type CloudEvent } from "./gen/io/cloudevents/v1/cloudevents_pb.ts";
 export { type Attempt, AttemptOutcome, type Delivery, DeliveryState } from "./gen/weir/v1/delivery_pb.ts";

@@ -14,6 +14,8 @@ import { startServer } from "../support/weir.ts";
 
 /** A server process that reads the store, and clients for it. */
 export interface SearchServer extends AsyncDisposable {
+  readonly baseUrl: string;
+  readonly token: string;
   readonly client: Client<typeof SearchService>;
   readonly overview: Client<typeof OverviewService>;
 }
@@ -31,8 +33,9 @@ export async function startSearchServer(
     "weir.v1.SearchService",
     root,
   );
+  const baseUrl = `http://127.0.0.1:${server.port}`;
   const transport = createConnectTransport({
-    baseUrl: `http://127.0.0.1:${server.port}`,
+    baseUrl,
     httpVersion: "1.1",
     interceptors: [
       (next) => (request) => {
@@ -42,6 +45,8 @@ export async function startSearchServer(
     ],
   });
   return {
+    baseUrl,
+    token: server.token,
     client: createClient(SearchService, transport),
     overview: createClient(OverviewService, transport),
     [Symbol.asyncDispose]: async () => await server[Symbol.asyncDispose](),

@@ -64,8 +64,8 @@ export function toCsvRow({ cloudEvent, timeText }: Event): string {
   return `${cells.map(toCell).join(",")}\r\n`;
 }
 
-/** A leading apostrophe keeps a spreadsheet from running the cell as a formula. */
-function toCell(value: string): string {
+/** Formats a cell of CSV. A leading apostrophe keeps a spreadsheet from running the cell as a formula. */
+export function toCell(value: string): string {
   const text = /^([\t\r\n]|\s*[=+\-@＝＋－＠])/.test(value) ? `'${value}` : value;
   return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

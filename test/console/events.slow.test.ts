@@ -40,6 +40,63 @@ test("an empty installation explains how to send an event, and the form sends on
 describe("the Events page", () => {
   beforeEach(storeTraffic);
 
+  test("groups and sums the matches, says what is left out, and leads to a group's events", async () => {
+    const payloads = [
+      '{"amount": 12345678901234567890.1, "currency": "EUR"}',
+      '{"amount": "0.2", "currency": "EUR"}',
+      '{"amount": -4e18, "currency": "USD"}',
+      '{"amount": "n/a", "currency": "USD"}',
+      JSON.stringify({ amount: 1e18, currency: HOSTILE_HTML }),
+      "{}",
+    ];
+    await store(
+      suite.weir,
+      payloads.map((data) => ({ source: "/refunds", subject: "one-key", data })),
+    );
+    const page = await openEvents({ filter: "source = /refunds" });
+    await button(page, "Group and sum").click();
+    await page.getByLabel("Group by").fill("currency");
+    await page.getByLabel("Sum", { exact: true }).fill("data.amount");
+    await button(page, "Add up").click();
+    await page.getByRole("alert").getByText('Cannot group by "currency".').waitFor();
+    await page.getByLabel("Group by").fill("data.currency");
+    await button(page, "Add up").click();
+    const groups = page.getByRole("table", { name: "Groups" });
+    await groups.waitFor();
+    expect(await groups.locator("tbody :is(th, td)").allTextContents()).toEqual(
+      [
+        ["EUR", "2", "12,345,678,901,234,567,890.3"],
+        [HOSTILE_HTML, "1", "1,000,000,000,000,000,000.0"],
+        ["(none)", "1", "0.01 missing"],
+        ["USD", "2", "-4,000,000,000,000,000,000.01 not numeric"],
+      ].flat(),
+    );
+    await page.getByText("This may be incomplete. 1 event has no data.amount.").waitFor();
+    await screenshot(page, "stats");
+    await expectAccessible(page);
+    await page.setViewportSize({ width: 390, height: 844 });
+    await screenshot(page, "stats-390");
+    const { x, width } = (await groups.boundingBox())!;
+    expect(x + width).toBeLessThanOrEqual(390);
+
+    await groups.getByRole("link", { name: "USD" }).click();
+    await untilTotal(page, 2);
+    await screenshot(page, "stats-events-390");
+    await page.goBack();
+    await groups.waitFor();
+
+    // The export gets no response, so it is still running when it is stopped.
+    await page.route("**/ExportEvents", () => {});
+    await Promise.all([page.waitForRequest("**/ExportEvents"), button(page, "Add up").click()]);
+    await screenshot(page, "stats-running");
+    await Promise.all([
+      page.waitForEvent("requestfailed", (request) => request.url().endsWith("/ExportEvents")),
+      page.getByRole("dialog").getByRole("button", { name: "Stop" }).click(),
+    ]);
+    await page.getByText("Stopped after 0 events, so there is no result.").waitFor();
+    expect(await groups.count()).toBe(0);
+  });
+
   test("shows a day of events, and loads more as the table scrolls", async () => {
     const page = await openEvents({ filter: 'type = "com.acme.*"' });
     await untilTotal(page, TRAFFIC.length);

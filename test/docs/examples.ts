@@ -71,6 +71,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "/GetEventJourney",
       "/ExportEvents",
     ),
+    { has: "weir stats", prints: /^data\.currency +EVENTS +SUM[^]*^EUR +\d+ +\d/m },
   ],
   "docs/guides/event-types.md": [
     { has: "types infer", after: "cat event-types/*", prints: /com\.acme\.invoice\.paid +1[^]*"required"/ },

@@ -80,6 +80,7 @@ console.log(JSON.stringify([
       "SearchService",
       "Severity",
       "Stage",
+      "StatsError",
       "Summary",
       "activeTraceContext",
       "attributeOf",

@@ -1,6 +1,6 @@
 import "./events.css";
 
-import { Download, Forward, Radio, RotateCw } from "lucide-react";
+import { Download, Forward, Radio, RotateCw, Sigma } from "lucide-react";
 import { lazy, Suspense, useEffect, useMemo, useRef, useState } from "react";
 
 import { type SearchEventsResponse, Summary } from "#sdk/index.ts";
@@ -28,6 +28,7 @@ import { lastSearch, rangedFilter, viewOf } from "./view.ts";
 
 const ExportDialog = lazy(() => import("./export-dialog.tsx"));
 const SendToDialog = lazy(() => import("./send-to-dialog.tsx"));
+const StatsDialog = lazy(() => import("./stats-dialog.tsx"));
 
 const ANY_TENANT = new Map([["", "Any tenant"]]);
 
@@ -50,9 +51,21 @@ export default function EventsPage() {
   const typedFilter = (): string =>
     problemsOf(draft.current).length === 0 ? draft.current.trim() : view.filter;
   const columnPicker = <ColumnPicker columns={view.columns} />;
+  const whyNotAll = view.isLive
+    ? "Turn off the live tail first."
+    : problemsOf(rangedFilter(view))[0]?.message;
+  const expected = volume.data?.histogram?.buckets.reduce((sum, { count }) => sum + Number(count), 0) ?? 0;
   const actions = (
     <>
       <SavedSearches />
+      <Button
+        variant="ghost"
+        icon={Sigma}
+        disabledReason={whyNotAll}
+        onClick={() => setParams({ stats: "1" }, { replace: true })}
+      >
+        Group and sum
+      </Button>
       <Button variant="ghost" icon={Download} onClick={() => setExporting(true)}>
         Export
       </Button>
@@ -60,9 +73,7 @@ export default function EventsPage() {
         variant="ghost"
         icon={Forward}
         scope="subscriptions.write"
-        disabledReason={
-          view.isLive ? "Turn off the live tail first." : problemsOf(rangedFilter(view))[0]?.message
-        }
+        disabledReason={whyNotAll}
         onClick={() => setSending(true)}
       >
         Send these to…
@@ -127,6 +138,7 @@ export default function EventsPage() {
       </div>
       <Suspense>
         {isExporting && <ExportDialog view={view} onClose={() => setExporting(false)} />}
+        {params.has("stats") && <StatsDialog view={view} expected={expected} />}
         {isSending && (
           <SendToDialog view={view} searchedAt={volume.dataUpdatedAt} onClose={() => setSending(false)} />
         )}

@@ -14,6 +14,7 @@ import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
+import { computeStats } from "../../../sdk/stats/stats.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
 import { untilCompleted } from "../../deliveries/recovery.ts";
 import { startReceiver } from "../../deliveries/receiver.ts";
@@ -79,6 +80,11 @@ test("a tenant searches, tails, exports, traces and backfills only its own event
   for (const seen of [events, exported, await read(live, 1), await read(fromHistory, 1)])
     expect(idsOf(seen)).toEqual(["own"]);
   expect(total!.count).toBe(1n);
+  expect(
+    await computeStats(acme.search, false, { filter: "NOT data.test = true", by: ["id"] }),
+  ).toMatchObject({
+    groups: [{ key: ["own"], count: 1 }],
+  });
   const journey = (id: string) => acme.search.getEventJourney({ name: formatEventName(all.source, id) });
   expect((await journey("own")).stations.map(({ station }) => station.case)).toContain("stored");
   for (const id of ["private", "foreign"])
@@ -192,6 +198,10 @@ test("an erased text is in no document, response, tail or dead letter, even afte
     expect(text).not.toContain(marker);
   }
   expect((await search.searchEvents({ filter: marker })).events).toEqual([]);
+  expect(await computeStats(search, false, { filter: `${ofQueue.filter} subject:*` })).toMatchObject({
+    count: 1,
+    possiblyErased: 1,
+  });
   expect(await deadLetters()).toEqual([]);
 });
 
@@ -216,6 +226,12 @@ test("an expired event is kept for its delivery, can be erased there, and does n
     .poll(() => readSizes(suite.cluster))
     .toContainEqual(expect.objectContaining({ hasAlias: false }));
   await maintainer.stop();
+  expect(
+    await computeStats(clients.search, false, { filter: `source = "${queue.source}" time >= "${time}"` }),
+  ).toMatchObject({
+    count: 1,
+    complete: false,
+  });
 
   const { stations } = await clients.search.getEventJourney({ name: formatEventName(queue.source, "held") });
   expect(stations.map(({ station }) => station)).toContainEqual({

@@ -15,6 +15,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
+import { describeStats } from "./stats-cases.ts";
 
 const COUNT = 1_500;
 const BIG = 300;
@@ -264,3 +265,5 @@ async function openStalled() {
   response.pause();
   return call;
 }
+
+describeStats(() => weir, untilFree);

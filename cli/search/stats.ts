@@ -1,0 +1,104 @@
+import { Option } from "commander";
+
+import { describeGaps, filterErrors } from "../../lib/frontend/search/stats.ts";
+import { createWeirClient, type Stats, StatsError, type StatsProgress } from "../../sdk/index.ts";
+import { filterArgument, repeated, timestamp } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { stopOnSignals } from "../command/stop.ts";
+import { formatTimestamp, type Timestamp } from "../command/time.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
+import { withoutControls } from "../output/control-characters.ts";
+import { openOutput } from "../output/output.ts";
+import { plural, showProgress } from "../output/progress.ts";
+import { STATS_FORMATS } from "./stats-formats.ts";
+
+interface Options extends ConnectionOptions {
+  readonly since?: Timestamp;
+  readonly until?: Timestamp;
+  readonly sum?: string;
+  readonly by?: readonly string[];
+  readonly format?: keyof typeof STATS_FORMATS;
+  readonly json?: true;
+}
+
+/** Defines `weir stats`. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Count the stored events that match, and sum one of their fields exactly, in all or by group.\n\n" +
+        "The result says if it may be incomplete: if values are missing or are not numbers, or if erasure or retention " +
+        "may have taken events. The command reads every match, as weir export does, and prints nothing if it is interrupted.",
+    )
+    .addArgument(filterArgument("type = com.acme.refund.issued"))
+    .option("--since <time>", "only events from this time on, such as now-7d", timestamp)
+    .option("--until <time>", "only events before this time", timestamp)
+    .option("--sum <field>", "the field to sum, such as data.amount")
+    .option(
+      "--by <field>",
+      "group by a field, such as data.currency, or by day in the local time zone; repeat for up to three",
+      repeated,
+    )
+    .addOption(
+      new Option("--format <format>", "how to print the result (default: table)").choices(
+        Object.keys(STATS_FORMATS),
+      ),
+    )
+    .option("--json", "the same as --format json")
+    .connectionOptions("the scope events.read")
+    .exitCodes({
+      0: "all matching events were read",
+      2: "invalid arguments or filter, or too many groups",
+      3: "reading failed or was interrupted",
+    })
+    .handler(printStats);
+}
+
+async function printStats(options: Options, filter = ""): Promise<number> {
+  const { sum, by = [], format = options.json ? "json" : "table" } = options;
+  if (options.json && format !== "json") throw new UsageError(`Use either --json or --format ${format}.`);
+  const query = { filter: withRange(filter, options), sum, by };
+  const { client } = connect(options, createWeirClient);
+  using stop = stopOnSignals();
+  let reached: StatsProgress | undefined;
+  let stats: Stats;
+  try {
+    using _ = showProgress(process.stderr, () =>
+      reached
+        ? `${plural(reached.count, "event")} read, searched back to ${reached.searchedTo.toISOString()}`
+        : "",
+    );
+    stats = await client.stats({ ...query, onProgress: (each) => (reached = each) }, { signal: stop.signal });
+  } catch (error) {
+    if (error instanceof StatsError) throw new UsageError(withoutControls(error.message));
+    if (!stop.signal.aborted) throw error;
+    process.stderr.write(
+      `Interrupted after ${plural(reached?.count ?? 0, "event")}, so there is no result.\n`,
+    );
+    return 3;
+  }
+  const output = openOutput(stop.signal);
+  await output.write(STATS_FORMATS[format](stats, query));
+  // The table has these itself.
+  if (format !== "table")
+    for (const gap of describeGaps(stats, sum)) process.stderr.write(`Warning: ${withoutControls(gap)}\n`);
+  if (stats.count === 0) await warnOfUnknownTypes(options, filter);
+  return output.end(stop.signal.aborted ? 3 : 0);
+}
+
+function withRange(filter: string, { since, until }: Options): string {
+  if (since === undefined && until === undefined) return filter;
+  if (since && until && (since.seconds - until.seconds || since.nanos - until.nanos) >= 0)
+    throw new UsageError("--since must be before --until.");
+  const errors = filterErrors(filter);
+  if (errors.length > 0) throw new UsageError(withoutControls(`The filter is invalid. ${errors.join(" ")}`));
+  // No parentheses are needed, because OR binds tighter than AND.
+  return [
+    filter.trim(),
+    since && `time >= "${formatTimestamp(since)}"`,
+    until && `time < "${formatTimestamp(until)}"`,
+  ]
+    .filter(Boolean)
+    .join(" AND ");
+}

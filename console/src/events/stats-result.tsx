@@ -1,0 +1,112 @@
+import { useState } from "react";
+import { Link } from "wouter";
+
+import { createSumFormat, describeGaps, NO_VALUE } from "#frontend/search/stats.ts";
+import { type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
+import { and } from "../filter/conditions.ts";
+import { formatCount, plural } from "../lib/format.ts";
+import { href, type Params, useParams } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { Time } from "../ui/time.tsx";
+
+const GROUPS_PER_STEP = 100;
+
+interface StatsResultProps {
+  readonly stats: Stats;
+  readonly fields: Pick<StatsQuery, "by" | "sum">;
+  /** The page's filter, without its time range. */
+  readonly filter: string;
+  readonly readAt: number;
+  /** What a link to a group's events changes in the page's URL, besides the filter. */
+  readonly params: Params;
+}
+
+/** A row with a bar for each group, which leads to its events, below the reasons why the result may be incomplete. */
+export function StatsResult({ stats, fields: { by = [], sum }, filter, readAt, params }: StatsResultProps) {
+  const others = { ...Object.fromEntries(useParams()), ...params };
+  const [shown, setShown] = useState(GROUPS_PER_STEP);
+  const { groups } = stats;
+  const formatSum = createSumFormat(groups.map((group) => group.sum));
+  const sizeOf = (group: StatsGroup): number =>
+    Math.min(Math.abs(Number(group.sum ?? group.count)), Number.MAX_VALUE);
+  const largest = Math.max(...groups.map(sizeOf)) || 1;
+  const rows = groups.slice(0, shown).map((group) => (
+    <tr key={JSON.stringify(group.key)}>
+      <th scope="row">
+        {group.filter === undefined ? (
+          <GroupName group={group} />
+        ) : (
+          <Link href={href("/events", { ...others, filter: and(filter, group.filter) })}>
+            <GroupName group={group} />
+          </Link>
+        )}
+        <span
+          className="stats-bar"
+          data-negative={group.sum?.startsWith("-") || undefined}
+          style={{ width: `${100 * (sizeOf(group) / largest)}%` }}
+        />
+      </th>
+      <td>{formatCount(group.count)}</td>
+      {group.sum !== undefined && (
+        <td>
+          {formatSum(group.sum)}
+          <LeftOut group={group} />
+        </td>
+      )}
+    </tr>
+  ));
+  return (
+    <>
+      {!stats.complete && (
+        <Notice tone="warning">
+          <strong>This may be incomplete.</strong> {describeGaps(stats, sum).join(" ")}
+        </Notice>
+      )}
+      <p className="muted" role="status">
+        {plural(stats.count, "event")} in {plural(groups.length, "group")}, as of <Time value={readAt} />.
+      </p>
+      {rows.length > 0 && (
+        <table className="stats-table" aria-label="Groups">
+          <thead>
+            <tr>
+              <th scope="col">{by.join(" · ") || "Group"}</th>
+              <th scope="col">Events</th>
+              {sum !== undefined && <th scope="col">Sum</th>}
+            </tr>
+          </thead>
+          <tbody>{rows}</tbody>
+        </table>
+      )}
+      {groups.length > shown && (
+        <Button onClick={() => setShown(shown + GROUPS_PER_STEP)}>
+          Show more ({formatCount(groups.length - shown)} left)
+        </Button>
+      )}
+    </>
+  );
+}
+
+function GroupName({ group: { key } }: { readonly group: StatsGroup }) {
+  return (
+    <span className="stats-name">
+      {key.length === 0 && "All events"}
+      {key.map((value, index) => (
+        <span key={index}>
+          {index > 0 && " · "}
+          {value ? <bdi>{value}</bdi> : <i>{value === null ? NO_VALUE : "(empty)"}</i>}
+        </span>
+      ))}
+    </span>
+  );
+}
+
+function LeftOut({ group: { missing, notNumbers, erased } }: { readonly group: StatsGroup }) {
+  return Object.entries({ missing, "not numeric": notNumbers, erased })
+    .filter(([, count]) => count > 0)
+    .map(([label, count]) => (
+      <small key={label} className="muted">
+        {formatCount(count)} {label}
+      </small>
+    ));
+}

@@ -1,0 +1,17 @@
+import { brand } from "../brand.ts";
+
+/** Ends `stats` if its query has to be changed. */
+export class StatsError extends Error {
+  static {
+    brand(this, "StatsError");
+  }
+
+  override readonly name = "StatsError";
+  /** INVALID_QUERY if `sum`, `by` or `timeZone` cannot be used, or TOO_MANY_GROUPS. */
+  readonly reason: "INVALID_QUERY" | "TOO_MANY_GROUPS";
+
+  constructor(reason: StatsError["reason"], message: string) {
+    super(message);
+    this.reason = reason;
+  }
+}
