@@ -1,7 +1,7 @@
 import { numberEnd, stringEnd } from "../payload/json.ts";
 import { type StructuredPayload } from "../payload/read.ts";
 import { decimalOf } from "./decimal.ts";
-import { type JsonNode } from "./examine.ts";
+import type { JsonNode } from "./examine.ts";
 
 // Doubles keep decimals of up to 15 digits distinct and in order. The pattern is first run on the whole payload,
 // strings included. It rarely matches, which avoids a second parse.
