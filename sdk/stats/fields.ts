@@ -1,6 +1,5 @@
 import { type Decimal, decimalOf, isDecimal, toPlain } from "../../lib/core/filter/decimal.ts";
-import { exactRoot } from "../../lib/core/filter/exact-root.ts";
-import { type JsonNode } from "../../lib/core/filter/examine.ts";
+import { exactRoot, type JsonNode } from "../../lib/core/filter/examine.ts";
 import { takeField } from "../../lib/core/filter/field.ts";
 import { numberOf, someAt } from "../../lib/core/filter/nodes.ts";
 import { printedField } from "../../lib/core/filter/print.ts";

@@ -1,11 +1,11 @@
 import { type StoredEvent } from "../event.ts";
-import { type Payload, readPayload } from "../payload/read.ts";
+import { numberEnd, stringEnd } from "../payload/json.ts";
+import { type Payload, readPayload, type StructuredPayload } from "../payload/read.ts";
 import { severityOf } from "../search/severity.ts";
 import { tagsOf } from "../search/tags.ts";
 import { type JsonScalar, termsOf } from "../search/terms.ts";
 import { toMicros } from "../encoding/timestamp.ts";
-import { type Decimal, isDecimal, toInteger } from "./decimal.ts";
-import { exactRoot } from "./exact-root.ts";
+import { type Decimal, decimalOf, isDecimal, toInteger } from "./decimal.ts";
 import { foldCase } from "./fold-case.ts";
 
 /**
@@ -79,6 +79,34 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
 function lazily<T>(compute: () => T): () => T {
   let cached: { readonly value: T } | undefined;
   return () => (cached ??= { value: compute() }).value;
+}
+
+// Doubles keep decimals of up to 15 digits distinct and in order. The pattern is first run on the whole payload,
+// strings included. It rarely matches, which avoids a second parse.
+const MAY_BE_INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3}/;
+
+/** Returns a payload's values, with a Decimal for each number that a double might not represent exactly. */
+export function exactRoot({ json, root }: StructuredPayload): JsonNode {
+  if (!MAY_BE_INEXACT.test(json)) return root as JsonNode;
+  // The SDK runs on Node.js 20, whose JSON.parse does not give a reviver the digits. So such a number is passed as a
+  // string that starts with U+0000, which no string of a readable payload contains.
+  let [marked, copied] = ["", 0];
+  for (let at = 0; at < json.length; at += 1) {
+    const character = json[at]!;
+    if (character === '"') at = stringEnd(json, at);
+    else if (character === "-" || (character >= "0" && character <= "9")) {
+      const start = at;
+      at = numberEnd(json, start);
+      const number = json.slice(start, at + 1);
+      if (!MAY_BE_INEXACT.test(number)) continue;
+      marked += `${json.slice(copied, start)}"\\u0000${number}"`;
+      copied = at + 1;
+    }
+  }
+  if (copied === 0) return root as JsonNode;
+  return JSON.parse(marked + json.slice(copied), (_, value: unknown) =>
+    typeof value === "string" && value.startsWith("\0") ? decimalOf(value.slice(1)) : value,
+  ) as JsonNode;
 }
 
 function integersOf(root: JsonNode): ReadonlySet<string> {
