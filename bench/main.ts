@@ -3,6 +3,7 @@
 
 /** Each benchmark's `run` receives the arguments that follow its name. */
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
+  "after-load": () => import("./search/after-load.ts"),
   cancel: () => import("./deliveries/cancel.ts"),
   "catch-up": () => import("./deliveries/catch-up.ts"),
   chain: () => import("./search/chain.ts"),

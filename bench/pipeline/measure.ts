@@ -18,7 +18,7 @@ const SINGLE = { path: "/v1/events", contentType: "application/cloudevents+json"
 
 const STORED = "select coalesce(sum(next_offset), 0) from consumer.checkpoint";
 /** The events that are not in the rollups or not in a row group yet, whichever are more. */
-const UNSUMMARISED = `select (${STORED}) - coalesce(sum(least(next_offset, grouped_offset)), 0) from events.rollup_era`;
+export const UNSUMMARISED: string = `select (${STORED}) - coalesce(sum(least(next_offset, grouped_offset)), 0) from events.rollup_era`;
 /** Workers leave fewer events than this ungrouped. */
 const SUMMARISED_WITHIN = 2_048;
 const MAX_WAIT_MS = 600_000;

@@ -60,7 +60,8 @@ async function search(options: Options, filter = ""): Promise<number> {
       () => scanned && `${plural(shown, "event")} found${scanned}`,
     );
     do {
-      const summaries = [isTable && pageToken === "" ? Summary.TOTAL : Summary.NONE];
+      // The total alone stops at 10,001. With the histogram, it is exact.
+      const summaries = isTable && pageToken === "" ? [Summary.TOTAL, Summary.HISTOGRAM] : [Summary.NONE];
       const pageSize = Math.min(limit - shown, MAX_PAGE_SIZE);
       const page = await client.search.searchEvents(
         { ...request, pageSize, pageToken, summaries },
@@ -93,7 +94,9 @@ async function search(options: Options, filter = ""): Promise<number> {
 
 /** Undefined unless all matches were counted. */
 function totalOf({ total, partialSummaries }: SearchEventsResponse): string | undefined {
-  if (total === undefined || partialSummaries.length > 0) return undefined;
+  if (total?.exactCount !== undefined) return plural(total.exactCount, "event");
+  if (total === undefined || partialSummaries.some(({ summary }) => summary === Summary.TOTAL))
+    return undefined;
   return total.capped ? "more than 10,000 events" : plural(total.count, "event");
 }
 

@@ -1267,6 +1267,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.Total": "The number of matching events.",
   "weir.v1.Total.count": "The count, at most 10,001.",
   "weir.v1.Total.capped": "True if more than 10,000 events match, in which case count is 10,001.",
+  "weir.v1.Total.exact_count": "The number of all matches, without a limit. It is set if the total is neither capped nor partial, or if the\nresponse has a complete histogram. So request SUMMARY_HISTOGRAM too, to count beyond 10,000.",
   "weir.v1.MissingSummary": "A requested summary that could not be computed.",
   "weir.v1.MissingSummary.summary": "The summary that is missing.",
   "weir.v1.MissingSummary.reason": "The reason code, as in google.rpc.ErrorInfo, such as QUERY_TIMEOUT.",

@@ -67,8 +67,9 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
   const summaries = { ...options, runRead };
   return {
     async searchEvents(request, context) {
-      const { query, size, wanted } = readSearch(request, await viewerOf(context));
+      const { query: requested, size, wanted } = readSearch(request, await viewerOf(context));
       const budgetMs = request.allowPartial ? options.budgetMs : undefined;
+      const query = { ...requested, budgetMs, isInteractive: true };
       using work = abortable(context.signal);
       const { signal } = work;
       const page = runRead(
@@ -79,7 +80,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
           advice: timeoutAdvice(store.adviceFor(query), request),
         },
         async () => {
-          const found = await store.page({ ...query, size, budgetMs }, signal);
+          const found = await store.page({ ...query, size }, signal);
           const starts = request.withPreview
             ? await store.payloadStarts(found.events, PREVIEW_BYTES, signal)
             : [];
@@ -87,7 +88,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         },
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
-      const summarized = summarize(summaries, { ...query, budgetMs }, wanted, signal);
+      const summarized = summarize(summaries, query, wanted, signal);
       const { events, next, starts } = await page;
       return {
         events: events.map((event, index) =>

@@ -5,7 +5,6 @@ import { type Violation } from "#core/reason.ts";
 import { type Covered, type EventSearch, type FacetField, type OrderedQuery } from "#core/store/search.ts";
 import {
   type MissingSummarySchema,
-  type PartialSummarySchema,
   type SearchEventsResponseSchema,
   Summary,
 } from "#gen/weir/v1/search_pb.ts";
@@ -24,7 +23,7 @@ const KNOWN: readonly Summary[] = [...ALL, Summary.NONE];
 
 const FACET_FIELDS: readonly FacetField[] = ["type", "source", "subject", "severity", "tags"];
 const FACET_VALUES = 20;
-/** Counting stops here. */
+/** The highest `count` of a total. Without a histogram, counting stops here. */
 const TOTAL_LIMIT = 10_001;
 
 /** Validates the requested summaries. The default is all of them on a first page and none on later pages. */
@@ -57,8 +56,9 @@ export type SummariesMessage = Pick<
 >;
 
 /**
- * Computes the summaries concurrently, each with its own permit, at a lower priority than pages. A
- * summary that fails is listed in `missing` and does not affect the others. Never rejects.
+ * Computes the summaries concurrently, each with its own permit, at a lower priority than pages. The total is the
+ * histogram's sum, and is counted only if there is none. A summary that fails is listed in `missing` and does not affect
+ * the others. Never rejects.
  */
 export async function summarize(
   { store, runRead, mapError, facetExtensions }: SummariesOptions,
@@ -68,19 +68,16 @@ export async function summarize(
 ): Promise<SummariesMessage> {
   const { share } = query;
   const missing: MessageInitShape<typeof MissingSummarySchema>[] = [];
-  const partial: MessageInitShape<typeof PartialSummarySchema>[] = [];
+  /** Returns undefined if the summary is not wanted, or has failed. */
   const attempt = async <T>(
     summary: SummaryKind,
     method: Read["method"],
     work: () => Promise<Covered<T>>,
-  ): Promise<T | undefined> => {
+  ): Promise<Covered<T> | undefined> => {
     if (!wanted.includes(summary)) return undefined;
     try {
       const read = { method, share, signal, priority: "later", advice: store.adviceFor(query) } as const;
-      const { value, bounds } = await runRead(read, work);
-      // A total that has reached its limit is final, whatever range it covers.
-      if (bounds !== undefined && value !== TOTAL_LIMIT) partial.push({ summary, ...toTimeRange(bounds) });
-      return value;
+      return await runRead(read, work);
     } catch (cause) {
       const error: ConnectError = mapError(cause, `weir.v1.SearchService/SearchEvents ${method}`);
       missing.push({ summary, reason: reasonOf(error) ?? "INTERNAL", message: error.rawMessage });
@@ -91,17 +88,37 @@ export async function summarize(
     ...FACET_FIELDS,
     ...facetExtensions.map((name) => `ext.${name}` as const),
   ];
-  const [facets, histogram, count] = await Promise.all([
-    attempt(Summary.FACETS, "facets", () => store.facets({ ...query, fields, values: FACET_VALUES }, signal)),
-    attempt(Summary.HISTOGRAM, "histogram", () => store.histogram(query, signal)),
-    attempt(Summary.TOTAL, "total", () => store.count({ ...query, limit: TOTAL_LIMIT }, signal)),
-  ]);
+  const counting = attempt(Summary.FACETS, "facets", () =>
+    store.facets({ ...query, fields, values: FACET_VALUES }, signal),
+  );
+  const histogram = await attempt(Summary.HISTOGRAM, "histogram", () => store.histogram(query, signal));
+  const total =
+    histogram !== undefined && wanted.includes(Summary.TOTAL)
+      ? { ...histogram, value: histogram.value?.buckets.reduce((sum, { count }) => sum + count, 0) ?? 0 }
+      : await attempt(Summary.TOTAL, "total", () => store.count({ ...query, limit: TOTAL_LIMIT }, signal));
+  const facets = await counting;
+  const capped = total !== undefined && total.value >= TOTAL_LIMIT;
+  const isExact = total?.bounds === undefined && (histogram !== undefined || !capped);
+  const covered = [
+    [Summary.FACETS, facets?.bounds],
+    [Summary.HISTOGRAM, histogram?.bounds],
+    // A total that has reached its limit is final, whatever range it covers.
+    [Summary.TOTAL, capped ? undefined : total?.bounds],
+  ] as const;
   return {
-    facets: facets?.map(toFacetMessage) ?? [],
-    ...(histogram && { histogram: toHistogramMessage(histogram) }),
-    ...(count !== undefined && { total: { count: BigInt(count), capped: count === TOTAL_LIMIT } }),
+    facets: facets?.value.map(toFacetMessage) ?? [],
+    ...(histogram?.value && { histogram: toHistogramMessage(histogram.value) }),
+    ...(total && {
+      total: {
+        count: BigInt(Math.min(total.value, TOTAL_LIMIT)),
+        capped,
+        ...(isExact && { exactCount: BigInt(total.value) }),
+      },
+    }),
     missing: missing.toSorted(bySummary),
-    partialSummaries: partial.toSorted(bySummary),
+    partialSummaries: covered.flatMap(([summary, bounds]) =>
+      bounds ? { summary, ...toTimeRange(bounds) } : [],
+    ),
   };
 }
 

@@ -118,8 +118,10 @@ export function Results({ view, total, controls, beforeFirstEvent }: ResultsProp
   );
 }
 
-function describeTotal({ count, capped }: Total): string {
-  return capped ? `More than ${formatCount(count - 1n)} events` : plural(count, "event");
+function describeTotal({ count, capped, exactCount }: Total): string {
+  return capped && exactCount === undefined
+    ? `More than ${formatCount(count - 1n)} events`
+    : plural(exactCount ?? count, "event");
 }
 
 function NoResults({ view, beforeFirstEvent }: ResultsProps) {

@@ -61,6 +61,8 @@ export interface OrderedQuery extends SearchQuery {
   readonly order: EventOrder;
   /** If set, a query that takes longer returns what it has for the first part of the order, instead of failing. */
   readonly budgetMs?: number | undefined;
+  /** Whether similar queries are likely to follow, so that the store may fill its caches for them. Default: false. */
+  readonly isInteractive?: boolean | undefined;
 }
 
 /** A position in the order. It need not be that of an event. */

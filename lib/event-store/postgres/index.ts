@@ -25,6 +25,7 @@ import { payloadStarts } from "./search/payload-starts.ts";
 import { narrowBySubjectIfFaster } from "./search/row-groups/subjects.ts";
 import { exportEvents, searchPage } from "./search/search.ts";
 import { countEvents, histogramEvents } from "./search/summaries.ts";
+import { explainTimeout } from "./search/timeouts.ts";
 import { eraseEvents } from "./write/erase.ts";
 import { insertNew, writeEvents } from "./write/events.ts";
 import { findRejected, rejectionOf } from "./write/rejected-rows.ts";
@@ -51,27 +52,32 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     <Arguments extends unknown[], T>(read: (db: Database, ...rest: Arguments) => Promise<T>) =>
     (...rest: Arguments): Promise<T> =>
       read(db, ...rest).catch(throwReadError);
-  const summarizing = <Query extends OrderedQuery, T>(
-    summarize: (db: Database, query: NoInfer<Query>, signal?: AbortSignal) => Promise<T>,
-  ) =>
-    reading(async (_, request: Query, signal?: AbortSignal): Promise<Covered<T>> => {
+  const throwSearchError = async (error: unknown): Promise<never> =>
+    throwReadError(await explainTimeout(db, error));
+  const summarizing =
+    <Query extends OrderedQuery, T>(
+      summarize: (db: Database, query: NoInfer<Query>, signal?: AbortSignal) => Promise<T>,
+    ) =>
+    async (request: Query, signal?: AbortSignal): Promise<Covered<T>> => {
       const query = restricted(request);
       const ofPart = async ({ filter, now }: SearchQuery, limited?: AbortSignal) => {
-        const all = { filter, now, order: "time desc", after: undefined, limit: Infinity } as const;
+        const all = { ...query, filter, now, order: "time desc", after: undefined, limit: Infinity } as const;
         return summarize(db, { ...query, filter: await narrowBySubjectIfFaster(db, all, limited) }, limited);
       };
       const budget = budgetOf(query);
-      if (budget === undefined) return { value: await ofPart(query, signal), bounds: undefined };
-      return summarizeSlices(db, query, budget, ofPart, signal);
-    });
+      if (budget !== undefined)
+        return summarizeSlices(db, query, budget, ofPart, signal).catch(throwSearchError);
+      return { value: await ofPart(query, signal).catch(throwSearchError), bounds: undefined };
+    };
   return {
-    page: (query, signal) => searchPage(db, restricted(query), budgetOf(query), signal).catch(throwReadError),
+    page: (query, signal) =>
+      searchPage(db, restricted(query), budgetOf(query), signal).catch(throwSearchError),
     payloadStarts: reading(payloadStarts),
     async *export(query, signal) {
       try {
         yield* exportEvents(db, restricted(query), budgetOf(query), signal);
       } catch (error) {
-        throwReadError(error);
+        await throwSearchError(error);
       }
     },
     count: summarizing(countEvents),

@@ -54,7 +54,7 @@ export const SEARCH: Group<SearchConfig, WithPool<SearchConfig>> = {
       default: "8",
       unit: "searches",
       description:
-        "How many reads run concurrently. A page, an event, and each of a first page's facets, histogram and total count as one read. Must not exceed WEIR_READ_DATABASE_POOL.",
+        "How many reads run concurrently. A page, an event, a first page's facets, and its histogram or total each count as one read. Must not exceed WEIR_READ_DATABASE_POOL.",
     },
     queue: {
       name: "WEIR_SEARCH_QUEUE",

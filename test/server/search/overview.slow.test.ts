@@ -6,13 +6,15 @@ import { Severity } from "#gen/weir/v1/event_pb.ts";
 import { type GetOverviewResponse } from "#gen/weir/v1/overview_pb.ts";
 import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { MAX_TAIL } from "#event-store/postgres/rollups/counts.ts";
 
 import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
-import { persistBatch } from "../../support/persist.ts";
+import { erase } from "../../event-store/fixture.ts";
+import { expire, persistBatch } from "../../support/persist.ts";
 
 const HOUR_MS = 3_600_000;
 /** The end of the current hour. */
@@ -42,10 +44,11 @@ beforeEach(async () => {
 });
 
 /** Stores events as the persist role does. */
-async function store(sketches: readonly Omit<EventSketch, "offset">[], skipped = 0): Promise<void> {
+async function store(sketches: readonly Omit<EventSketch, "offset">[], skipped = 0) {
   const events = sketches.map((each, index) => sketchEvent({ ...each, offset: next + BigInt(index) }));
   next += BigInt(events.length + skipped);
   await persistBatch(database, claim, { events, deadLetters: [], skips: [], nextOffset: next });
+  return events;
 }
 
 async function rollUpAll(): Promise<void> {
@@ -74,7 +77,7 @@ const SOME: readonly Omit<EventSketch, "offset">[] = [
 ];
 
 describe.each([
-  ["no events are rolled up", async (): Promise<void> => store(SOME)],
+  ["no events are rolled up", async (): Promise<void> => void (await store(SOME))],
   [
     "some events are rolled up",
     async (): Promise<void> => {
@@ -166,6 +169,53 @@ describe.each([
     });
     expect(none.histogram!.buckets).toHaveLength(10);
   });
+});
+
+test("counts exactly the hours of its range, at whichever time of day that starts and ends", async () => {
+  const hours = Array.from({ length: 80 }, (_, hour) => hour);
+  const typeAt = (hour: number): string => `t${Math.floor(hour / 5)}`;
+  await store(hours.map((hour) => ({ time: at(hour + 0.5), type: typeAt(hour) })));
+  await rollUpAll();
+  for (const skipped of [0, 5, 10, 15, 20]) {
+    for (const length of [3, 22, 48, 55]) {
+      const { types } = await clients.overview.getOverview({
+        startTime: timestampFromMs(END - (skipped + length) * HOUR_MS),
+        endTime: timestampFromMs(END - skipped * HOUR_MS),
+      });
+      const expected = Map.groupBy(hours.slice(skipped, skipped + length), typeAt);
+      expect(new Map(values(types))).toEqual(
+        new Map([...expected].map(([type, all]) => [type, BigInt(all.length)])),
+      );
+    }
+  }
+});
+
+test("the counts of past days follow a late event, an erasure, an expiry and a rebuild", async () => {
+  const range = { ...LAST_DAY, startTime: timestampFromMs(END - 200 * 24 * HOUR_MS) };
+  // The second call can use what the first has remembered.
+  async function expectTypes(expected: Readonly<Record<string, bigint>>): Promise<void> {
+    for (const _ of [1, 2])
+      expect(Object.fromEntries(values((await clients.overview.getOverview(range)).types))).toEqual(expected);
+  }
+  // An expired offset is never stored again, so these are beyond those of the other tests.
+  next = 500_000n;
+  const old = END - 100 * 24 * HOUR_MS;
+  await store([{ time: new Date(old).toISOString(), acceptTime: old, type: "old" }]);
+  const [first] = await store([{ time: at(50), type: "a", extensions: severity("WARN") }]);
+  await rollUpAll();
+  await expectTypes({ old: 1n, a: 1n });
+  await store([{ time: at(50), type: "late" }]);
+  await expectTypes({ old: 1n, a: 1n, late: 1n });
+  await rollUpAll();
+  await expectTypes({ old: 1n, a: 1n, late: 1n });
+  await erase({ db: database, store: createEventStore(database) }, [first!], Date.now());
+  await expectTypes({ old: 1n, a: 1n, late: 1n });
+  await expire(database, new Date(old + 40 * 24 * HOUR_MS));
+  await expectTypes({ a: 1n, late: 1n });
+  await database.pool.query(`update events.event set type = 'b' where type = 'a';
+    update events.rollup_era set next_offset = 0; delete from events.rollup`);
+  await rollUpAll();
+  await expectTypes({ b: 1n, late: 1n });
 });
 
 test("defaults to the last 24 hours", async () => {

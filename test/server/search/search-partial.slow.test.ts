@@ -69,7 +69,13 @@ describe("allow_partial", () => {
     const time = timeOf(orderBy === "time" ? 2_500 : 999);
     expect(ranges).toEqual([Summary.FACETS, Summary.HISTOGRAM, Summary.TOTAL].map((each) => [each, time]));
     const { facets, histogram, total } = await client.search.searchEvents({ filter: `tags:hay ${range}` });
-    expect(partial).toMatchObject({ facets, histogram, total, missing: [] });
+    expect(partial).toMatchObject({
+      facets,
+      histogram,
+      total: { count: total!.count, capped: false },
+      missing: [],
+    });
+    expect([partial.total!.exactCount, total!.exactCount]).toEqual([undefined, total!.count]);
   });
 
   test("makes an export report its progress, with tokens that resume it", async () => {

@@ -191,15 +191,15 @@ async function lockEvents(): Promise<AsyncDisposable> {
 }
 
 describe("SearchEvents", () => {
-  test("runs four concurrent statements for a first page and exactly one for each later page", async () => {
+  test("runs three concurrent statements for a first page and exactly one for each later page", async () => {
     await using searching = await serve();
     const { search, statements } = searching;
     // Row groups cannot answer a condition on partition, so they are not tried first. This database has none.
     const filter = "type = com.example.test partition = 0 time >= now-1d";
     const first = await search.searchEvents({ filter, pageSize: 10 });
     expect(first).toMatchObject({ missing: [], total: { count: 10_001n, capped: true } });
-    expect(statements).toHaveLength(4);
-    expect(searching.atOnce).toBe(4);
+    expect(statements).toHaveLength(3);
+    expect(searching.atOnce).toBe(3);
     let { nextPageToken: pageToken } = first;
     for (let pages = 1; pages < 4; pages++) {
       statements.length = 0;
@@ -208,6 +208,18 @@ describe("SearchEvents", () => {
       expect(statements).toEqual([expect.stringMatching(/^select/)]);
       pageToken = page.nextPageToken;
     }
+  });
+
+  test("counts beyond the total's limit if it has a histogram", async () => {
+    await using searching = await serve();
+    const totalOf = async (filter: string, ...summaries: Summary[]) => {
+      const { total } = await searching.search.searchEvents({ filter, summaries });
+      return [total?.count, total?.capped, total?.exactCount];
+    };
+    expect(await totalOf("", Summary.TOTAL, Summary.HISTOGRAM)).toEqual([10_001n, true, BigInt(COUNT)]);
+    expect(await totalOf("", Summary.TOTAL)).toEqual([10_001n, true, undefined]);
+    expect(await totalOf("id = e7", Summary.TOTAL)).toEqual([1n, false, 1n]);
+    expect(await totalOf("id = none", Summary.TOTAL, Summary.HISTOGRAM)).toEqual([0n, false, 0n]);
   });
 
   test("returns the page if summaries time out, and says how to narrow the filter", async () => {
@@ -225,7 +237,25 @@ describe("SearchEvents", () => {
     });
     for (const { message } of page.missing) {
       expect(message).toMatch(/exceeded the statement timeout.*time >= now-1d.*indexed condition/);
+      expect(message).not.toContain("behind");
     }
+  });
+
+  test("says so if it times out while the summaries are behind", async () => {
+    await using searching = await serve();
+    await using stack = new AsyncDisposableStack();
+    stack.defer(async () => void (await observer.query("truncate consumer.checkpoint, events.rollup_era")));
+    await observer.query(`insert into consumer.checkpoint (group_id, topic, partition, epoch, owner, next_offset, high_water)
+      values ('group', 'events', 0, 1, 'test', ${COUNT}, ${COUNT})`);
+    searching.isHurried = (text) => text.includes("events.event");
+    const slow = Array.from("abcdefghij", (letter) => `data.note = "*${letter}*j*"`).join(" ");
+    const request = { filter: `${slow} data.note = "*k*"`, summaries: [Summary.NONE] };
+    expect(await rejectionOf(searching.search.searchEvents(request))).toMatchObject({
+      reason: "QUERY_TIMEOUT",
+      message: expect.stringMatching(
+        /statement timeout. Weir's summaries are behind the stored events/,
+      ) as string,
+    });
   });
 
   test("returns the page and the other summaries if one summary fails", async () => {
@@ -241,6 +271,16 @@ describe("SearchEvents", () => {
       },
     ]);
     expect(searching.errors).toHaveLength(2);
+  });
+
+  test("counts the total by itself if the histogram times out", async () => {
+    await using searching = await serve();
+    searching.isHurried = (text) => text.includes("span as");
+    const slow = Array.from("abc", (letter) => `data.note = "*${letter}*j*"`).join(" ");
+    const summaries = [Summary.HISTOGRAM, Summary.TOTAL];
+    const { missing, total } = await searching.search.searchEvents({ filter: slow, summaries });
+    expect(missing).toMatchObject([{ summary: Summary.HISTOGRAM }]);
+    expect([total?.capped, total?.exactCount]).toEqual([true, undefined]);
   });
 
   test("omits summaries that cannot get a permit", async () => {
@@ -264,7 +304,7 @@ describe("SearchEvents", () => {
     await using searching = await serve({ database: { statementTimeoutMs: 60_000 } });
     await using _ = await lockEvents();
     const call = rejectionOf(searching.search.searchEvents({}));
-    await untilActive(4);
+    await untilActive(3);
     const terminatePage = () =>
       observer.query(
         `select pg_terminate_backend(pid) from pg_stat_activity
@@ -282,7 +322,7 @@ describe("SearchEvents", () => {
     await using _ = await lockEvents();
     const caller = new AbortController();
     const call = searching.search.searchEvents({}, { signal: caller.signal });
-    await untilActive(4);
+    await untilActive(3);
     caller.abort();
     await expect(call).rejects.toMatchObject({ code: Code.Canceled });
     await untilActive(0);
@@ -294,12 +334,12 @@ describe("SearchEvents", () => {
   test("runs two searches at once and rejects a third after the queue wait", async () => {
     await using searching = await serve({
       database: { statementTimeoutMs: 60_000 },
-      limits: { waitMs: 300 },
+      limits: { concurrency: 6, waitMs: 300 },
     });
     await using stack = new AsyncDisposableStack();
     const lock = stack.use(await lockEvents());
     const two = Promise.all([searching.search.searchEvents({}), searching.search.searchEvents({})]);
-    await untilActive(8);
+    await untilActive(6);
     expect(await rejectionOf(searching.search.searchEvents({}))).toMatchObject({
       code: Code.Unavailable,
       reason: "SEARCH_CAPACITY",

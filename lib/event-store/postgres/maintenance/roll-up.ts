@@ -34,10 +34,15 @@ const FAILED_PAUSE_FACTOR = 5;
  * them directly.
  */
 const EARLY_ROLLUP_EVENTS = 4_000;
+/**
+ * With more ungrouped offsets, there are no pauses. Working half of the time is slower than storing at full speed, and a
+ * search for part of a subject reads every ungrouped event.
+ */
+const URGENT_OFFSETS = 50_000;
 
 /**
  * Rolls up and groups stored events step by step. With a backlog it works half of the time, leaving the rest to readers
- * and writers. Several processes may run it: one that finds the lock taken skips the round.
+ * and writers, unless grouping is far behind. Several processes may run it: one that finds the lock taken skips the round.
  */
 export function createRollUp(options: RollUpOptions): Job {
   const { db, telemetry, log, facetExtensions: extensions = [], intervalMs = 2_000 } = options;
@@ -96,6 +101,7 @@ export function createRollUp(options: RollUpOptions): Job {
         // Group often: searches read every ungrouped event, and under load thousands arrive per second.
         let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 1);
         if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
+        if ((grouped?.lag ?? 0) > URGENT_OFFSETS) pauseMs = 0;
         if (errors.size > 0) pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
         return isIdle && pauseMs === intervalMs ? undefined : { waitMs: pauseMs };
       });

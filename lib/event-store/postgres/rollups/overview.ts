@@ -15,10 +15,20 @@ const RANGE = {
 // Types and sources are not broken down by time, so they can use daily rollups. They are most of the rows, and adding them
 // up first, by fewer keys, is the cheaper way.
 const BY_VALUE = { ...RANGE, kinds: ["type", "source"] } as const;
-const HOURLY = hourlyRollups(BY_VALUE);
-const DAILY = dailyRollups(BY_VALUE, { first: "$5::timestamptz", end: "$6::timestamptz" });
+const COUNT_COLUMNS = "(kind, hour, value, severity, n)";
+
+/** SQL: the rollups by value between two hours, from those between two midnights. Hours are added or taken off at either end. */
+function fromDays(firstHour: string, endHour: string, first: string, end: string): string {
+  return `${dailyRollups({ ...BY_VALUE, firstHour, endHour }, { first, end })} union all
+  select kind, hour, value, severity, -n from (
+    ${hourlyRollups({ ...BY_VALUE, firstHour: first, endHour: firstHour })} union all
+    ${hourlyRollups({ ...BY_VALUE, firstHour: endHour, endHour: end })}
+  ) as outside ${COUNT_COLUMNS}`;
+}
+
 const withTotalsOf = (byValue: string): string => `${hourlyRollups({ ...RANGE, kinds: ["all"] })} union all
-  select kind, null, value, null, sum(n)::int8 from (${byValue}) as one (kind, hour, value, severity, n) group by kind, value`;
+  select kind, null, value, null, sum(n)::int8 from (${byValue}) as one ${COUNT_COLUMNS} group by kind, value
+  having sum(n) > 0`;
 
 // Untracked values get one row in addition to the most frequent values.
 const compileOverview = (byValue: string): string => `${countedRows(RANGE, withTotalsOf(byValue))},
@@ -31,7 +41,38 @@ line as (
   select *, row_number() over (partition by kind, value = '' order by n desc, value) as rank from line
 )
 select kind, bucket::float8, severity, value, n::float8, case when offsets > ${MAX_TAIL} then staleness::float8 else 0 end as staleness
-from lag left join ranked on kind = ${KINDS.all} or rank <= $4 order by kind, n desc, value`;
+from lag left join ranked on kind = ${KINDS.all} or rank <= $4`;
+
+const linesOf = (byValue: string): string =>
+  `(select json_agg(line order by kind, n desc, value) from (${compileOverview(byValue)}) as line) as lines`;
+
+const WITHIN_DAY = `select ${linesOf(hourlyRollups(BY_VALUE))}`;
+
+const [FIRST_DAY, LAST_DAY, END_DAY] = ["$5::timestamptz", "$6::timestamptz", "$7::timestamptz"];
+// The sums before the range's last day seldom change, so the process remembers them and passes them back in. Whatever
+// changes them also rewrites or deletes one of their days' totals, so those rows tell whether the sums still hold.
+const OVER_DAYS = `
+with totals (version) as materialized (
+  select concat_ws(':', count(*), sum(count), sum(xmin::text::int8)) from events.rollup_day
+  where kind = ${KINDS.all} and value = '' and day > ${RANGE.firstHour} - interval '24 hours' and day < ${LAST_DAY}
+), past as materialized (
+  select kind, value, sum(n)::int8 as n from (${fromDays(RANGE.firstHour, LAST_DAY, FIRST_DAY, LAST_DAY)}) as one ${COUNT_COLUMNS}
+  where (select version <> $8::text from totals) group by kind, value having sum(n) > 0
+  union all
+  select * from json_to_recordset($9::json) as known (kind int2, value text, n int8) where (select version = $8::text from totals)
+)
+select ${linesOf(`${fromDays(LAST_DAY, RANGE.endHour, LAST_DAY, END_DAY)} union all select kind, null, value, null, n from past`)},
+  version, case when version <> $8::text then (select coalesce(json_agg(past), '[]')::text from past) end as sums
+from totals`;
+
+/** The sums of a range before its last day, as JSON, and the version of the rollups that they are from. */
+type PastSums = Readonly<Record<"version" | "sums", string>>;
+
+/** The limits of what is remembered for each database: at most 8 MiB. */
+const MAX_RANGES = 16;
+const MAX_SUMS_LENGTH = 256 * 1024;
+
+const remembered = new WeakMap<Database, Map<string, PastSums>>();
 
 interface Row {
   /** Null if the range is empty. */
@@ -54,20 +95,7 @@ export async function readOverview(
   query: OverviewQuery,
   signal?: AbortSignal,
 ): Promise<Overview> {
-  const { firstHour, endHour, intervalHours, values } = query;
-  const common = [atHour(firstHour), atHour(endHour), intervalHours, values];
-  const [firstDay, endDay] = [Math.ceil(firstHour / 24) * 24, Math.floor(endHour / 24) * 24];
-  const rows = await read<Row>(
-    db,
-    firstDay < endDay
-      ? {
-          name: "overview.days",
-          text: compileOverview(DAILY),
-          values: [...common, atHour(firstDay), atHour(endDay)],
-        }
-      : { name: "overview.hours", text: compileOverview(HOURLY), values: common },
-    signal,
-  );
+  const rows = await readLines(db, query, signal);
   const counts = rows
     .filter(({ kind }) => kind === KINDS.all)
     .map(({ bucket, severity, n }) => ({ bucket: bucket!, severity: severity ?? undefined, count: n }));
@@ -77,6 +105,46 @@ export async function readOverview(
     sources: topOf(rows, KINDS.source),
     stalenessMs: rows[0]!.staleness ?? undefined,
   };
+}
+
+async function readLines(
+  db: Database,
+  query: OverviewQuery,
+  signal: AbortSignal | undefined,
+): Promise<readonly Row[]> {
+  const { firstHour, endHour, intervalHours, values } = query;
+  const common = [atHour(firstHour), atHour(endHour), intervalHours, values];
+  const lastDay = Math.floor((endHour - 1) / 24) * 24;
+  if (lastDay <= firstHour) {
+    const [row] = await read<{ lines: Row[] }>(
+      db,
+      { name: "overview.hours", text: WITHIN_DAY, values: common },
+      signal,
+    );
+    return row!.lines;
+  }
+  // The nearest midnights leave the fewest hours to add or take off. Hours that have not begun are nearly empty.
+  const toEnd = endHour * 3_600_000 >= Date.now() ? Math.ceil : Math.round;
+  const days = [Math.round(firstHour / 24) * 24, lastDay, toEnd(endHour / 24) * 24];
+  const ranges = remembered.get(db) ?? new Map<string, PastSums>();
+  remembered.set(db, ranges);
+  const key = `${firstHour}-${lastDay}`;
+  const known = ranges.get(key) ?? { version: "", sums: "[]" };
+  const [row] = await read<{ lines: Row[]; version: string; sums: string | null }>(
+    db,
+    {
+      name: "overview.days",
+      text: OVER_DAYS,
+      values: [...common, ...days.map(atHour), known.version, known.sums],
+    },
+    signal,
+  );
+  const { lines, version, sums } = row!;
+  if (sums !== null && sums.length <= MAX_SUMS_LENGTH) {
+    if (ranges.size >= MAX_RANGES) ranges.clear();
+    ranges.set(key, { version, sums });
+  }
+  return lines;
 }
 
 function topOf(rows: readonly Row[], kind: number): TopValues {

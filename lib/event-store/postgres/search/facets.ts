@@ -7,7 +7,9 @@ import { read } from "#postgres/db/read.ts";
 
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
-import { type Counts, countMatches, findInGroupsIfFaster, mostFrequent, tally } from "./row-groups/search.ts";
+import { forEachInTurns } from "./row-groups/in-turns.ts";
+import { findInGroupsIfFaster, isWorthLoading } from "./row-groups/search.ts";
+import { countMatches, type Counts, mostFrequent, tally } from "./row-groups/tally.ts";
 import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
 import { estimateEvents } from "./planner/plan.ts";
 import { selectAll, selectNewest } from "./sql.ts";
@@ -34,44 +36,69 @@ export async function facetEvents(
   signal?: AbortSignal,
 ): Promise<readonly Facet[]> {
   const sets = fieldSets(query.filter, query.fields);
-  const inGroups = await countInGroups(db, sets, query, signal);
-  return inGroups ?? countBySql(db, sets, query, signal);
+  const statistics = await storeStatistics(db);
+  const wanted = isWorthLoading(query, statistics)
+    ? sets
+    : sets.filter((set) => gainsFromGroups(set, query, statistics));
+  const inGroups = wanted.length > 0 ? await countInGroups(db, wanted, query, signal) : undefined;
+  const rest = inGroups ? sets.filter((set) => !wanted.includes(set)) : sets;
+  const facets = [...(inGroups ?? []), ...(rest.length > 0 ? await countBySql(db, rest, query, signal) : [])];
+  return query.fields.map((field) => facets.find((each) => each.field === field)!);
+}
+
+/** Whether SQL would count only a sample of a set, and row groups may count all of it. */
+function gainsFromGroups(
+  { filter, fields }: FieldSet,
+  { now, candidates }: FacetQuery,
+  statistics: StoreStatistics,
+): boolean {
+  return (
+    !isRestricted(filter) &&
+    estimateEvents({ filter, now }, statistics) > candidates &&
+    fields.some((field) => rollupQueryOf(field, { filter, now }, statistics) === undefined)
+  );
 }
 
 /** Counts every match; undefined if the row groups cannot serve the query. */
 async function countInGroups(
   db: Database,
   sets: readonly FieldSet[],
-  { filter, now, fields, values, candidates }: FacetQuery,
+  { filter, now, values, candidates }: FacetQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly Facet[] | undefined> {
   const found = await findInGroupsIfFaster(db, { sets, now }, signal);
   if (found === undefined) return undefined;
   // Whether row groups are used depends on everyone's events, so a tenant must get the same sample as without them.
   if (isRestricted(filter) && found.some((each) => countMatches(each) > candidates)) return undefined;
-  return fields.map((field) => {
-    const set = sets.findIndex((each) => each.fields.includes(field));
-    const counts = tally(found[set]!, field);
-    const compare = field === "severity" ? (a: string, b: string) => Number(a) - Number(b) : undefined;
-    return {
-      field,
-      values: mostFrequent(TO_FACET_VALUES[field]?.(counts) ?? counts, values, compare),
-      capped: false,
-    };
-  });
+  const facets: Facet[] = [];
+  for (const [set, { fields }] of sets.entries()) {
+    for (const field of fields) {
+      const partsOf = TO_FACET_VALUES[field];
+      const counts = await tally(found[set]!, field, partsOf ? undefined : values, signal);
+      const compare = field === "severity" ? (a: string, b: string) => Number(a) - Number(b) : undefined;
+      const top = mostFrequent(partsOf ? await sumBy(counts, partsOf, signal) : counts, values, compare);
+      facets.push({ field, values: top, capped: false });
+    }
+  }
+  return facets;
 }
 
-/** Converts counts of column values to counts of facet values. */
-const TO_FACET_VALUES: Readonly<Record<string, (counts: Counts) => Counts>> = {
-  tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
-  severity: (counts) => sumBy(counts, (severity) => [String(severityRange(Number(severity)))]),
+/** The facet values that a column's value counts for, where they differ. */
+const TO_FACET_VALUES: Readonly<Record<string, (value: string) => Iterable<string>>> = {
+  tags: (tags) => new Set(tags.split(",")),
+  severity: (severity) => [String(severityRange(Number(severity)))],
 };
 
-function sumBy(counts: Counts, partsOf: (value: string) => Iterable<string>): Counts {
-  const rollups = new Map<string, number>();
-  for (const [value, count] of counts)
-    for (const part of partsOf(value)) rollups.set(part, (rollups.get(part) ?? 0) + count);
-  return rollups;
+async function sumBy(
+  counts: Counts,
+  partsOf: (value: string) => Iterable<string>,
+  signal: AbortSignal | undefined,
+): Promise<Counts> {
+  const sums = new Map<string, number>();
+  await forEachInTurns(counts, signal, ([value, count]) => {
+    for (const part of partsOf(value)) sums.set(part, (sums.get(part) ?? 0) + count);
+  });
+  return sums;
 }
 
 async function countBySql(
@@ -81,7 +108,8 @@ async function countBySql(
   signal: AbortSignal | undefined,
 ): Promise<readonly Facet[]> {
   const statistics = await storeStatistics(db);
-  const { now, fields, candidates } = query;
+  const { now, candidates } = query;
+  const fields = found.flatMap((set) => set.fields);
   const sets = found.map((set) => ({
     ...set,
     areMany: estimateEvents({ filter: set.filter, now }, statistics) > candidates,

@@ -8,7 +8,10 @@ import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { histogramFromRollups, type HistogramRow } from "../rollups/histogram.ts";
 import { rollupFilterIfFaster } from "../rollups/matches.ts";
-import { countMatches, findInGroupsIfFaster } from "./row-groups/search.ts";
+import { forEachInTurns } from "./row-groups/in-turns.ts";
+import { type GroupMatches } from "./row-groups/read.ts";
+import { findInGroupsIfFaster, isWorthLoading } from "./row-groups/search.ts";
+import { countMatches } from "./row-groups/tally.ts";
 import { selectAll } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
 
@@ -23,7 +26,10 @@ export async function countEvents(
   signal?: AbortSignal,
 ): Promise<number> {
   const statistics = await storeStatistics(db);
-  if (rollupFilterIfFaster({ filter, now }, statistics) === undefined) {
+  if (
+    rollupFilterIfFaster({ filter, now }, statistics) === undefined &&
+    isWorthLoading({ filter, now }, statistics)
+  ) {
     const [found] = (await findInGroupsIfFaster(db, { sets: [{ filter, fields: [] }], now }, signal)) ?? [];
     if (found !== undefined) return Math.min(countMatches(found), limit);
   }
@@ -84,31 +90,16 @@ async function countInGroups(
   const query = { sets: [{ filter, fields: ["severity"] }], isTimed: true, now } as const;
   const [found] = (await findInGroupsIfFaster(db, query, signal)) ?? [];
   if (found === undefined) return undefined;
-  // Plain loops, because this visits every event of a day.
-  let first = Infinity;
-  let last = -Infinity;
-  for (const { group, rows } of found) {
-    const day = Number(group.day / 1_000_000n);
-    for (let at = 0; at < rows.length; at += 1) {
-      const second = day + Math.floor(group.times[rows[at]!]! / 1e6);
-      if (second < first) first = second;
-      if (second > last) last = second;
-    }
-  }
+  let [first, last] = [Infinity, -Infinity];
+  await forEachInTurns(found, signal, (matches) => {
+    const [min, max] = secondsOf(matches);
+    [first, last] = [Math.min(first, min), Math.max(last, max)];
+  });
   if (first > last) return [];
   const interval = intervalFor(first, last);
   const start = Math.floor(first / interval);
-  // Seven counters per bucket: no severity, and the six severity ranges.
-  const counts = new Uint32Array(MAX_BUCKETS * 7);
-  for (const { group, rows } of found) {
-    const day = Number(group.day / 1_000_000n);
-    const { codes } = group.columns.get("severity")!;
-    for (let at = 0; at < rows.length; at += 1) {
-      const index = rows[at]!;
-      const second = day + Math.floor(group.times[index]! / 1e6);
-      counts[(Math.floor(second / interval) - start) * 7 + ((codes[index]! + 3) >> 2)]! += 1;
-    }
-  }
+  const counts = new Int32Array(MAX_BUCKETS * 7);
+  await forEachInTurns(found, signal, (matches) => addToBuckets(counts, matches, interval, start));
   return [...counts.entries()]
     .filter(([, count]) => count > 0)
     .map(([index, count]) => ({
@@ -117,6 +108,39 @@ async function countInGroups(
       severity: index % 7 === 0 ? null : (index % 7) * 4 - 3,
       count: String(count),
     }));
+}
+
+/** The first and last second of a group's matches. This and the next use plain loops, because they visit every match. */
+function secondsOf({ group: { day, times }, rows }: GroupMatches): readonly [number, number] {
+  const { length } = rows;
+  let min = Infinity;
+  let max = -Infinity;
+  for (let at = 0; at < length; at += 1) {
+    const time = times[rows[at]!]!;
+    if (time < min) min = time;
+    if (time > max) max = time;
+  }
+  const midnight = Number(day / 1_000_000n);
+  return [midnight + Math.floor(min / 1e6), midnight + Math.floor(max / 1e6)];
+}
+
+/** @param counts Seven counters for each bucket from `start`: no severity, and the six severity ranges. */
+function addToBuckets(
+  counts: Int32Array,
+  { group, rows }: GroupMatches,
+  interval: number,
+  start: number,
+): void {
+  const { times } = group;
+  const { codes } = group.columns.get("severity")!;
+  const { length } = rows;
+  // An interval divides a day or is a whole number of days, so the day and the time of day can be rounded separately.
+  const midnight = Math.floor(Number(group.day / 1_000_000n) / interval) - start;
+  const micros = interval * 1e6;
+  for (let at = 0; at < length; at += 1) {
+    const row = rows[at]!;
+    counts[((midnight + Math.floor(times[row]! / micros)) | 0) * 7 + ((codes[row]! + 3) >> 2)]! += 1;
+  }
 }
 
 async function countByInterval(

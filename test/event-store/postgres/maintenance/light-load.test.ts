@@ -11,6 +11,7 @@ import { silentLogger as log } from "../../../support/logger.ts";
 import { claim, countRolledUp, openRollupDatabase, sketches, store } from "../rollups/fixture.ts";
 
 const INTERVAL_MS = 10;
+const HOUR_MS = 3_600_000;
 
 /**
  * Runs a job, and stores the next number of events each time it reaches the statement `stopAt`, which it does once a round.
@@ -70,4 +71,24 @@ test("a few events are rolled up within five rounds although no more follow, and
   const counts = [10, 0, 0, 0, 0, 10, 10, 0, 0, 0, 300];
   const rolledUp = await runRounds(createRollUp, "segments.pending.grouped_offset", counts, countRolledUp);
   expect(rolledUp).toEqual([0, 0, 0, 0, 10, 10, 10, 10, 10, 30, 330]);
+});
+
+test("grouping does not pause while it is far behind", async () => {
+  const { db } = await openRollupDatabase();
+  const events = [0, 10_000, 20_000].flatMap((offset) => sketches(offset, offset + 1));
+  await store(db, await claim(db), events, 100_000n);
+  // By the job's clock each step takes hours, so a pause would outlast the test.
+  let readings = 0;
+  using _clock = vi.spyOn(performance, "now").mockImplementation(() => (readings += 1) * HOUR_MS);
+  const stopping = new AbortController();
+  const running = createRollUp({ db, log, telemetry: createTelemetry(log), intervalMs: HOUR_MS }).run(
+    stopping.signal,
+  );
+  const countGroups = async () => (await db.pool.query("select from events.row_group")).rowCount;
+  try {
+    await expect.poll(countGroups, { timeout: 25_000 }).toBe(3);
+  } finally {
+    stopping.abort();
+  }
+  await running;
 });

@@ -6,13 +6,15 @@ import { type Field, type Filter } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type FacetField } from "#core/store/search.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
+import { addPrefilters } from "#event-store/postgres/search/planner/prefiltered-windows.ts";
+import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
 import { claim, store } from "../rollups/fixture.ts";
 
 // For many events in a short range, facets, histogram and total come from row groups, which count every event without
@@ -140,4 +142,41 @@ test("a tenant's summaries count only what it sees, and its facets are capped as
   ]);
   for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
   expect(await facetEvents(db, { ...query, ...facet, candidates: 100 })).toMatchObject([{ capped: true }]);
+});
+
+test("a source's prefix is prefiltered instead of checking a few thousand events that only share its words", async () => {
+  const [window, statistics] = [
+    { from: NOW - DAY_MS, before: NOW, scan: "bitmap", candidates: 5_000 } as const,
+    await storeStatistics(suite.db),
+  ];
+  const isPrefiltered = (hasSourcePrefix: boolean): boolean =>
+    addPrefilters(
+      [window],
+      { isNewestFirst: true, pageIndexTerms: undefined, maxRows: 10_000, hasSourcePrefix },
+      statistics,
+    ).some(({ prefilterLimit }) => prefilterLimit !== undefined);
+  expect([true, false].map(isPrefiltered)).toEqual([true, false]);
+});
+
+test("among half a million events, facets are exact instead of sampled, but a tenant's stay capped", async () => {
+  // The planner believes this count. Each pool reads the statistics for itself.
+  await suite.db.pool.query(`
+    update pg_class set reltuples = 500000 where oid = (select tableoid from events.event limit 1)`);
+  await using db = openDatabase(suite.url);
+  const request = { now: NOW, fields: FIELDS, candidates: 100, sample: 10, values: 20 };
+  // With the second, the type's facet comes from rollups.
+  for (const text of ["tags:b time >= now-3d", "type = t.1 time >= now-3d"]) {
+    const expected = FIELDS.map(async (field) => ({
+      field,
+      values: await countValues(text, field),
+      capped: false,
+    }));
+    expect(await facetEvents(db, { ...request, filter: filterOf(text) })).toEqual(
+      await Promise.all(expected),
+    );
+  }
+  const filter = restrictFilter(filterOf("time >= now-3d"), { tenant: "x0", publicTypes: new Set(["t.1"]) });
+  expect((await facetEvents(db, { ...request, filter })).map(({ capped }) => capped)).toEqual(
+    FIELDS.map(() => true),
+  );
 });

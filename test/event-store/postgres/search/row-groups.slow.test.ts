@@ -13,7 +13,8 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { countMatches, findInGroups, tally } from "#event-store/postgres/search/row-groups/search.ts";
+import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
+import { countMatches, tally } from "#event-store/postgres/search/row-groups/tally.ts";
 import { type ColumnName } from "#event-store/postgres/search/row-groups/filter.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
@@ -94,7 +95,7 @@ test("row groups plus ungrouped rows give exactly the events that a filter match
       const [found] = (await findInGroups(suite.db, { sets: [{ filter, fields: COLUMNS }], now: NOW })) ?? [];
       if (found === undefined) return;
       const counts = expected(filter);
-      expect(COLUMNS.map((name) => new Map(tally(found, name)))).toEqual(counts);
+      expect(await Promise.all(COLUMNS.map((name) => tally(found, name)))).toEqual(counts);
       const matches = createEvaluator(filter);
       const total = stored.filter((each) => matches(each, NOW)).length;
       expect(countMatches(found)).toBe(total);
@@ -261,7 +262,7 @@ test("many groups are loaded in batches and cached, and concurrent queries share
   const recorded = recordStatements(db);
   const subjectsOf = async (type: number): Promise<ReadonlyMap<string, number>> => {
     const sets = [{ filter: filterOf(`type = t.${type}`), fields: ["subject"] }] as const;
-    return new Map(tally((await findInGroups(recorded, { sets, now: NOW }))![0]!, "subject"));
+    return tally((await findInGroups(recorded, { sets, now: NOW }))![0]!, "subject");
   };
   const types = [0, 1, 2];
   expect(await Promise.all(types.map(subjectsOf))).toEqual(

@@ -1,13 +1,13 @@
 import { costOf } from "#core/filter/cost.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { type Cursor, type EventOrder, type SearchQuery } from "#core/store/search.ts";
+import { type Cursor, type EventOrder, type OrderedQuery, type SearchQuery } from "#core/store/search.ts";
 
 import { candidateTimesOf } from "./candidate-times.ts";
 import { estimateRows, selectiveTerms } from "./estimates.ts";
 import { logRange, type LogRange } from "./log-range.ts";
 import { pageIndexTermsOf } from "./page-index.ts";
 import { chooseWindows, type Window, type WindowQuery } from "./windows.ts";
-import { type Prefilter, prefiltersOf } from "./prefilter.ts";
+import { isOfSourcePrefix, type Prefilter, prefiltersOf } from "./prefilter.ts";
 import { addPrefilters } from "./prefiltered-windows.ts";
 import { isSkewedScanCheaper, unskewedRange, skewedWindows } from "./skew.ts";
 import { type StoreStatistics } from "./statistics.ts";
@@ -31,7 +31,7 @@ import { blockKinds, requiredValue } from "./time-blocks.ts";
 // conditions without terms that an event's source or structure decides (prefilter.ts, shape.ts).
 
 /** Selects one page of events. */
-export interface PageQuery extends SearchQuery {
+export interface PageQuery extends SearchQuery, Pick<OrderedQuery, "isInteractive"> {
   readonly order: EventOrder;
   /** The last event of the previous page; undefined for the first page. */
   readonly after: Cursor | undefined;
@@ -114,7 +114,12 @@ function planWithin(all: TimeRange, query: PageQuery, statistics: StoreStatistic
       ? unfiltered
       : addPrefilters(
           unfiltered,
-          { isNewestFirst, pageIndexTerms: pageIndexTermsOf(filter), maxRows },
+          {
+            isNewestFirst,
+            pageIndexTerms: pageIndexTermsOf(filter),
+            maxRows,
+            hasSourcePrefix: prefilters.some(isOfSourcePrefix),
+          },
           statistics,
         );
   const earlier = skewedWindows({ from, before: unskewed.from }, statistics);

@@ -156,6 +156,11 @@ select case when count(key) <= ${MAX_KEYS} then coalesce(array_agg(key) filter (
 from (select * from seen limit ${MAX_KEYS + 2}) as seen)`;
 }
 
+/** Whether a prefilter examines only the sources that have some prefix, which makes it cheap to build. */
+export function isOfSourcePrefix({ by, filter }: Prefilter): boolean {
+  return by === "source" && prefixOf(filter) !== "";
+}
+
 /** The prefix of every matching source. It keeps a prefilter usable among a million other sources. */
 function prefixOf(filter: Filter): string {
   const prefixes = conjunctsOf(filter).map((each) => (each.kind === "glob" ? each.runs[0]! : ""));

@@ -13,6 +13,8 @@ export interface PrefilterQuery {
   readonly pageIndexTerms: RequiredTerms | undefined;
   /** The maximum number of events that a prefilter may pass per window. */
   readonly maxRows: number;
+  /** Whether a prefilter is cheap to build (`isOfSourcePrefix`). */
+  readonly hasSourcePrefix: boolean;
 }
 
 /**
@@ -27,6 +29,11 @@ const UNFILTERED_ROWS = 10_000;
 const MIN_REDUCTION = 4;
 /** This many rows are always cheap, however small the window is estimated to be. */
 const MIN_LIMIT = 100;
+/**
+ * A bitmap scan's candidate costs as much as this many rows of an ordered scan. That counts only for a source's prefix,
+ * whose prefilter is cheap because it examines no other source.
+ */
+const CANDIDATE_COST = 5;
 
 /**
  * Returns windows for the same range and order, in which those after the first {@link UNFILTERED_ROWS} events may use a
@@ -41,13 +48,14 @@ export function addPrefilters(
   const { isNewestFirst, pageIndexTerms, maxRows } = query;
   const readIn = (window: Window): number =>
     window.scan === "ordered" ? estimateRows(window, statistics, pageIndexTerms) : window.candidates;
-  if (windows.reduce((sum, window) => sum + readIn(window), 0) <= 2 * UNFILTERED_ROWS) return windows;
+  const costOf = (window: Window): number =>
+    readIn(window) * (window.scan !== "ordered" && query.hasSourcePrefix ? CANDIDATE_COST : 1);
+  if (windows.reduce((sum, window) => sum + costOf(window), 0) <= 2 * UNFILTERED_ROWS) return windows;
   const known = contiguousPeriods(spanOf(windows), statistics);
   let left = UNFILTERED_ROWS;
   return windows.flatMap((window) => {
-    const read = readIn(window);
     const head = left;
-    left -= read;
+    left -= costOf(window);
     if (left >= 0) return window;
     const rest = intersect(
       window.scan === "ordered" ? remainderAfter(window, head, query, statistics) : window,

@@ -3,8 +3,10 @@ import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
 import { type RowIndexes } from "./row-indexes.ts";
-import { decodeColumn, type StoredColumn, toFloat64s, toUint16s } from "./columns.ts";
+import { toFloat64s, toUint16s } from "./columns.ts";
+import { Dictionary } from "./dictionary.ts";
 import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
+import { forEachInTurns } from "./in-turns.ts";
 
 /** A process's cache of one database's row groups. Groups never change, and recent days are queried repeatedly. */
 export interface GroupCache {
@@ -13,6 +15,8 @@ export interface GroupCache {
   /** One dictionary per column, shared by all groups, so that values are counted by code rather than by string. */
   readonly dictionaries: Map<ColumnName, Dictionary>;
   bytes: number;
+  /** Whether {@link loadInBackground} is at work. */
+  isLoading: boolean;
 }
 
 interface CachedGroup extends RowGroup {
@@ -20,19 +24,13 @@ interface CachedGroup extends RowGroup {
   readonly terms: Map<number, RowIndexes | undefined>;
 }
 
-interface Dictionary {
-  readonly values: string[];
-  readonly codes: Map<string, number>;
-}
-
 /**
  * Above this size the whole cache is dropped, because values cannot be evicted from a dictionary. A million events with
- * seven facets take about 70 MiB.
+ * seven facets take about 40 MiB, and up to 40 more if each has its own subject.
  */
 const MAX_CACHE_BYTES = 128 * 1024 * 1024;
-/** The memory overhead of a group or part, and of a value. */
+/** The memory overhead of a group or part. */
 const PART_BYTES = 300;
-const VALUE_BYTES = 70;
 
 const caches = new WeakMap<Database, GroupCache>();
 
@@ -40,12 +38,12 @@ const caches = new WeakMap<Database, GroupCache>();
 export function cacheOf(db: Database): GroupCache {
   const cache = caches.get(db);
   if (cache !== undefined && cache.bytes <= MAX_CACHE_BYTES) return cache;
-  const fresh: GroupCache = { groups: new Map(), dictionaries: new Map(), bytes: 0 };
+  const fresh: GroupCache = { groups: new Map(), dictionaries: new Map(), bytes: 0, isLoading: false };
   caches.set(db, fresh);
   return fresh;
 }
 
-/** The number of groups read per statement. Decoding them blocks the event loop. */
+/** The number of groups read per statement, which limits the memory of a response. */
 const BATCH_SIZE = 16;
 
 /**
@@ -67,31 +65,53 @@ export async function loadGroups(
     const batch = incomplete.slice(at, at + BATCH_SIZE);
     const unknown = batch.filter((id) => !groups.has(id));
     const missing = parts.filter((part) => batch.some((id) => lacks(id, part)));
-    if (unknown.length + missing.length > 0)
-      for (const stored of await readParts(db, { ids: batch, unknown, parts: missing }, signal))
-        addParts(cache, stored, missing);
+    if (unknown.length + missing.length > 0) {
+      const rows = await readParts(db, { ids: batch, unknown, parts: missing }, signal);
+      const steps = rows.flatMap((stored) => [
+        () => cache.groups.has(stored.id) || addGroup(cache, stored),
+        ...missing.map(
+          (part, index) => () => addPart(cache, stored.id, part, stored[`c${index}`] ?? undefined),
+        ),
+      ]);
+      // What has been read is kept even if the query is cancelled meanwhile.
+      await forEachInTurns(steps, undefined, (step) => step());
+    }
     if (!batch.every(isComplete)) return undefined;
   }
   return ids.map((id) => groups.get(id)!);
+}
+
+/** Starts to load a part of some groups for later queries, unless an earlier call is still at work. */
+export function loadInBackground(db: Database, ids: readonly string[], part: Part): void {
+  const cache = cacheOf(db);
+  if (cache.isLoading) return;
+  cache.isLoading = true;
+  void loadGroups(db, cache, { ids, parts: [part] }, undefined)
+    // The next query reports any database error.
+    .catch(() => undefined)
+    .finally(() => (cache.isLoading = false));
 }
 
 function partsOf(group: RowGroup | undefined, part: Part): ReadonlyMap<Part, unknown> | undefined {
   return typeof part === "number" ? group?.terms : group?.columns;
 }
 
-function addParts(cache: GroupCache, stored: StoredGroup, parts: readonly Part[]): void {
-  const group = cache.groups.get(stored.id) ?? addGroup(cache, stored);
-  for (const [index, part] of parts.entries()) {
-    if (partsOf(group, part)!.has(part)) continue;
-    const bytes = stored[`c${index}`] ?? undefined;
-    if (typeof part === "number") group.terms.set(part, bytes && toUint16s(bytes));
-    else if (part === "severity") group.columns.set(part, severityColumn(bytes!));
-    else group.columns.set(part, bytes && shareValues(cache, part, decodeColumn(bytes, group.events)));
-    cache.bytes += PART_BYTES + (typeof part === "number" ? (bytes?.length ?? 0) : 4 * group.events);
-  }
+function addPart(cache: GroupCache, id: string, part: Part, bytes: Buffer | undefined): void {
+  const group = cache.groups.get(id)!;
+  if (partsOf(group, part)!.has(part)) return;
+  if (typeof part === "number") group.terms.set(part, bytes && toUint16s(bytes));
+  else if (part === "severity") group.columns.set(part, severityColumn(bytes!));
+  else group.columns.set(part, bytes && shareValues(cache, part, bytes, group.events));
+  cache.bytes +=
+    typeof part === "number" ? PART_BYTES + (bytes?.length ?? 0) : sizeOf(group.columns.get(part));
 }
 
-function addGroup(cache: GroupCache, { id, day, events, first, last, times }: StoredGroup): CachedGroup {
+function sizeOf(column: Column | undefined): number {
+  const counts = column?.distinct ? 2 * (PART_BYTES + column.distinct.codes.byteLength) : 0;
+  return PART_BYTES + (column?.codes.byteLength ?? 0) + counts;
+}
+
+function addGroup(cache: GroupCache, { id, day, events, first, last, times }: StoredGroup): void {
   const group: CachedGroup = {
     events,
     day: BigInt(day),
@@ -103,35 +123,42 @@ function addGroup(cache: GroupCache, { id, day, events, first, last, times }: St
   };
   cache.groups.set(id, group);
   cache.bytes += 3 * PART_BYTES + times!.length;
-  return group;
 }
 
-const SEVERITIES: readonly string[] = Array.from({ length: 24 }, (_, index) => String(index + 1));
+const SEVERITIES = new Dictionary();
+const SEVERITY_CODES = SEVERITIES.add(
+  Buffer.from(Array.from({ length: 24 }, (_, index) => index + 1).join("\0")),
+);
 
 /** The severity column, whose codes are the severity numbers; 0 means none. */
 export function severityColumn(numbers: ArrayLike<number>): Column {
-  return { codes: new Uint32Array(numbers), values: SEVERITIES };
+  return toColumn(new Uint16Array(numbers), SEVERITY_CODES, SEVERITIES);
 }
 
-/** Re-encodes a column with the shared dictionary's codes. */
-export function shareValues(cache: GroupCache, name: ColumnName, stored: StoredColumn): Column {
-  const dictionary: Dictionary = cache.dictionaries.get(name) ?? { values: [], codes: new Map() };
-  cache.dictionaries.set(name, dictionary);
-  const { values } = dictionary;
-  const known = values.length;
-  const shared = new Uint32Array(stored.values.length + 1);
-  let characters = 0;
-  for (const [index, value] of stored.values.entries()) {
-    let code = dictionary.codes.get(value);
-    if (code === undefined) dictionary.codes.set(value, (code = values.push(value)));
-    shared[index + 1] = code;
-    characters += value.length;
+/** Decodes a serialized column with the shared dictionary's codes. */
+export function shareValues(cache: GroupCache, name: ColumnName, bytes: Buffer, events: number): Column {
+  const values = cache.dictionaries.get(name) ?? new Dictionary();
+  cache.dictionaries.set(name, values);
+  const before = values.bytes;
+  const shared = values.add(bytes.subarray(2 * events));
+  cache.bytes += values.bytes - before;
+  return toColumn(toUint16s(bytes.subarray(0, 2 * events)), shared, values);
+}
+
+/** A column's counts are kept if it has at least this many events for each value. */
+const MIN_EVENTS_PER_VALUE = 4;
+
+/** @param shared The dictionary's code for each of the group's own codes. */
+function toColumn(own: Uint16Array, shared: readonly number[], values: Dictionary): Column {
+  const codes = new Int32Array(own.length);
+  const counts = new Int32Array(shared.length);
+  for (let at = 0; at < own.length; at += 1) {
+    codes[at] = shared[own[at]!]!;
+    counts[own[at]!]! += 1;
   }
-  // A substring keeps its whole parent string in memory.
-  if (values.length > known) cache.bytes += (values.length - known) * VALUE_BYTES + 2 * characters;
-  const codes = new Uint32Array(stored.codes.length);
-  for (let at = 0; at < codes.length; at += 1) codes[at] = shared[stored.codes[at]!]!;
-  return { codes, values };
+  if (shared.length * MIN_EVENTS_PER_VALUE > own.length) return { codes, values, distinct: undefined };
+  const used = Int32Array.from(shared.filter((_, at) => counts[at]! > 0));
+  return { codes, values, distinct: { codes: used, counts: counts.filter((count) => count > 0) } };
 }
 
 const STORED: Readonly<Record<string, string>> = {

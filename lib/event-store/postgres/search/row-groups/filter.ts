@@ -5,6 +5,7 @@ import { microsOf } from "#core/filter/time-bounds.ts";
 import { type Condition, type Filter, type Operator, type TimeValue } from "#core/filter/tree.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
+import { type Dictionary } from "./dictionary.ts";
 import { allRows, filterByCode, type RowIndexes, within, without } from "./row-indexes.ts";
 
 /** An attribute that row groups store as a column. */
@@ -15,10 +16,12 @@ export type Part = ColumnName | number;
 
 /** One attribute of a group's events. */
 export interface Column {
-  /** Per event: 0 for no value, or else the value's index plus one. For severity, the code is the severity number. */
-  readonly codes: Uint32Array;
+  /** Per event: its value's code, or 0 for no value. For severity, the code is the severity number. */
+  readonly codes: Int32Array;
+  /** The codes that occur, and the number of events with each. Undefined if they are too many to save work. */
+  readonly distinct: Readonly<Record<"codes" | "counts", Int32Array>> | undefined;
   /** Shared by all groups of a query. It may grow. */
-  readonly values: readonly string[];
+  readonly values: Dictionary;
 }
 
 /** A batch of events from one day, stored by column. */
@@ -154,15 +157,21 @@ function columnFilter(
   return {
     parts: [name],
     match({ columns }, among) {
-      const { codes, values } = columns.get(name)!;
-      results ??= new Int8Array(values.length + 1).fill(-1);
-      const known = filterByCode(among, codes, results);
-      if (known !== undefined) return known;
-      for (let at = 0; at < among.length; at += 1) {
-        const code = codes[among[at]!]!;
-        if (results[code]! < 0) results[code] = matches(values[code - 1], code) ? 1 : 0;
+      const { codes, distinct, values } = columns.get(name)!;
+      const known = (results ??= new Int8Array(values.size + 1).fill(-1));
+      const isMatch = (code: number): boolean => {
+        if (known[code]! < 0) known[code] = matches(code === 0 ? undefined : values.get(code), code) ? 1 : 0;
+        return known[code] === 1;
+      };
+      if (distinct !== undefined && distinct.codes.length < among.length) {
+        const matching = distinct.codes.reduce((count, code) => count + Number(isMatch(code)), 0);
+        if (matching === 0) return allRows(0);
+        if (matching === distinct.codes.length) return among;
       }
-      return filterByCode(among, codes, results)!;
+      const rows = filterByCode(among, codes, known);
+      if (rows !== undefined) return rows;
+      for (let at = 0; at < among.length; at += 1) isMatch(codes[among[at]!]!);
+      return filterByCode(among, codes, known)!;
     },
   };
 }

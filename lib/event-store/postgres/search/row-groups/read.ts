@@ -9,7 +9,7 @@ import { pendingSegments, pendingRows } from "../../log/segments.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { type GroupCache, cacheOf, loadGroups, severityColumn, shareValues, storedIn } from "./cache.ts";
 import { allRows, type RowIndexes } from "./row-indexes.ts";
-import { boundedText, createColumn, TAGS_TEXT } from "./columns.ts";
+import { boundedText, createColumn, encodeColumn, TAGS_TEXT } from "./columns.ts";
 import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
 
 /** A query over row groups. */
@@ -28,15 +28,17 @@ export interface GroupMatches {
 }
 
 /** With more ungrouped offsets than this, reading them costs more than the groups save. */
-const MAX_UNGROUPED_OFFSETS = 16_384;
+export const MAX_UNGROUPED_OFFSETS = 16_384;
 /** The events, groups and bytes that one query may load. Larger queries run in SQL instead. */
 export const MAX_GROUPED = 1_200_000;
 const MAX_GROUPS = 2_000;
-const MAX_BYTES = 64 * 1024 * 1024;
+export const MAX_BYTES: number = 64 * 1024 * 1024;
 
-/** SQL, after {@link pendingSegments}: whether workers build groups, and few rows are waiting for them. */
-export const ARE_GROUPS_CURRENT: string = `exists (select from events.rollup_era)
-  and (select coalesce(sum(bound - from_offset), 0) from segment) <= ${MAX_UNGROUPED_OFFSETS}`;
+/** SQL, after {@link pendingSegments}: whether workers build groups, and at most so many offsets are waiting for them. */
+export function areGroupsWithin(offsets: string): string {
+  return `exists (select from events.rollup_era)
+  and (select coalesce(sum(bound - from_offset), 0) from segment) <= ${offsets}`;
+}
 
 /** SQL, to follow `from`: the groups that may have events in a half-open range of time. */
 export function groupsWithin(first: string, end: string): string {
@@ -90,7 +92,7 @@ function toMatches(
     }
     const column = createColumn(values);
     if (column === undefined) return undefined;
-    columns.set(name, shareValues(cache, name, column));
+    columns.set(name, shareValues(cache, name, encodeColumn(column), values.length));
   }
   // A double holds whole seconds in microseconds exactly until long after the year 9999.
   const times = new Float64Array((row[`t${set}`] ?? []).map((second) => second * 1e6));
@@ -129,7 +131,7 @@ function compileGroups(
   const sizes = new Set(names.map((name) => `coalesce(pg_column_size(${storedIn(name)}), 0)`));
   return `
 with ${pendingSegments("grouped_offset")}, about as materialized (
-  select ${ARE_GROUPS_CURRENT}
+  select ${areGroupsWithin(String(MAX_UNGROUPED_OFFSETS))}
       and count(*) <= ${MAX_GROUPS} and coalesce(sum(events), 0) <= ${MAX_GROUPED} and coalesce(sum(bytes), 0) <= ${MAX_BYTES}
       and coalesce(bool_and(is_usable), true) as is_known, json_agg(id) as ids
   from (

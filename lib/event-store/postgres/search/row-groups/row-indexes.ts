@@ -37,7 +37,7 @@ function filterByMembership(rows: RowIndexes, others: RowIndexes, areKept: boole
  */
 export function filterByCode(
   rows: RowIndexes,
-  codes: Uint32Array,
+  codes: Int32Array,
   results: Int8Array,
 ): RowIndexes | undefined {
   const { length } = rows;

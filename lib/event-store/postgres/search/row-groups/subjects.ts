@@ -13,12 +13,13 @@ import { estimateRows } from "../planner/estimates.ts";
 import { estimateEvents, type PageQuery, rangeOf } from "../planner/plan.ts";
 import { storeStatistics } from "../planner/statistics.ts";
 import { bindRange, intersect, merge, overlaps, type TimeRange, timeRangeOf } from "../planner/time-range.ts";
+import { cacheSubjects, findInCache } from "./cached-subjects.ts";
 import { findRows } from "./columns.ts";
-import { ARE_GROUPS_CURRENT, groupsWithin } from "./read.ts";
+import { areGroupsWithin, groupsWithin, MAX_UNGROUPED_OFFSETS } from "./read.ts";
 
 // Finds part of a subject. A group's distinct subjects lie side by side, so PostgreSQL searches them for the glob's text
-// many times faster than it scans their rows, and returns only the groups that have it. Nothing is cached,
-// because subjects are often unique.
+// many times faster than it scans their rows, and returns only the groups that have it. Groups whose subjects are
+// cached are searched in memory instead (cached-subjects.ts).
 
 /** A scan of fewer events is as fast as reading their groups. */
 const MIN_EVENTS = 10_000;
@@ -30,6 +31,8 @@ const MAX_MATCHING_SHARE = 1 / 50;
 const MAX_BURST = 1_000;
 const MAX_TIMES = 20_000;
 const MAX_GROUPS = 5_000;
+/** While grouping is behind, the ungrouped rows are read one by one. Beyond this share of the events, a scan is as fast. */
+const MAX_UNGROUPED_SHARE = 1 / 2;
 /** Batches double from two groups, which are enough for frequent matches, up to this many. */
 const MAX_BATCH_SIZE = 32;
 
@@ -78,19 +81,31 @@ export async function narrowBySubject(
   const { groups } = listed;
   // If the list was cut off, its last group stands for those that are missing.
   const end = Math.min(groups.length, MAX_GROUPS - 1);
+  const cached = await findInCache(db, glob.runs, groups, MAX_TIMES, signal);
   let found = listed.ungrouped.map(instant);
   let [done, examined] = [0, 0];
   for (let size = 2; done < end; size = Math.min(2 * size, MAX_BATCH_SIZE)) {
     const [known] = split(groups[done]!);
     if (found.filter((each) => overlaps(each, known)).length >= query.limit) break;
     const batch = groups.slice(done, Math.min(done + size, end));
-    const times = await findTimes(db, glob, batch, signal);
+    const others = await findTimes(
+      db,
+      glob,
+      batch.filter(({ id }) => !cached.has(id)),
+      signal,
+    );
+    const times = others && [...others, ...batch.flatMap(({ id }) => cached.get(id) ?? [])];
     examined += batch.reduce((sum, { events }) => sum + events, 0);
     const max = Math.min(MAX_TIMES, MAX_BURST + examined * MAX_MATCHING_SHARE);
     if (times === undefined || found.length + times.length > max) break;
     found = [...found, ...times.map(instant)];
     done += batch.length;
   }
+  if (query.isInteractive)
+    cacheSubjects(
+      db,
+      groups.slice(0, done).filter(({ hasSubjects }) => hasSubjects),
+    );
   const [known, rest] = done < groups.length ? split(groups[done]!) : [all, undefined];
   const scanned = merge(groups.slice(0, done).filter(({ hasSubjects }) => !hasSubjects));
   const ranges = merge([...found, ...scanned].map((each) => intersect(each, known)));
@@ -116,6 +131,8 @@ interface Group extends TimeRange {
   readonly events: number;
   /** False if a subject was too long. */
   readonly hasSubjects: boolean;
+  /** The size of its subjects. */
+  readonly bytes: number;
 }
 
 /**
@@ -132,18 +149,21 @@ async function listGroups(
   const [first, end] = bindRange(rangeOf(query), parameters);
   const order = query.order === "time desc" ? "before desc" : `"from"`;
   const matches = compileFilter(glob, { parameters, now: query.now });
+  const events = estimateRows(rangeOf(query), await storeStatistics(db));
+  const maxUngrouped = Math.max(MAX_UNGROUPED_OFFSETS, events * MAX_UNGROUPED_SHARE);
   const text = `
 with ${pendingSegments("grouped_offset")}
 select (
   select coalesce(json_agg(listed order by ${order}), '[]') from (
-    select id, events, subjects is not null as "hasSubjects", ${millisSql("first_time")} as "from", ${millisSql("last_time")} + 1 as before
+    select id, events, subjects is not null as "hasSubjects", coalesce(pg_column_size(subjects), 0) as bytes,
+      ${millisSql("first_time")} as "from", ${millisSql("last_time")} + 1 as before
     from ${groupsWithin(first, end)} order by ${order} limit ${MAX_GROUPS}
   ) as listed
 ) as groups, array(
   select ${millisSql("occurred_at")} from ${pendingRows("occurred_at, subject", "select * from segment", { first, end })}
   where ${matches} limit ${MAX_BURST + 1}
 ) as ungrouped
-where ${ARE_GROUPS_CURRENT}`;
+where ${areGroupsWithin(parameters.bind(maxUngrouped, "float8"))}`;
   const [row] = await read<{ groups: Group[]; ungrouped: number[] }>(db, parameters.statement(text), signal);
   return row;
 }

@@ -1,0 +1,81 @@
+import { createGlob } from "#core/filter/strings.ts";
+import { type Database } from "#postgres/db/pool.ts";
+
+import { cacheOf, loadInBackground } from "./cache.ts";
+import { codeRanges, forEachInTurns } from "./in-turns.ts";
+import { MAX_BYTES, MAX_GROUPED } from "./read.ts";
+
+/** A row group, with the stored size of its subjects. */
+interface SizedGroup extends Readonly<Record<"events" | "bytes", number>> {
+  readonly id: string;
+}
+
+/** With a larger dictionary than this for each event, PostgreSQL searches the groups' own subjects faster. */
+const MAX_VALUES_PER_EVENT = 10;
+/** If more subjects contain the text, the first few groups fill a page. */
+const MAX_CANDIDATES = 5_000;
+
+/**
+ * Searches the groups whose subjects are cached for a glob, in order, until it has over `limit` matches. Returns the times
+ * of the matches in milliseconds, by the id of each group that it has searched.
+ */
+export async function findInCache(
+  db: Database,
+  runs: readonly string[],
+  listed: readonly SizedGroup[],
+  limit: number,
+  signal: AbortSignal | undefined,
+): Promise<ReadonlyMap<string, readonly number[]>> {
+  const cache = cacheOf(db);
+  const found = new Map<string, readonly number[]>();
+  // Groups that are loaded from now on may have codes that are not examined below.
+  const cached = listed.filter(({ id }) => cache.groups.get(id)?.columns.get("subject") !== undefined);
+  const values = cache.dictionaries.get("subject");
+  const events = cached.reduce((sum, group) => sum + group.events, 0);
+  if (values === undefined || values.size > events * MAX_VALUES_PER_EVENT) return found;
+
+  const results = new Int8Array(values.size + 1);
+  const longest = Buffer.from(runs.reduce((a, b) => (b.length > a.length ? b : a)));
+  const candidates: number[] = [];
+  await forEachInTurns(codeRanges(values.size), signal, (range) =>
+    candidates.push(...values.containing(longest, range, MAX_CANDIDATES + 1 - candidates.length)),
+  );
+  if (candidates.length > MAX_CANDIDATES) return found;
+  const matches = createGlob(runs);
+  await forEachInTurns(candidates, signal, (code) => (results[code] = matches(values.get(code)) ? 1 : 0));
+
+  let total = 0;
+  await forEachInTurns(cached, signal, ({ id }) => {
+    if (total > limit) return;
+    const { day, times, columns } = cache.groups.get(id)!;
+    const rows = rowsWith(results, columns.get("subject")!.codes);
+    const start = Number(day / 1_000n);
+    found.set(
+      id,
+      rows.map((row) => start + Math.floor(times[row]! / 1_000)),
+    );
+    total += rows.length;
+  });
+  return found;
+}
+
+/** The rows whose code has the result 1. Few do, so this is faster than the branch-free `filterByCode`. */
+function rowsWith(results: Int8Array, codes: Int32Array): readonly number[] {
+  const rows: number[] = [];
+  const { length } = codes;
+  for (let row = 0; row < length; row += 1) if (results[codes[row]!] === 1) rows.push(row);
+  return rows;
+}
+
+/** Starts to cache the subjects of the first of these groups, as many as one query may load. */
+export function cacheSubjects(db: Database, groups: readonly SizedGroup[]): void {
+  let [events, bytes] = [0, 0];
+  const first = groups.filter(
+    (group) => (events += group.events) <= MAX_GROUPED && (bytes += group.bytes) <= MAX_BYTES,
+  );
+  loadInBackground(
+    db,
+    first.map(({ id }) => id),
+    "subject",
+  );
+}

@@ -1,0 +1,32 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+
+import { compareStrings } from "#core/filter/strings.ts";
+
+import { Dictionary } from "./dictionary.ts";
+
+const texts = (maxLength: number) =>
+  fc.string({ unit: fc.constantFrom("a", "b", "ü", "\ue000", "😀"), maxLength });
+
+test("a dictionary gives each value one code as it grows, and orders and searches the values like strings", () => {
+  const columns = fc.array(fc.array(texts(7), { minLength: 1, maxLength: 300, size: "max" }), {
+    maxLength: 4,
+  });
+  fc.assert(
+    fc.property(columns, texts(2), (added, part) => {
+      const dictionary = new Dictionary();
+      const distinct = [...new Set(added.flat())];
+      const codeOf = (value: string): number => distinct.indexOf(value) + 1;
+      for (const values of added)
+        expect(dictionary.add(Buffer.from(values.join("\0")))).toEqual([0, ...values.map(codeOf)]);
+      const sorted = distinct.map(codeOf).toSorted((a, b) => dictionary.compare(a, b));
+      expect(sorted.map((code) => dictionary.get(code))).toEqual(distinct.toSorted(compareStrings));
+      const inner = distinct.slice(1, -1).filter((value) => value.includes(part));
+      const last = Math.max(dictionary.size - 1, 0);
+      expect(dictionary.containing(Buffer.from(part), [2, last], 100)).toEqual(
+        inner.slice(0, 100).map(codeOf),
+      );
+    }),
+    { numRuns: 50 },
+  );
+});

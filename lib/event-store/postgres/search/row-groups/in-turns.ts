@@ -1,0 +1,37 @@
+import { setImmediate } from "node:timers/promises";
+
+/** A turn is short on a quiet event loop, where each step of a delivery would wait for one. */
+const MIN_TURN_MS = 1;
+/** On a busy one it grows to this share of the time that others took, or a search would hardly advance. */
+const SHARE = 1 / 4;
+const MAX_TURN_MS = 10;
+
+/**
+ * Visits each item, and yields to the event loop every few milliseconds.
+ *
+ * @param signal Ends it by throwing the abort reason.
+ */
+export async function forEachInTurns<T>(
+  items: Iterable<T>,
+  signal: AbortSignal | undefined,
+  visit: (item: T) => void,
+): Promise<void> {
+  let until = performance.now() + MIN_TURN_MS;
+  for (const item of items) {
+    visit(item);
+    const pausedAt = performance.now();
+    if (pausedAt < until) continue;
+    await setImmediate();
+    signal?.throwIfAborted();
+    const now = performance.now();
+    until = now + Math.min(MAX_TURN_MS, Math.max(MIN_TURN_MS, (now - pausedAt) * SHARE));
+  }
+}
+
+const CODES_PER_RANGE = 16_384;
+
+/** Splits the codes from 1 to `size` into inclusive ranges that each fit in a turn. */
+export function* codeRanges(size: number): Generator<readonly [first: number, last: number]> {
+  for (let first = 1; first <= size; first += CODES_PER_RANGE)
+    yield [first, Math.min(first + CODES_PER_RANGE - 1, size)];
+}
