@@ -10,6 +10,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   consume: () => import("./deliveries/consume.ts"),
   deliver: () => import("./deliveries/run.ts"),
   endpoints: () => import("./deliveries/endpoints.ts"),
+  handlers: () => import("./deliveries/handlers.ts"),
   hop: () => import("./hop/run.ts"),
   indices: () => import("./search/indices.ts"),
   ingest: () => import("./ingest/run.ts"),

@@ -31,7 +31,10 @@ export interface PullLoopOptions extends Pick<
   /** The version of the consumer's own code. */
   readonly version: string | undefined;
   readonly acks: ResultQueue;
-  readonly scheduler: Pick<Scheduler, "prefetches" | "demand" | "isHandling" | "resultExpectedMs">;
+  readonly scheduler: Pick<
+    Scheduler,
+    "prefetches" | "demand" | "isHandling" | "remainingMs" | "resultExpectedMs"
+  >;
   /** Resolves when the scheduler's demand may have changed, or the consumer stops. */
   readonly nextChange: () => Promise<void>;
   /** Ends the loop, and cancels a wait. */
@@ -65,6 +68,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   let shortened = { waitMs: WAIT_MS, until: 0 };
   let seenBlockedMs = 0;
   let noHandoverUntil = 0;
+  let meanPullMs = 0;
 
   async function call(
     request: Parameters<typeof service.pullDeliveries>[0] & Pick<Demand, "maxCount">,
@@ -102,9 +106,11 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   async function pull({ maxRunLength = 1, ...counts }: Demand): Promise<void> {
     const carried = server.isAtLeast07 ? acks.carry() : undefined;
     const runs = server.isAtLeast07 && maxRunLength > 1 && { acceptsRuns: true, maxRunLength };
+    const startedAt = performance.now();
     let response: PullDeliveriesResponse | undefined;
     try {
       response = await call({ subscription, ...counts, ...runs, ackIds: carried?.ackIds ?? [] }, givingUp);
+      meanPullMs += 0.1 * (performance.now() - startedAt - meanPullMs);
     } finally {
       carried?.end(response?.acceptsAcks ? response.expiredAckIds : undefined);
     }
@@ -149,9 +155,12 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     }
   }
 
-  /** Gives running handlers a moment, so that one pull carries the results of all that finish together. */
+  /**
+   * Gives running handlers a moment, so that one pull carries the results of all that finish together. A backlog is worth a
+   * longer wait for quick handlers. Otherwise half of them would always be running, and each half would wait for the other's pull.
+   */
   async function gatherResults(): Promise<void> {
-    const timeUp = pause(0).then(() => true);
+    const timeUp = pause(isMoreDue ? scheduler.remainingMs(2 * meanPullMs) : 0).then(() => true);
     while (scheduler.isHandling()) if ((await Promise.race([timeUp, options.nextChange()])) === true) return;
   }
 

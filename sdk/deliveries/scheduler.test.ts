@@ -127,6 +127,26 @@ test.each([
   expect([scheduler.demand()?.maxCount, scheduler.isIdle()]).toEqual([count, false]);
 });
 
+test.each([
+  ["quick and even", 10, [5, 5], 10],
+  ["slower than the limit", 10, [50, 50], 0],
+  ["uneven", 10, [1, 9], 0],
+  ["followed by prefetched deliveries", undefined, [5, 5], 0],
+])(
+  "knows how long a pull should wait for handlers that are %s",
+  async (_, concurrency, durations, waitMs) => {
+    const { scheduler, add } = setUp(concurrency);
+    for (const handlerMs of Array.from({ length: 20 }, () => durations).flat()) {
+      add(names(1), handlerMs);
+      await pass(100);
+    }
+    add(["hangs"], 5_000);
+    expect(scheduler.remainingMs(20)).toBeCloseTo(waitMs);
+    await pass(waitMs);
+    expect(scheduler.remainingMs(20)).toBeCloseTo(0);
+  },
+);
+
 test("releases what has not begun in half a second, and stops prefetching", async () => {
   const { scheduler, log, add } = setUp();
   add(names(10), 1);

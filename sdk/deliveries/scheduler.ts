@@ -56,6 +56,11 @@ export interface Scheduler {
   awaitsResults(): boolean;
   /** How long it is worth waiting for the result of a quick handler. 0 if none is running. */
   resultExpectedMs(): number;
+  /**
+   * How much longer the running handlers should take, if they usually take less than `limitMs` and hardly vary. Otherwise 0,
+   * as also if prefetched deliveries would take their place.
+   */
+  remainingMs(limitMs: number): number;
   /** Whether a handler is running. */
   isHandling(): boolean;
   /** Whether nothing is left but abandoned handlers. */
@@ -101,7 +106,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   /** What holds up pulls and new calls. Each ends when its time is up, or earlier. */
   const holds: { isolation?: { readonly task: Task; readonly until: number }; catchUpUntil?: number } = {};
   /** What the consumer has learnt so far, which decides how much it pulls. */
-  const pace = { meanMs: NaN, lastStartedAt: 0, prefetch: 0, blockedMs: 0 };
+  const pace = { meanMs: NaN, deviationMs: 0, lastStartedAt: 0, prefetch: 0, blockedMs: 0 };
   let lastPull = { isMoreDue: true, hasOnlyFailing: false };
   let abandonedCount = 0;
   let isStopping = false;
@@ -283,7 +288,9 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
    */
   function adjustPrefetch(batch: readonly Task[], durationMs: number): void {
     const { mayPrefetch, isIsolated } = batch[0]!;
-    pace.meanMs = Number.isNaN(pace.meanMs) ? durationMs : 0.9 * pace.meanMs + 0.1 * durationMs;
+    if (Number.isNaN(pace.meanMs)) pace.meanMs = durationMs;
+    pace.deviationMs += 0.1 * (Math.abs(durationMs - pace.meanMs) - pace.deviationMs);
+    pace.meanMs += 0.1 * (durationMs - pace.meanMs);
     if (isIsolated) return;
     const limit = Math.min(slots * perHandler() * sizer.size(), Math.max(MAX_BATCH, sizer.size()));
     pace.prefetch = prefetches && mayPrefetch ? Math.min(pace.prefetch + batch.length, limit) : 0;
@@ -327,6 +334,11 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       tasks.running.size > 0 && !(pace.meanMs >= QUICK_MS)
         ? Math.max(0, pace.lastStartedAt + QUICK_MS - performance.now())
         : 0,
+    remainingMs(limitMs) {
+      const { meanMs, deviationMs, lastStartedAt } = pace;
+      if (prefetches || !(meanMs < limitMs) || deviationMs > meanMs / 3) return 0;
+      return Math.max(0, lastStartedAt + 2 * meanMs - performance.now());
+    },
     isHandling: () => tasks.running.size > 0,
     isIdle: () => Object.entries(tasks).every(([state, { size }]) => size === 0 || state === "abandoned"),
     stop() {
