@@ -1,6 +1,6 @@
 import { Option } from "commander";
 
-import { describeGaps, filterErrors } from "../../lib/frontend/search/stats.ts";
+import { describeAbsentFields, describeGaps, filterErrors } from "../../lib/frontend/search/stats.ts";
 import { createWeirClient, type Stats, StatsError, type StatsProgress } from "../../sdk/index.ts";
 import { filterArgument, repeated, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -81,8 +81,9 @@ async function printStats(options: Options, filter = ""): Promise<number> {
   const output = openOutput(stop.signal);
   await output.write(STATS_FORMATS[format](stats, query));
   // The table has these itself.
-  if (format !== "table")
-    for (const gap of describeGaps(stats, sum)) process.stderr.write(`Warning: ${withoutControls(gap)}\n`);
+  const gaps = format === "table" ? [] : describeGaps(stats, sum);
+  for (const warning of [...gaps, ...describeAbsentFields(stats, by)])
+    process.stderr.write(`Warning: ${withoutControls(warning)}\n`);
   if (stats.count === 0) await warnOfUnknownTypes(options, filter);
   return output.end(stop.signal.aborted ? 3 : 0);
 }

@@ -1,3 +1,4 @@
+import { survivesErasure } from "../../lib/core/erasures/erased.ts";
 import { type Decimal, decimalOf, isDecimal, toPlain } from "../../lib/core/filter/decimal.ts";
 import { exactRoot, type JsonNode } from "../../lib/core/filter/examine.ts";
 import { takeField } from "../../lib/core/filter/field.ts";
@@ -58,6 +59,11 @@ export function createGrouping(name: string, timeZone: string | undefined): Grou
   return { valueOf, filterOf: (event) => conditionOf(field, valueOf(event)) };
 }
 
+/** Whether an erased event is still in its group by this field, or by "day". */
+export function isKeptByErasure(name: string): boolean {
+  return name === "day" || survivesErasure(fieldOf(name, "group by"));
+}
+
 /** When an event happened, or else when it was received, in milliseconds since 1970, rounded down. */
 export function timeOf({ cloudEvent, receiveTime }: Event): number {
   const attribute = cloudEvent!.attributes["time"]?.attr;
@@ -82,9 +88,10 @@ function fieldOf(name: string, verb: string): Field {
   const result = scanner.result(() => undefined);
   if (result.ok && field !== undefined && scanner.at === name.length) return field;
   const problem = result.ok
-    ? 'Name one field, and quote a part that has special characters, as in data."card type".'
+    ? 'Name one field at a time, and quote a part that has special characters, as in data."card type".'
     : result.violations[0].description.replace(/^At \d+: /, "");
-  throw new StatsError("INVALID_QUERY", `Cannot ${verb} "${name}". ${problem}`);
+  const hint = /^\w+$/.test(name) ? ` For a member of the payload, write data.${name}.` : "";
+  throw new StatsError("INVALID_QUERY", `Cannot ${verb} "${name}". ${problem}${hint}`);
 }
 
 function conditionOf(field: Field, value: string | null): string {

@@ -2,7 +2,7 @@ import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
 import { checkKeys } from "../check-keys.ts";
 import { type SearchService } from "../gen/weir/v1/search_pb.ts";
-import { timeOf } from "./fields.ts";
+import { isKeptByErasure, timeOf } from "./fields.ts";
 import { erasedFilterOf, findKeptSince } from "./gaps.ts";
 import { createGroups } from "./groups.ts";
 import { createPageReader, type Page } from "./pages.ts";
@@ -37,7 +37,7 @@ export async function computeStats(
   const totals = groups.result();
 
   // These come after the export, so that they also notice what was erased or removed during it.
-  const erasedFilter = erasedFilterOf(filter);
+  const erasedFilter = erasedFilterOf(filter, Date.now() - startedAt);
   let allErased = 0;
   if (erasedFilter !== undefined)
     for await (const page of reader.searchEvents(erasedFilter, "time desc", SEARCH_PAGE_SIZE)) {
@@ -46,7 +46,9 @@ export async function computeStats(
     }
   const possiblyErased = Math.max(0, allErased - totals.erased);
   const keptSince = await findKeptSince(reader, filter, startedAt);
-  const leftOut = totals.missing + totals.notNumbers + totals.erased + possiblyErased;
+  const isOnlyCounted =
+    query.sum === undefined && erasedFilter === undefined && (query.by ?? []).every(isKeptByErasure);
+  const leftOut = totals.missing + totals.notNumbers + (isOnlyCounted ? 0 : totals.erased) + possiblyErased;
   return { complete: leftOut === 0 && keptSince === undefined, possiblyErased, keptSince, ...totals };
 }
 

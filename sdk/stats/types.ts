@@ -53,6 +53,9 @@ export interface Stats extends StatsTotals {
   readonly possiblyErased: number;
   /** Set if the filter reaches back beyond this time. No older event is stored, and retention may have removed some. */
   readonly keptSince: Date | undefined;
-  /** True if `missing`, `notNumbers`, `erased` and `possiblyErased` are 0, and `keptSince` is not set. */
+  /**
+   * True if `missing`, `notNumbers`, `erased` and `possiblyErased` are 0, and `keptSince` is not set.
+   * Erased events do no harm to a count that uses only fields which they keep, such as the type and the time.
+   */
   readonly complete: boolean;
 }

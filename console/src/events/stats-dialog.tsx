@@ -80,13 +80,7 @@ export default function StatsDialog({ view, expected }: StatsDialogProps) {
   const read = plural(progress?.count ?? 0, "event");
   const footer = (
     <>
-      {isFetching ? (
-        <Button icon={Square} onClick={stop}>
-          Stop
-        </Button>
-      ) : (
-        <Button onClick={close}>Done</Button>
-      )}
+      <Button onClick={close}>Done</Button>
       <Button type="submit" variant="primary" busy={isFetching}>
         Add up
       </Button>
@@ -108,6 +102,11 @@ export default function StatsDialog({ view, expected }: StatsDialogProps) {
             </>
           )}
         </p>
+        <div>
+          <Button icon={Square} onClick={stop}>
+            Stop
+          </Button>
+        </div>
       </>
     );
   else if (isStopped) outcome = <Notice tone="warning">Stopped after {read}, so there is no result.</Notice>;

@@ -20,12 +20,18 @@ export function createSumFormat(sums: readonly (string | undefined)[]): (sum: st
 /** Says why a result may be incomplete, in a sentence or two for each reason. `sum` is the summed field. */
 export function describeGaps(stats: Stats, sum: string | undefined): string[] {
   const { missing, notNumbers, erased, possiblyErased, keptSince } = stats;
+  if (stats.complete) return [];
   const some = (count: number, one: string, many: string, rest: string): string[] =>
     count === 0 ? [] : [`${count.toLocaleString("en")} ${count === 1 ? one : many} ${rest}`];
   return [
     ...some(missing, "event has", "events have", `no ${sum}.`),
     ...some(notNumbers, "event has", "events have", `a value in ${sum} that is not a number.`),
-    ...some(erased, "event was", "events were", "erased, and counted without the erased fields."),
+    ...some(
+      erased,
+      "event was",
+      "events were",
+      "erased. Such an event is counted, but has no subject or payload to group by or to sum.",
+    ),
     ...some(
       possiblyErased,
       "erased event is",
@@ -35,9 +41,16 @@ export function describeGaps(stats: Stats, sum: string | undefined): string[] {
     ...(keptSince === undefined
       ? []
       : [
-          `No events from before ${keptSince.toISOString().split("T")[0]} (UTC) are stored. If there were any, retention has removed them.`,
+          `No events from before ${keptSince.toISOString().split("T")[0]} (UTC) are stored. If there were any, retention has removed them. To leave those days out, start at ${keptSince.toISOString()}.`,
         ]),
   ];
+}
+
+/** Names each field of `by` that no event has, because it is probably misspelt. */
+export function describeAbsentFields({ groups }: Stats, by: readonly string[]): string[] {
+  return by
+    .filter((_, index) => groups.length > 0 && groups.every(({ key }) => key[index] === null))
+    .map((name) => `No matching event has a value in ${name}. Check its spelling.`);
 }
 
 /** The errors in a filter. Check it before adding conditions, which could change its errors or even make it valid. */

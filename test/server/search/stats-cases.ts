@@ -5,6 +5,7 @@ import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { createWeirClient, type StatsQuery, type WeirClient } from "../../../sdk/index.ts";
+import { erasedFilterOf } from "../../../sdk/stats/gaps.ts";
 import { runWithEnv } from "../../cli/command.ts";
 import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startFaultProxy } from "../../sdk/fault-proxy.ts";
@@ -116,6 +117,28 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
     ])("says what erasure may have taken from %s", async (filter, expected) => {
       const stats = await client.stats({ filter: `${filter} ${RANGE}`, sum: "data.amount" });
       expect(stats).toMatchObject({ sum: "1", ...expected });
+    });
+
+    test.each([
+      [["type", "day"], true],
+      [["subject"], false],
+    ])("a count by %j with an erased event is complete: %s", async (by, complete) => {
+      const stats = await client.stats({ filter: `source = /erased ${RANGE}`, by });
+      expect(stats).toMatchObject({ count: 2, erased: 1, complete });
+    });
+
+    test.each(["time >= now-1h", "NOT time < now-1h"])(
+      "the search for erased events begins where %s did when a long export began",
+      async (range) => {
+        const erasedAgoMs = Date.now() - Date.parse("2026-11-22T23:30:00Z");
+        const filter = erasedFilterOf(`source = /erased data.currency = EUR ${range}`, erasedAgoMs);
+        expect(await idsOf(filter!)).toHaveLength(1);
+      },
+    );
+
+    test("the command warns of a field to group by that no event has", async () => {
+      const { stderr } = await run("source = /refunds", "--since", SINCE, "--by", "data.curency");
+      expect(stderr).toContain("No matching event has a value in data.curency.");
     });
 
     test("says if the filter reaches back beyond the oldest day that is stored", async () => {
