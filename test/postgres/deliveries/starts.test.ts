@@ -204,9 +204,12 @@ it("beside an old snapshot, reads cost about what they do without it, the status
       await expecting!.locked((locked) => takeDue(locked, store, Date.now()));
     },
   };
+  // DDL in any database can make this session plan again, which reads a page of each index. So the cheapest round counts.
   async function measure(): Promise<Record<string, number>> {
     const buffers: Record<string, number> = {};
-    for (const [name, read] of Object.entries(reads)) buffers[name] = await buffersOf(read);
+    for (let round = 0; round < 8; round++)
+      for (const [name, read] of Object.entries(reads))
+        buffers[name] = Math.min(buffers[name] ?? Infinity, await buffersOf(read));
     return buffers;
   }
   // They have the keys of the deliveries that are pulled.
