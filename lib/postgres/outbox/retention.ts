@@ -5,7 +5,7 @@ import { type FullKey } from "#core/store/writer.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
-import { type HashedKey, keyHashSql } from "../persist/idempotency-keys.ts";
+import { type HashedKey, keyHashSql } from "../schema/key-hash.ts";
 import { type OutboxDatabase } from "./database.ts";
 
 /** The most published entries that one transaction deletes. */

@@ -10,6 +10,7 @@ import { encodeArray } from "../db/encoding/binary-format.ts";
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
+import { type HashedKey } from "../schema/key-hash.ts";
 
 // A key's row is only a claim. The key belongs to the event that the row names if that event is stored and has the key, so a
 // row that a crash, a lost race or retention has left behind can be taken over.
@@ -160,12 +161,6 @@ export async function findKeyOwners(
   });
 }
 
-/** The hash of an idempotency key. It stands for an event's key only if {@link keyHashSql} gives it with this source. */
-export interface HashedKey {
-  readonly source: string;
-  readonly hash: string;
-}
-
 /** Returns the hashes of the idempotency keys that belong to these events. Unlike the keys, they outlast an erasure. */
 export async function findHashedKeys(
   tx: Pick<Tx, "query">,
@@ -212,11 +207,6 @@ function hashOf(stored: StoredAttributes): string | undefined {
   const { source, extensions } = stored.event;
   const key = keyOf(stored);
   return key && hash("sha256", JSON.stringify([source, extensions.get(TENANT_EXTENSION), key])).slice(0, 32);
-}
-
-/** SQL: what `hashOf` returns, given SQL for the source, the tenant or null, and the key. */
-export function keyHashSql(source: string, tenant: string, key: string): string {
-  return `left(encode(sha256(convert_to(to_json(array[${source}, ${tenant}, ${key}])::text, 'UTF8')), 'hex'), 32)`;
 }
 
 function hashesOf(events: readonly StoredEvent[]): ReadonlyMap<StoredEvent, string> {
