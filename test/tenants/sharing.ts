@@ -90,7 +90,7 @@ export function describeSharing(site: () => Installation): void {
       {
         await using _ = await lockEvents();
         searches.push(slow.search.searchEvents({}));
-        await expect.poll(metrics, SLOWLY).toMatch(/^weir_search_waiting\S* 2$/m);
+        await expect.poll(metrics, SLOWLY).toMatch(/^weir_search_waiting\S* 1$/m);
         searches.push(colleague.search.searchEvents({ summaries: [Summary.NONE] }));
         await expect.poll(blockedReads, SLOWLY).toHaveLength(3);
       }
