@@ -228,7 +228,8 @@ it("beside an old snapshot, reads cost about what they do without it, the status
   await db.pool.query(`insert into delivery.finish_count select unnest(array[${keys}]), now(), 10000`);
   async function measureAfter(size: number): Promise<Record<string, number>> {
     await fill(size, `/${size}`);
-    await clock.advance(10_000);
+    // The start then also passes the leases of the earlier rounds.
+    await clock.advance(MINUTE + 10_000);
     await maintainStarts(db, ANY_AGE);
     return measure();
   }
@@ -240,7 +241,7 @@ it("beside an old snapshot, reads cost about what they do without it, the status
   expect(await warn(100_000)).toBeUndefined();
   expect(await warn(10_000)).toMatch(/delivery\.delivery has about [\d,]+ of them/);
 
-  await clock.advance(10_000);
+  await clock.advance(MINUTE + 10_000);
   await maintainStarts(db, NEVER);
   expect((await db.pool.query("select from delivery.queue_start")).rowCount).toBe(0);
 });
