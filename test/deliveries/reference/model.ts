@@ -13,7 +13,7 @@ import {
 } from "./model-state.ts";
 import { type SharingPromises } from "./sharing.ts";
 
-// What the guides and docs/reference/delivery-limits.md promise of one subscription. It shares no code with Weir.
+// What the manual's guides and pages of limits promise of one subscription. It shares no code with Weir.
 //
 // Most commands have one right result. But Weir may choose when to expire or coalesce a delivery, and how much one step of a
 // job does. So `observe` accepts such a change if a rule allows it, and the `assert` methods say by when it is due.
