@@ -12,7 +12,7 @@ import { currentVersion, type Version } from "../support/versions.ts";
 import { addressOf, drain, HANDLER_MS, startConsumers, WARM_UP_SECONDS, type Workload } from "./consumers.ts";
 import { EVENT_HASH, openBulkDatabase, storeEvents } from "./platform.ts";
 
-// The cases of `npm run bench -- consume` for turns, limits and batches. docs/reference/performance.md describes them.
+// The cases of `npm run bench -- consume` for turns, limits and batches. bench/README.md describes them.
 
 export interface SharingOptions {
   readonly distance: string;
