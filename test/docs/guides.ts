@@ -14,7 +14,7 @@ import { defaultEventLog } from "../support/event-log.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 import { bundledWeir } from "./bundled-weir.ts";
-import { type Example } from "./example.ts";
+import { type Example, stored } from "./example.ts";
 import { EXAMPLES } from "./examples.ts";
 import { type Block, blocksOf, ROOT } from "./markdown.ts";
 
@@ -24,6 +24,9 @@ const TIMEOUT_MS = 60_000;
 const PRELUDE = `set -e; shopt -s expand_aliases; eventually() {
   until eval "$1"; do [ $SECONDS -lt ${TIMEOUT_MS / 1000} ] || exit 1; sleep 0.2; done
 }`;
+/** Publishes the order that several pages look up. */
+const FIRST_ORDER = `weir publish --source /shop --id order-1 --type com.acme.order.placed --data '{"amount": 120, "currency": "EUR"}'
+  ${stored("id = order-1")}`;
 
 const stack = new AsyncDisposableStack();
 let cwd: string;
@@ -76,7 +79,7 @@ function commandsOf({ language, text }: Block, { replace }: Example): string {
     : `npm run --silent example -- ${file}`;
 }
 
-/** Declares a test for each example of these pages, on the calling file's event log. Most pages build on the README. */
+/** Declares a test for each example of these pages, on the calling file's event log. A page may build on earlier ones. */
 export function describeGuides(pages: readonly string[]): void {
   describe.skipIf(findProgram("--version", ["psql"]) === undefined)("the manual", () => {
     declareTests(pages);
@@ -128,16 +131,19 @@ function declareTests(pages: readonly string[]): void {
     };
     env["WEIR_TOKEN"] = (await bash("weir token")).output.trim();
 
-    if (!pages.includes("docs/operating/dead-letters.md")) return;
     // The dead letter that docs/operating/dead-letters.md names: the first record of partition 1.
     const event = '{"source": "/billing", "id": "invoice-42", "type": ';
-    await publish({ brokers: settings["WEIR_KAFKA_BROKERS"]!, topic: "weir.events.v1" }, [
-      {
-        partition: 1,
-        value: Buffer.from(event),
-        headers: [["content-type", Buffer.from("application/cloudevents+json")]],
-      },
-    ]);
+    if (pages.includes("docs/operating/dead-letters.md"))
+      await publish({ brokers: settings["WEIR_KAFKA_BROKERS"]!, topic: "weir.events.v1" }, [
+        {
+          partition: 1,
+          value: Buffer.from(event),
+          headers: [["content-type", Buffer.from("application/cloudevents+json")]],
+        },
+      ]);
+
+    const order = await bash(FIRST_ORDER);
+    if (!order.isOk) throw new Error(`The first order was not stored:\n${order.output}`);
   }, 180_000);
   afterAll(() => stack.disposeAsync());
 
