@@ -97,6 +97,7 @@ export interface WeirAdminClient {
 /**
  * Creates a client for Weir's admin services. The token needs the scope `admin.read`, and `admin.write` to change
  * anything. Long reads, such as auditLog, need a longer `timeoutMs`.
+ * If you have a client from `createWeirClient`, prefer its `admin()`, which returns this one.
  *
  * Throws a TypeError for an invalid option.
  *

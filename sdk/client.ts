@@ -115,17 +115,21 @@ export interface WeirClient<Events = unknown>
   /** Loads the services for operators: `(await weir.admin()).consumers.listConsumers({})`. */
   admin(): Promise<WeirAdminClient>;
   /**
-   * Accepts events: createEvent, batchCreateEvents, validateEvent. To send many events, use a publisher.
+   * Accepts events: createEvent, batchCreateEvents, validateEvent. These calls are not retried, so prefer `publish`, or
+   * a publisher for many events.
    *
    * streamEvents needs Node.js and HTTP/2, and fails with UNIMPLEMENTED otherwise. It waits for the server's credit by
    * itself, and has no timeout unless the call sets one.
    */
   readonly ingest: Client<typeof IngestService>;
-  /** Finds events: searchEvents, getEvent, getEventChain, exportEvents. getEventJourney locates an event even if it is not stored. */
+  /**
+   * Finds events: searchEvents, getEvent, getEventChain, exportEvents. getEventJourney locates an event even if it is not
+   * stored. To read events, prefer `get` and `list`, which return plain objects.
+   */
   readonly search: Client<typeof SearchService>;
   /**
    * Yields all matching events, without their data. Pages are fetched as the loop reaches them, and a slow scan
-   * yields events as it finds them. To get plain objects or the data, use `list`.
+   * yields events as it finds them. Prefer `list`, which yields plain objects and can include the data.
    *
    * @example
    * ```ts

@@ -133,6 +133,7 @@ export interface WeirDeliveryClient<Events = unknown> {
 
 /**
  * Creates a client for subscriptions and deliveries.
+ * Prefer `createWeirClient`, which includes this client.
  *
  * Throws a TypeError for an invalid option.
  */

@@ -19,6 +19,7 @@ export interface WeirEventTypeClient {
 /**
  * Creates a client for the catalogue of event types. The token needs the scope `events.read` to read it, and
  * `types.write` to change it.
+ * Prefer `createWeirClient`, which includes this client.
  *
  * Throws a TypeError for an invalid option.
  */

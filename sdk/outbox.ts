@@ -64,6 +64,7 @@ export async function recordEvent(
 
 /**
  * Returns the statement that {@link recordEvent} runs, for use with any other driver. Its column `name` has the event's name.
+ * Prefer `createOutbox` if it supports your library, because it checks the event as `publish` does.
  *
  * @example
  * ```ts

@@ -30,7 +30,7 @@ export interface WeirTailClient {
 
 /**
  * Creates a client that follows events. The token needs the scope `events.read`. A token function is called each time a
- * stream is opened.
+ * stream is opened. It yields messages, so prefer `tail` of `createWeirClient`, which yields plain objects.
  *
  * Throws a TypeError for an invalid option.
  */

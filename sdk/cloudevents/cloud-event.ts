@@ -88,6 +88,7 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
 
 /**
  * Builds the event message to pass to `ingest.createEvent`. With `Events` or `schemas`, `type` and `data` must agree with it.
+ * Prefer `publish`, which takes a plain object, fills in its id and time, and retries.
  *
  * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
  * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named

@@ -50,6 +50,7 @@ export async function markHandled(tx: Transaction, consumer: string, event: Rece
  * Like {@link markHandled}, but it marks many events in one statement, and resolves with those that are new, in their order.
  * An event that is listed twice is returned once. Transactions with overlapping batches wait for each other without a
  * deadlock, if each makes one such call, before its other work.
+ * With `consumeBatch`, prefer `createInbox`, which runs the transaction for you.
  *
  * @example
  * ```ts

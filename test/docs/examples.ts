@@ -134,11 +134,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /Format +template/,
     },
     { has: "create orders", prints: /whsec_/ },
-    {
-      has: "Service/CreateSubscription",
-      before: "weir subscriptions delete orders --yes",
-      prints: /"secret":"whsec_/,
-    },
     { has: "subscriptions test", prints: /\b20\d\b/ },
     {
       has: "weir listen",

@@ -3,11 +3,8 @@ import { type Example, notRun, runBy } from "./example.ts";
 /** The examples for pull subscriptions, by page. */
 export const PULL_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/guides/pulling.md": [
-    {
-      has: "deliveries pull",
-      after: "weir subscriptions delete parcels --yes",
-      prints: /"type":"com\.acme\.parcel\.packed"/,
-    },
+    { has: "create parcels", prints: /subscriptions\/parcels/ },
+    { has: "weir.consume", isEndless: true, prints: /^Packed parcel-7$/m },
   ],
   "docs/guides/fairness.md": [
     { has: "create mails", after: "weir subscriptions delete mails --yes", prints: /"tenant":"small"/ },

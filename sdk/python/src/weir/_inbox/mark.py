@@ -29,6 +29,8 @@ def mark_all_handled(connection: Connection, consumer: str, events: Iterable[Eve
     `connection` is one of psycopg or Django, or SQLAlchemy's `session.connection().connection`. An event that is listed
     twice is returned once. Transactions with overlapping batches wait for each other without a deadlock, if each makes
     one such call, before its other work. Outside a transaction, it raises a TypeError and marks nothing.
+
+    With `consume` or `consume_batch`, prefer `create_inbox`, which runs the transaction for you.
     """
     marking = Marking(connection, consumer, events)
     if hasattr(connection, "__aenter__"):
