@@ -1,48 +1,58 @@
 import { inspect } from "node:util";
 
-import { type CommandEntry, INTERNAL_ERROR, runProgram } from "./command/program.ts";
+import { type CommandEntry, INTERNAL_ERROR, runProgram, under } from "./command/program.ts";
 import { PLATFORM_COMMANDS } from "./platform/commands.ts";
 
 /** To add a command or a group of commands, write a module that exports `define` and list it here. */
 export const COMMANDS: readonly CommandEntry[] = [
-  ["publish", "Publish one event", () => import("./publish/publish.ts")],
-  ["send", "Send events from a file or standard input", () => import("./ingest/send.ts")],
-  ["generate", "Send realistic sample events", () => import("./ingest/generate.ts")],
-  ["search", "Search stored events", () => import("./search/search.ts")],
-  ["get", "Show one event with its data", () => import("./search/get.ts")],
-  ["tail", "Follow events as they are stored", () => import("./tail/tail.ts")],
-  ["export", "Export stored events with their data", () => import("./search/export.ts")],
-  ["stats", "Count and sum stored events, by group", () => import("./search/stats.ts")],
-  ["where", "Show where an event is and how it got there", () => import("./journey/where.ts")],
-  ["types", "List event types, and manage their schemas", () => import("./event-types/types.ts")],
-  [
-    "subscriptions",
-    "Manage webhook and pull subscriptions",
-    () => import("./subscriptions/subscriptions.ts"),
-  ],
-  ["deliveries", "Show, retry and recover deliveries", () => import("./deliveries/deliveries.ts")],
-  [
-    "listen",
-    "Forward events to a local server as signed webhooks",
-    () => import("./subscriptions/listen.ts"),
-  ],
-  ["sources", "Receive webhooks from Stripe, GitHub and others", () => import("./sources/sources.ts")],
-  ["keys", "Create, list and delete API keys", () => import("./keys/keys.ts")],
-  ["tenants", "Give your customers tokens and portal links", () => import("./tenants/tenants.ts")],
-  ["viewers", "Create and end tokens that show users their events", () => import("./tenants/viewers.ts")],
-  ["import", "Import endpoints from Svix", () => import("./import/import.ts")],
-  ["status", "Check whether anything needs attention", () => import("./status/status.ts")],
-  ["alerts", "Send Weir's problems to a chat or a webhook", () => import("./alerts/alerts.ts")],
-  ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
-  ["consumers", "Show and control the storing of events", () => import("./consumers/consumers.ts")],
-  [
-    "dead-letters",
-    "Inspect, replay and resolve dead letters",
-    () => import("./dead-letters/dead-letters.ts"),
-  ],
-  ["outbox", "Install, inspect and repair transactional outboxes", () => import("./outbox/outbox.ts")],
-  ["erase", "Permanently erase the content of matching events", () => import("./erasures/erase.ts")],
-  ["erasures", "Follow erasures, and export or apply their list", () => import("./erasures/erasures.ts")],
+  ...under("Send events:", [
+    ["publish", "Publish one event", () => import("./publish/publish.ts")],
+    ["send", "Send events from a file or standard input", () => import("./ingest/send.ts")],
+    ["generate", "Send realistic sample events", () => import("./ingest/generate.ts")],
+    ["sources", "Receive webhooks from Stripe, GitHub and others", () => import("./sources/sources.ts")],
+    ["outbox", "Install, inspect and repair transactional outboxes", () => import("./outbox/outbox.ts")],
+    ["types", "List event types, and manage their schemas", () => import("./event-types/types.ts")],
+  ]),
+  ...under("Find events:", [
+    ["search", "Search stored events", () => import("./search/search.ts")],
+    ["get", "Show one event with its data", () => import("./search/get.ts")],
+    ["where", "Show where an event is and how it got there", () => import("./journey/where.ts")],
+    ["tail", "Follow events as they are stored", () => import("./tail/tail.ts")],
+    ["stats", "Count and sum stored events, by group", () => import("./search/stats.ts")],
+    ["export", "Export stored events with their data", () => import("./search/export.ts")],
+  ]),
+  ...under("Deliver events:", [
+    [
+      "subscriptions",
+      "Manage webhook and pull subscriptions",
+      () => import("./subscriptions/subscriptions.ts"),
+    ],
+    ["deliveries", "Show, retry and recover deliveries", () => import("./deliveries/deliveries.ts")],
+    [
+      "listen",
+      "Forward events to a local server as signed webhooks",
+      () => import("./subscriptions/listen.ts"),
+    ],
+    ["import", "Import endpoints from Svix", () => import("./import/import.ts")],
+  ]),
+  ...under("Give access:", [
+    ["keys", "Create, list and delete API keys", () => import("./keys/keys.ts")],
+    ["tenants", "Give your customers tokens and portal links", () => import("./tenants/tenants.ts")],
+    ["viewers", "Create and end tokens that show users their events", () => import("./tenants/viewers.ts")],
+  ]),
+  ...under("Monitor and repair:", [
+    ["status", "Check whether anything needs attention", () => import("./status/status.ts")],
+    ["alerts", "Send Weir's problems to a chat or a webhook", () => import("./alerts/alerts.ts")],
+    ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
+    [
+      "dead-letters",
+      "Inspect, replay and resolve dead letters",
+      () => import("./dead-letters/dead-letters.ts"),
+    ],
+    ["consumers", "Show and control the storing of events", () => import("./consumers/consumers.ts")],
+    ["erase", "Permanently erase the content of matching events", () => import("./erasures/erase.ts")],
+    ["erasures", "Follow erasures, and export or apply their list", () => import("./erasures/erasures.ts")],
+  ]),
   ...PLATFORM_COMMANDS,
   [
     "completion",

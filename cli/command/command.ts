@@ -1,13 +1,17 @@
-import { Command, type Option, type ParseOptionsResult } from "commander";
+import { Command, type Help, type Option, type ParseOptionsResult } from "commander";
 
 import { DEFAULT_URL } from "./connection.ts";
 import { rejectSecondValue } from "./repeated-options.ts";
+
+/** The headings of a long help, each with the names of its options, such as "dry-run". */
+export type OptionGroups = Readonly<Record<string, readonly string[]>>;
 
 /** A commander command with the conventions that all `weir` commands share. */
 export class WeirCommand extends Command {
   /** The result of the handler that ran. It is set on the root command. */
   exitCode = 0;
   #defaultSubcommand: string | undefined;
+  #optionGroups: OptionGroups | undefined;
 
   override createCommand(name?: string): WeirCommand {
     return new WeirCommand(name);
@@ -30,6 +34,22 @@ export class WeirCommand extends Command {
   exitCodes(meanings: Readonly<Record<number, string>>): this {
     const lines = Object.entries(meanings).map(([code, meaning]) => `  ${code.padEnd(3)} ${meaning}`);
     return this.addHelpText("after", `\nExit codes:\n${lines.join("\n")}`);
+  }
+
+  /**
+   * Lists the options under these headings and in this order, followed by any others. Commander's own `helpGroup` is set on
+   * an option, so it would also show in the other commands that share it.
+   */
+  optionGroups(groups: OptionGroups): this {
+    this.#optionGroups = groups;
+    return this;
+  }
+
+  override createHelp(): Help {
+    const help = super.createHelp();
+    const groups = this.#optionGroups;
+    if (groups !== undefined) help.groupItems = (_all, visible) => groupByName(visible, groups);
+    return help;
   }
 
   /** Accepts --yes on a command that removes something without asking, so that a script can pass it to all such commands. */
@@ -89,6 +109,19 @@ export class WeirCommand extends Command {
         );
     }
   }
+}
+
+function groupByName<Item extends Command | Option>(
+  items: readonly Item[],
+  groups: OptionGroups,
+): Map<string, Item[]> {
+  const named = (name: string): Item[] => items.filter((item) => item.name() === name);
+  const grouped = new Map(Object.entries(groups).map(([heading, names]) => [heading, names.flatMap(named)]));
+  const listed = [...grouped.values()].flat();
+  return grouped.set(
+    "Other options:",
+    items.filter((item) => !listed.includes(item)),
+  );
 }
 
 function rootOf(command: WeirCommand): WeirCommand {

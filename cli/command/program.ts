@@ -12,13 +12,20 @@ export type CommandEntry = readonly [
   name: string,
   summary: string,
   load: () => Promise<{ define(command: WeirCommand): void }>,
+  heading?: string,
 ];
+
+/** Lists these commands under a heading in the help. */
+export function under(heading: string, entries: readonly CommandEntry[]): CommandEntry[] {
+  return entries.map(([name, summary, load]) => [name, summary, load, heading]);
+}
 
 /** Commander's own code for a usage error is 1, which our commands use for results such as "not found". */
 const USAGE_ERROR = 2;
 /** The exit code for a bug in the CLI. No command uses it for anything else. */
 export const INTERNAL_ERROR = 70;
 
+const OTHER_COMMANDS = "Other commands:";
 const HELP_FLAGS: readonly string[] = ["-h", "--help"];
 
 /** Parses the arguments, runs the command and reports its errors. Resolves with the exit code, and rejects only for a bug. */
@@ -28,14 +35,17 @@ export async function runProgram(entries: readonly CommandEntry[], args: readonl
   const [first = "help"] = args;
   const words = first === "help" ? args.slice(1) : args;
   let command: Command = program;
-  for (const [name, summary, load] of entries) {
-    const subcommand = program.command(name).summary(summary);
+  for (const [name, summary, load, heading = OTHER_COMMANDS] of entries) {
+    const subcommand = program.command(name).summary(summary).helpGroup(heading);
     if (name !== words[0]) continue;
     (await load()).define(subcommand);
     command = findSubcommand(subcommand, words.slice(1));
   }
   // Set last, so that subcommands do not inherit these.
-  program.enablePositionalOptions().helpCommand("help [command...]", "Show help for a command");
+  program
+    .enablePositionalOptions()
+    .commandsGroup(OTHER_COMMANDS)
+    .helpCommand("help [command...]", "Show help for a command");
 
   try {
     const isKnown = command !== program;

@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { type WeirCommand } from "../command/command.ts";
-import { type CommandEntry } from "../command/program.ts";
+import { type CommandEntry, under } from "../command/program.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { execScript } from "./exec.ts";
 
@@ -10,108 +10,123 @@ const STOPPING = "SIGTERM or Ctrl-C stops it gracefully, and a second Ctrl-C sto
 
 /** The commands that run Weir itself. Each starts a script, which reads its settings from the environment. */
 export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
-  scriptCommand("start", "Run all of Weir on this machine", "dev/start.ts", (command) =>
-    command
-      .description(
-        "Start PostgreSQL, Kafka, the server and the workers for development, and print a token and the console's URL. " +
-          `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker; without either, the event log is in PostgreSQL. ${STOPPING}`,
-      )
-      .option("--demo", "also generate sample events, subscriptions, a source and dead letters")
-      .option("--no-kafka", "keep the event log in PostgreSQL, even if Kafka could run")
-      .option("--move-log", "first move the event log from PostgreSQL to Kafka")
-      .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
-      .option("--move", "with --opensearch, first move the events that PostgreSQL has, and delete them there")
-      .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
-  ),
-  ["serve", "Run all of Weir on your database", () => Promise.resolve({ define: defineServe })],
-  scriptCommand("server", "Run the server: ingest, search and the console", "server/main.ts", (command) =>
-    command
-      .description(`Serve the API and the console. ${STOPPING} ${SETTINGS}`)
-      .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" }),
-  ),
-  scriptCommand("workers", "Run the workers, which store and deliver events", "workers/main.ts", (command) =>
-    command
-      .description(
-        `Store events, deliver webhooks, relay outboxes and maintain the tables. ${STOPPING} ${SETTINGS}`,
-      )
-      .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" }),
-  ),
-  scriptCommand("migrate", "Migrate the database and create the topics", "workers/setup.ts", (command) =>
-    command
-      .description(
-        `Apply missing migrations and create missing topics. On a new database, it records the event log: Kafka if $WEIR_KAFKA_BROKERS is set, and otherwise PostgreSQL. It is safe to run again. ${SETTINGS}`,
-      )
-      .option(
-        "--take-over",
-        "with OpenSearch, use the prefix's indices even if they are marked as another installation's",
-      )
-      .option("--accept-loss", "with OpenSearch, create lost indices again without their events")
-      .exitCodes({ 0: "the database and topics are ready", 1: "invalid settings, or a failure" }),
-  ),
-  scriptCommand(
-    "restore",
-    "Put a restored database on hold, or end the hold",
-    "server/restores/main.ts",
-    (command) =>
+  ...under("Run Weir:", [
+    scriptCommand("start", "Run all of Weir on this machine", "dev/start.ts", (command) =>
       command
         .description(
-          "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
-            "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. Without Kafka, " +
-            "it also has each outbox in $WEIR_OUTBOXES resend the events that the backup lacks, unless a worker is relaying it. " +
-            "It is safe to run again. See docs/operating/backup.md. " +
-            SETTINGS,
+          "Start PostgreSQL, Kafka, the server and the workers for development, and print a token and the console's URL. " +
+            `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker; without either, the event log is in PostgreSQL. ${STOPPING}`,
+        )
+        .option("--demo", "also generate sample events, subscriptions, a source and dead letters")
+        .option("--no-kafka", "keep the event log in PostgreSQL, even if Kafka could run")
+        .option("--move-log", "first move the event log from PostgreSQL to Kafka")
+        .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
+        .option(
+          "--move",
+          "with --opensearch, first move the events that PostgreSQL has, and delete them there",
+        )
+        .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
+    ),
+    ["serve", "Run all of Weir on your database", () => Promise.resolve({ define: defineServe })],
+    scriptCommand("server", "Run the server: ingest, search and the console", "server/main.ts", (command) =>
+      command
+        .description(`Serve the API and the console. ${STOPPING} ${SETTINGS}`)
+        .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" }),
+    ),
+    scriptCommand(
+      "workers",
+      "Run the workers, which store and deliver events",
+      "workers/main.ts",
+      (command) =>
+        command
+          .description(
+            `Store events, deliver webhooks, relay outboxes and maintain the tables. ${STOPPING} ${SETTINGS}`,
+          )
+          .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" }),
+    ),
+    scriptCommand("migrate", "Migrate the database and create the topics", "workers/setup.ts", (command) =>
+      command
+        .description(
+          `Apply missing migrations and create missing topics. On a new database, it records the event log: Kafka if $WEIR_KAFKA_BROKERS is set, and otherwise PostgreSQL. It is safe to run again. ${SETTINGS}`,
         )
         .option(
-          "--erased <file>",
-          "erase these again: the output of `weir erasures export`, or - for standard input",
+          "--take-over",
+          "with OpenSearch, use the prefix's indices even if they are marked as another installation's",
         )
-        .addOption(
-          new Option("--release", "end the hold, once every erasure has completed").conflicts("erased"),
-        )
-        .exitCodes({
-          0: "the hold was placed, or has ended",
-          1: "not possible in the current state, or a failure",
-        }),
-  ),
-  scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
-    command
-      .description(
-        `Check the settings, the services that they name, and the token in $WEIR_TOKEN if it is set. It changes nothing. ${SETTINGS}`,
-      )
-      .option("--json", "print the findings as JSON")
-      .exitCodes({ 0: "no problem was found", 1: "a problem was found" }),
-  ),
-  scriptCommand("config", "List every setting with its value", "lib/runtime/list-settings.ts", (command) =>
-    command
-      .description("List every setting with its value in this environment. Secrets are hidden.")
-      .option("--json", "print one JSON line for each setting")
-      .exitCodes({ 0: "the settings are valid", 1: "a setting is missing or invalid" }),
-  ),
-  scriptCommand("token", "Create a token for a local Weir", "dev/token.ts", (command) =>
-    command
-      .description(
-        "Print a JSON Web Token for the Weir that weir start runs from this folder, or for the WEIR_JWT_ settings if they have a shared secret. Elsewhere, use weir keys.",
-      )
-      .option("--scope <scopes>", "comma-separated scopes (default: all)")
-      .option("--sub <name>", "the subject (default: dev)")
-      .option("--ttl <duration>", "the lifetime, such as 30m, 12h or 7d (default: 24h, at most 365d)")
-      .exitCodes({ 0: "the token was printed", 1: "an invalid value, or no secret to sign with" }),
-  ),
-  scriptCommand(
-    "partition",
-    "Move months out of the default table partition",
-    "lib/event-store/postgres/maintenance/partition-command.ts",
-    (command) =>
+        .option("--accept-loss", "with OpenSearch, create lost indices again without their events")
+        .exitCodes({ 0: "the database and topics are ready", 1: "invalid settings, or a failure" }),
+    ),
+    scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
       command
         .description(
-          "Create the table partitions for these months and move their rows out of the default partition. " +
-            `Without arguments, list the months that have rows there. ${SETTINGS}`,
+          `Check the settings, the services that they name, and the token in $WEIR_TOKEN if it is set. It changes nothing. ${SETTINGS}`,
         )
-        .argument("[month...]", "a month, as YYYY-MM")
-        .exitCodes({ 0: "success", 1: "an invalid month, or a failure" }),
-  ),
-  ["store", "Move the events from PostgreSQL to OpenSearch", () => Promise.resolve({ define: defineStore })],
-  ["log", "Move the event log to Kafka, or decompress it", () => Promise.resolve({ define: defineLog })],
+        .option("--json", "print the findings as JSON")
+        .exitCodes({ 0: "no problem was found", 1: "a problem was found" }),
+    ),
+    scriptCommand("config", "List every setting with its value", "lib/runtime/list-settings.ts", (command) =>
+      command
+        .description("List every setting with its value in this environment. Secrets are hidden.")
+        .option("--json", "print one JSON line for each setting")
+        .exitCodes({ 0: "the settings are valid", 1: "a setting is missing or invalid" }),
+    ),
+    scriptCommand("token", "Create a token for a local Weir", "dev/token.ts", (command) =>
+      command
+        .description(
+          "Print a JSON Web Token for the Weir that weir start runs from this folder, or for the WEIR_JWT_ settings if they have a shared secret. Elsewhere, use weir keys.",
+        )
+        .option("--scope <scopes>", "comma-separated scopes (default: all)")
+        .option("--sub <name>", "the subject (default: dev)")
+        .option("--ttl <duration>", "the lifetime, such as 30m, 12h or 7d (default: 24h, at most 365d)")
+        .exitCodes({ 0: "the token was printed", 1: "an invalid value, or no secret to sign with" }),
+    ),
+  ]),
+  ...under("Restore or move data:", [
+    scriptCommand(
+      "restore",
+      "Put a restored database on hold, or end the hold",
+      "server/restores/main.ts",
+      (command) =>
+        command
+          .description(
+            "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
+              "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. Without Kafka, " +
+              "it also has each outbox in $WEIR_OUTBOXES resend the events that the backup lacks, unless a worker is relaying it. " +
+              "It is safe to run again. See docs/operating/backup.md. " +
+              SETTINGS,
+          )
+          .option(
+            "--erased <file>",
+            "erase these again: the output of `weir erasures export`, or - for standard input",
+          )
+          .addOption(
+            new Option("--release", "end the hold, once every erasure has completed").conflicts("erased"),
+          )
+          .exitCodes({
+            0: "the hold was placed, or has ended",
+            1: "not possible in the current state, or a failure",
+          }),
+    ),
+    scriptCommand(
+      "partition",
+      "Move months out of the default table partition",
+      "lib/event-store/postgres/maintenance/partition-command.ts",
+      (command) =>
+        command
+          .description(
+            "Create the table partitions for these months and move their rows out of the default partition. " +
+              `Without arguments, list the months that have rows there. ${SETTINGS}`,
+          )
+          .argument("[month...]", "a month, as YYYY-MM")
+          .exitCodes({ 0: "success", 1: "an invalid month, or a failure" }),
+    ),
+    [
+      "store",
+      "Move the events from PostgreSQL to OpenSearch",
+      () => Promise.resolve({ define: defineStore }),
+    ],
+    ["log", "Move the event log to Kafka, or decompress it", () => Promise.resolve({ define: defineLog })],
+  ]),
 ];
 
 function defineServe(serve: WeirCommand): void {

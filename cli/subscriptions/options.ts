@@ -135,7 +135,7 @@ export const SETTINGS: readonly Setting[] = [
   setting("webhook.user_agent", flag("--user-agent <text>", "the User-Agent header (empty: Weir)")),
   setting(
     "push.timeout",
-    flag("--timeout <duration>", "the time limit of each request (initially 15s)", duration),
+    flag("--timeout <duration>", "the time limit of each request, also to SQS (initially 15s)", duration),
     fromMillis,
   ),
   setting(

@@ -5,6 +5,7 @@ import { UsageError } from "../command/usage-error.ts";
 import { type FormatOptions, readFormat } from "./body-format.ts";
 import { type ExtraSignatureOptions, readExtraScheme } from "./extra-signature.ts";
 import { type HeaderOptions, readEventHeaders, readHeaders } from "./headers.ts";
+import { OPTION_GROUPS } from "./option-groups.ts";
 import { FIXED_SETTINGS, type Kind, KIND_OPTIONS, REMOVALS, SETTINGS } from "./options.ts";
 import { type Setting } from "./setting.ts";
 
@@ -38,7 +39,7 @@ const APPLICABLE: Readonly<Record<Kind | ExpectationKind, { name: string; groups
 export function addSettings(command: WeirCommand, action: "create" | "update"): WeirCommand {
   for (const { option } of [...SETTINGS, ...(action === "create" ? FIXED_SETTINGS : REMOVALS)])
     command.addOption(option);
-  return command;
+  return command.optionGroups(OPTION_GROUPS);
 }
 
 /** The kind of subscription that the options of `create` choose. */

@@ -132,6 +132,38 @@ test("loads only the command that is used, and returns its exit code", async () 
   expect(loaded).toEqual(["two"]);
 });
 
+/** The commands or options under each heading of a help. */
+async function sectionsOf(...args: string[]) {
+  const sections = (await run([...args, "--help"])).stdout.split("\n\n").map((text) => text.split(":\n"));
+  return Object.fromEntries(
+    sections.map(([heading, ...lines]) => [heading, lines.join(":\n").match(/(?<=^ {2})[a-z-]+/gm)]),
+  );
+}
+
+test("the help lists each command under its task", async () => {
+  const sections = await sectionsOf();
+  expect(sections["Deliver events"]).toContain("subscriptions");
+  expect(sections["Run Weir"]).toContain("serve");
+  expect(sections["Other commands"]).toEqual(["completion", "help"]);
+});
+
+test.each([
+  ["create", ["--dry-run"]],
+  ["update", []],
+])("the help of subscriptions %s has a heading for each setting", async (name, own) => {
+  const sections = await sectionsOf("subscriptions", name);
+  expect(sections["Pull subscriptions"]).toContain("--lease");
+  expect(sections["Other options"]).toEqual([
+    "--tenant",
+    "--description",
+    ...own,
+    "--json",
+    "--url",
+    "--token",
+    "-h",
+  ]);
+});
+
 test("exits with 3 if the help cannot be written", async () => {
   const full = { cwd: tmpdir(), env: {}, shell: 'exec "$@" > /dev/full' };
   expect(await startCommand(["--help"], full).ended).toMatchObject({ code: 3 });
