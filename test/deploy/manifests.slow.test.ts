@@ -11,6 +11,7 @@ import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type AnyGroup } from "#runtime/settings/setting.ts";
 import { SETTINGS as SERVER } from "../../server/context.ts";
 import { SETTINGS as WORKERS } from "../../workers/context.ts";
+import { RULES } from "./files.ts";
 import { DEPLOY, findProgram, run } from "./programs.ts";
 
 // None of these programs contacts a container engine or a cluster.
@@ -120,7 +121,12 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
   }
 
   test("passes helm lint", async () => {
-    const args = ["lint", "--strict", chart, ...flags({ podMonitor: { enabled: true } })];
+    const args = [
+      "lint",
+      "--strict",
+      chart,
+      ...flags({ podMonitor: { enabled: true }, prometheusRule: { enabled: true } }),
+    ];
     expect(await run(helm!, args)).toContain("0 chart(s) failed");
   });
 
@@ -150,6 +156,22 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
       expect(budget.spec.selector.matchLabels).toEqual(labels(component));
       expect(labels(component)).toMatchObject(monitor.spec.selector.matchLabels);
     }
+  });
+
+  test("installs the alert rules on request, with links to the given runbook", async () => {
+    const rulesOf = async (prometheusRule: object) =>
+      (await render({ prometheusRule }))["PrometheusRule/weir-alerts"]?.spec.groups.flatMap(
+        ({ rules }: { rules: object[] }) => rules,
+      );
+    expect(await rulesOf({})).toBeUndefined();
+    expect(await rulesOf({ enabled: true })).toEqual(RULES);
+    const runbookUrl = "https://manual.example/operating/runbook.html";
+    expect(await rulesOf({ enabled: true, runbookUrl })).toMatchObject(
+      RULES.map(({ annotations }) => ({
+        annotations: { runbook_url: `${runbookUrl}#${annotations.runbook_url.split("#")[1]}` },
+      })),
+    );
+    await expect(rulesOf({ enabled: true, runbookUrl: "manual.example" })).rejects.toThrow("runbookUrl");
   });
 
   test("adds servers for the public internet on request, behind a service of their own", async () => {

@@ -75,6 +75,13 @@ podMonitor:
   enabled: false
   labels: {}
 
+# Weir's alert rules, which also require the Prometheus Operator.
+prometheusRule:
+  enabled: false
+  labels: {}
+  # The address of the page docs/operating/runbook.md, on your git host or on the manual's site. Each alert adds its section.
+  runbookUrl: ""
+
 # The rest applies to all pods.
 
 # Must be longer than WEIR_STOP_TIMEOUT.
