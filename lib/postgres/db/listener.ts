@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { callbackify } from "node:util";
-import pg from "pg";
+import type pg from "pg";
 
 import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -9,6 +9,7 @@ import { type Activity } from "#runtime/periodic.ts";
 import { inspectConnection } from "./connection.ts";
 import { guardSession } from "./dead-sessions.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
+import { VerifiedPool } from "./verified-pool.ts";
 
 /**
  * The one connection on which a process listens to a database. Its activity is a notification on any open channel, or the
@@ -57,7 +58,7 @@ const UNSUPPORTED_RETRY_MS = 60_000;
  * @param url of a primary. Replicas do not support LISTEN.
  */
 export function createListener(url: string, log: Logger, pingMs: number = PING_MS): Listener {
-  const pool = new pg.Pool({
+  const pool = new VerifiedPool({
     Client,
     connectionString: url,
     application_name: "weir listener",

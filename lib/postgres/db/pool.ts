@@ -11,6 +11,7 @@ import { createListener, type Listener } from "./listener.ts";
 import { createNotifiers, type Notifier } from "./notifier.ts";
 import { rejectUnreplicatedCommits } from "./replication.ts";
 import { setUpSession } from "./session.ts";
+import { VerifiedPool } from "./verified-pool.ts";
 
 // In local time, pg drops the seconds of the offsets that zones had before standard time, and so sends another instant.
 pg.defaults.parseInputDatesAsUTC = true;
@@ -116,7 +117,7 @@ export function createDatabase(options: DatabaseOptions): Database {
  */
 export function createPool(options: DatabaseOptions): pg.Pool {
   const { url, logger, connectTimeoutMs } = options;
-  const pool = new pg.Pool({
+  const pool = new VerifiedPool({
     Client: options.Client ?? Client,
     connectionString: url,
     // Under its real name, a session that does not show its feature level yet would look like an older process.

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { callbackify } from "node:util";
-import pg from "pg";
+import type pg from "pg";
 
 import { Client } from "#postgres-client/client.ts";
 import { weirCommand } from "#runtime/installation.ts";
@@ -10,6 +10,7 @@ import { guardSession } from "../db/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
 import { ignoreStatementNames, type Statement } from "../db/pipeline.ts";
 import { CommitUnknownError, pipelinedTransaction, type Tx } from "../db/tx.ts";
+import { VerifiedPool } from "../db/verified-pool.ts";
 
 /** The connections to an application's database that has an outbox. */
 export interface OutboxDatabase extends AsyncDisposable {
@@ -67,7 +68,7 @@ const CLOSE_TIMEOUT_MS = 2_000;
  */
 export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDatabase {
   const { id, timeoutMs, log, host } = options;
-  const pool = new pg.Pool({
+  const pool = new VerifiedPool({
     Client,
     connectionString: options.url,
     application_name: options.applicationName,

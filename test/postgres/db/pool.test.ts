@@ -2,10 +2,11 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import type pg from "pg";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
+import { Client } from "#postgres-client/client.ts";
 import { hasFullDisk } from "#postgres/db/disk.ts";
-import { classify } from "#postgres/db/errors.ts";
+import { classify, POOL_TIMEOUT } from "#postgres/db/errors.ts";
 import { createListener } from "#postgres/db/listener.ts";
 import { probe, probeWrites } from "#postgres/db/probe.ts";
 import { onOneConnection, read } from "#postgres/db/read.ts";
@@ -39,6 +40,40 @@ test("the pool reconnects after an outage, and logs the loss of idle connections
   await expect.poll(() => probe(db)).toBeUndefined();
   await db.pool.query("select 1");
 });
+
+test.each([
+  ["a connection", (pool: pg.Pool) => pool.connect()],
+  ["a statement", (pool: pg.Pool) => pool.query("set application_name = 'too late'")],
+])(
+  "a caller that gives up on %s while a new connection is set up leaves that to the next",
+  async (_, call) => {
+    const [settingUp, goOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    let isSlow = false;
+    class SlowClient extends Client {
+      override query = (async (...args: [string]) => {
+        if (isSlow) settingUp.resolve();
+        if (isSlow) await goOn.promise;
+        return await super.query(...args);
+      }) as pg.Client["query"];
+    }
+    await using db = openDatabase(suite.url, { poolSize: 1, connectTimeoutMs: 10_000, Client: SlowClient });
+    const first = await db.pool.connect();
+
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const failure = failureOf(call(db.pool));
+    isSlow = true;
+    first.release(true);
+    await settingUp.promise;
+    vi.advanceTimersByTime(10_000);
+    vi.useRealTimers();
+    expect(await failure).toMatchObject({ message: POOL_TIMEOUT });
+
+    goOn.resolve();
+    const { rows } = await db.pool.query("show application_name");
+    expect(rows).toEqual([{ application_name: expect.not.stringContaining("too late") }]);
+  },
+);
 
 test("a write that is refused for lack of space is reported as a full disk, also once the server has stopped", async () => {
   await using proxy = await createProxy(suite.url);

@@ -17,6 +17,7 @@ import {
   settingsOf,
   spansOf,
 } from "../pool.ts";
+import { type Connected } from "../verified-pool.ts";
 import { type Borrower, createAllocator, type AllocatorOptions } from "./allocator.ts";
 import { type PoolName, type PoolPlan, type PoolPlans } from "./pools.ts";
 import { SharedClient } from "./shared-client.ts";
@@ -121,8 +122,6 @@ function openServer(
     [Symbol.asyncDispose]: () => opened.disposeAsync(),
   };
 }
-
-type Connected = (error: Error | undefined, client: pg.PoolClient | undefined, done: () => void) => void;
 
 /** A pool whose connections come from `borrow`. */
 class BorrowingPool extends pg.Pool {
