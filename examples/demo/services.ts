@@ -1,7 +1,7 @@
 import pg from "pg";
 
 import { createWeirClient, RejectDelivery } from "../../sdk/node.ts";
-import { createInbox, recordEventStatement } from "../../sdk/outbox.ts";
+import { createInbox, createOutbox } from "../../sdk/outbox.ts";
 import { EVENT_TYPES } from "./event-types.ts";
 
 const ORDER_PLACED = "com.acme.order.placed";
@@ -18,8 +18,21 @@ export async function runServices(baseUrl: string, token: string, outboxUrl: str
 
   // The orders have idempotency keys, so a later start adds none.
   const order = { type: ORDER_PLACED, source: "/demo/orders", data: EVENT_TYPES[ORDER_PLACED]!.example };
-  for (const id of ["order-demo-1", FAILING_ORDER, "order-demo-3"])
-    await pool.query(recordEventStatement({ ...order, id, subject: id, idempotencyKey: id }));
+  const orders = ["order-demo-1", FAILING_ORDER, "order-demo-3"].map((id) => ({
+    ...order,
+    id,
+    subject: id,
+    idempotencyKey: id,
+  }));
+  const tx = await pool.connect();
+  try {
+    await tx.query("begin");
+    await createOutbox().recordAll(tx, orders);
+    await tx.query("commit");
+  } finally {
+    // Closing the connection rolls back after a failure.
+    tx.release(true);
+  }
 
   const billing = weir.consume(
     "demo-billing",

@@ -1,5 +1,5 @@
 import { type AddressInfo } from "node:net";
-import { createWeirClient, RejectDelivery } from "@weir/sdk";
+import { createWeirClient, RejectDelivery, type WeirClientOptions } from "@weir/sdk";
 import { createInbox } from "@weir/sdk/outbox";
 import pg from "pg";
 import { z } from "zod";
@@ -8,7 +8,7 @@ import { billing } from "./billing.ts";
 import { createTables, reportLostConnection } from "./database.ts";
 import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
-import { withKey } from "./keys.ts";
+import { replaceKey } from "./keys.ts";
 import { mailWith, type SendMail } from "./mail.ts";
 import { orderPage, orderToken } from "./order-page.ts";
 import { newOrderSchema, ORDER_PLACED, ORDER_SHIPPED, placeOrder } from "./orders.ts";
@@ -28,15 +28,16 @@ const env = z
   .parse(process.env);
 
 // This token only sets things up. Each part of the shop then has a key for what it does.
-const setup = { baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN };
-const weir = createWeirClient<Events>(setup);
-const partner = createWeirClient<Events>(await withKey(setup, "shop-partner", ["events.write:/partner"]));
+const weir = createWeirClient<Events>({ baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN });
+const withKey = async (id: string, scopes: string[]): Promise<WeirClientOptions> => ({
+  baseUrl: env.WEIR_URL,
+  token: await replaceKey(weir, id, scopes),
+});
+const partner = createWeirClient<Events>(await withKey("shop-partner", ["events.write:/partner"]));
 const website = createWeirClient<Events>(
-  await withKey(setup, "shop-website", ["viewers.write", "events.read:com.example.shop.order.*"]),
+  await withKey("shop-website", ["viewers.write", "events.read:com.example.shop.order.*"]),
 );
-const portal = createWeirClient<Events>(
-  await withKey(setup, "shop-portal", ["tenants.write", "events.read"]),
-);
+const portal = createWeirClient<Events>(await withKey("shop-portal", ["tenants.write", "events.read"]));
 
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL });
 pool.on("error", reportLostConnection);
@@ -118,7 +119,7 @@ const send: SendMail = ({ orderId, email }) => {
 
 /** Runs a service until the shop stops. A handler that returns commits its work, and one that throws is rolled back. */
 async function consume(subscription: string, keyId: string, handlers: Handlers): Promise<void> {
-  const access = await withKey(setup, keyId, [`deliveries.pull:${subscription}`]);
+  const access = await withKey(keyId, [`deliveries.pull:${subscription}`]);
   // With `strict`, an event with a renamed field fails its attempt, instead of being read with "" or 0.
   await createWeirClient({ ...access, schemas, strict: true }).consume(subscription, handlers, {
     inbox: createInbox(pool, { name: subscription }),
