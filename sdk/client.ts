@@ -81,7 +81,8 @@ export interface WeirClient<Events = unknown>
   /** Returns a stored event with its data. An event is stored a moment after it is published; until then, this fails with EVENT_NOT_FOUND. */
   get<Data = unknown>(name: string, options?: CallOptions): Promise<FoundEvent<Events, PlainEvent<Data>>>;
   /**
-   * Yields all matching events as plain objects, newest first by default. The loop throws a TypeError for an unknown key.
+   * Yields all matching events as plain objects, newest first by default. On a slow filter, it yields them as they are
+   * found and does not time out. The loop throws a TypeError for an unknown key.
    *
    * @example
    * ```ts
@@ -108,6 +109,8 @@ export interface WeirClient<Events = unknown>
   /**
    * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
    * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
+   *
+   * To resume after your own restart, save the tail's `cursor` together with each event's result, and pass it as `cursor`.
    */
   tail<Data = unknown, HasData extends boolean = boolean>(
     options?: Omit<TailOptions, "withPreview"> & { readonly withData?: HasData | undefined },
@@ -125,6 +128,8 @@ export interface WeirClient<Events = unknown>
   /**
    * Finds events: searchEvents, getEvent, getEventChain, exportEvents. getEventJourney locates an event even if it is not
    * stored. To read events, prefer `get` and `list`, which return plain objects.
+   *
+   * An export can be slow, so pass `{ timeoutMs: 0 }`. If it is interrupted, resume it with the last `nextPageToken` as `pageToken`.
    */
   readonly search: Client<typeof SearchService>;
   /**

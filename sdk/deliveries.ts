@@ -93,8 +93,8 @@ export interface WeirDeliveryClient<Events = unknown> {
    * acknowledged when the handler returns, and retried on the subscription's schedule if it throws. Its lease is
    * extended while the handler runs. Outages are retried with backoff, without a time limit.
    *
-   * If a retry would not help (the subscription is deleted, or the token lacks the scope `deliveries.pull`), it waits
-   * for the running handlers and rejects with the ConnectError.
+   * If a retry would not help (the subscription is deleted, or the token has neither `deliveries.pull` nor
+   * `deliveries.pull:ID`), it waits for the running handlers and rejects with the ConnectError.
    *
    * @param name a subscription's name, or just the id of one of the token's own.
    * @param handler a function, or an object with one for each event type.

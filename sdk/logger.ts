@@ -6,7 +6,7 @@ export interface Logger {
 
 /** The option of everything that logs. */
 export interface LoggerOptions {
-  /** Gets the SDK's warnings and errors. Default: `console`. */
+  /** Gets the SDK's warnings and errors. It gets each warning once, and at most 1,000 different ones. Default: `console`. */
   readonly logger?: Logger | undefined;
 }
 

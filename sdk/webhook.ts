@@ -33,7 +33,7 @@ export interface VerifyTemplateOptions extends Omit<VerifyOptions, "format"> {
 
 /** The event of a verified request. */
 export interface WebhookEvent extends Omit<PlainEvent, "receiveTime"> {
-  /** The `webhook-id` header, which is the same in every repeat of a delivery. */
+  /** The `webhook-id` header, which is the same in every repeat of a delivery. Skip one that you have already processed. */
   readonly webhookId: string;
 }
 
@@ -49,7 +49,9 @@ export interface TemplateWebhook<Data = unknown> extends Pick<WebhookEvent, "web
  *
  * Rejects with a WebhookError if the request is not to be trusted. Rejects with a TypeError if the receiver is at fault:
  * an option is invalid, the body has already been parsed, `format` is not the subscription's, or the data does not fit
- * its schema.
+ * its schema. Answer that with a 5xx, so that Weir retries until you have fixed it.
+ *
+ * It uses Web Crypto, and loads no other package unless you pass `schemas`.
  *
  * @example
  * ```ts

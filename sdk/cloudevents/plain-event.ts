@@ -21,11 +21,17 @@ export interface NewEvent<Data = unknown> extends Omit<
   CloudEventInit,
   "id" | "time" | "data" | "extensions"
 > {
-  /** Default: a random UUID. If your code may run twice, set `idempotencyKey`: an id alone does not prevent a second event. */
+  /**
+   * Default: a random UUID. If your code may run twice, set `idempotencyKey`: an id alone does not prevent a second event.
+   * Set the id too if you use the receipt's name, so that a repeat names the event that was stored.
+   */
   readonly id?: string | undefined;
   /** A Date or an RFC 3339 string. Default: now. */
   readonly time?: Date | string | undefined;
-  /** A string or bytes are sent unchanged, unless the type has a schema. Any other value is sent as JSON. */
+  /**
+   * A string or bytes are sent unchanged, unless the type has a schema. Any other value is sent as JSON. What JSON cannot
+   * hold, such as a nested `Set` or `NaN`, gets one warning for each event type.
+   */
   readonly data?: Data | undefined;
   /** Extension attributes by name. One whose value is undefined is left out. */
   readonly extensions?: Readonly<Record<string, ExtensionValue | undefined>> | undefined;

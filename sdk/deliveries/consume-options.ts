@@ -19,13 +19,16 @@ export interface ConsumeOptions {
   /**
    * Fetches ahead at any `concurrency`, which makes quick handlers several times faster. It is on by default unless
    * `concurrency` is set, and does nothing if the subscription has a maximum age, a limit or coalescing. The consumer holds what its handlers
-   * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second.
+   * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second, which uses no attempt.
    *
    * If you set it to true, consecutive events of an ordered key also come together, and run one after another. A crash can
    * then repeat several of them, so a handler can see 1, 2, 3, 1, 2, 3, each as attempt 1.
    */
   readonly prefetch?: boolean | undefined;
-  /** Aborting it stops pulling. `consume` resolves once the running handlers have finished and Weir has their results. */
+  /**
+   * Aborting it stops pulling, and gives back the deliveries that have not begun, which uses no attempt. `consume` resolves once
+   * the running handlers have finished and Weir has their results.
+   */
   readonly signal?: AbortSignal | undefined;
   /** How long stopping may take, in milliseconds. Handlers that are still running are then abandoned. Default: no limit. */
   readonly stopTimeoutMs?: number | undefined;
@@ -38,7 +41,10 @@ export interface ConsumeOptions {
   readonly onError?: ((error: unknown, delivery: ConsumedDelivery) => unknown) | undefined;
   /** Called when the first pull succeeds, and again after each outage. */
   readonly onOpen?: (() => void) | undefined;
-  /** Called for each failed pull that will be retried. Default: write to the client's `logger`, at most once a minute. */
+  /**
+   * Called for each failed pull that will be retried. Default: write to the client's `logger`, at most once a minute.
+   * If a proxy cuts off a waiting pull, the consumer waits half as long for the next hour.
+   */
   readonly onLost?: ((error: WeirError) => void) | undefined;
 }
 

@@ -40,8 +40,8 @@ export interface PublisherOptions {
   /** How long to keep retrying an event, in milliseconds. Default 120,000. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Called for every event that is not acknowledged. If it is set, the promises from `publish` need no rejection
-   * handler.
+   * Called for every event that is not acknowledged, including an invalid one. If it is set, the promises from `publish`
+   * need no rejection handler.
    */
   readonly onRefused?: ((error: PublishError) => void) | undefined;
   /**

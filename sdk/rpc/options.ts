@@ -5,7 +5,7 @@ import { reportUnknownKeys } from "./unknown-keys.ts";
 
 /** Options shared by all Weir clients. */
 export interface WeirClientOptions extends LoggerOptions {
-  /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. */
+  /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. Redirects are not followed. */
   readonly baseUrl: string;
   /**
    * The bearer token, or a function that returns one. The function is called before every request, so it can refresh the
@@ -21,7 +21,7 @@ export interface WeirClientOptions extends LoggerOptions {
   readonly timeoutMs?: number | undefined;
   /** Makes every request, instead of the global `fetch`. `streamEvents` cannot use it, and fails with UNIMPLEMENTED. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
-  /** A Connect transport that makes every call. It decides where they go, so it overrides `baseUrl`. */
+  /** A Connect transport that makes every call. It decides where they go, so it overrides `baseUrl`. It gets the timeout, and the token if you set one. */
   readonly transport?: Transport | undefined;
 }
 

@@ -87,12 +87,6 @@ export async function installPackedSdk(
   return { ...project, ...sdk };
 }
 
-/** Returns the TypeScript blocks in the SDK's README. Each is a complete program. */
-export function readmeSnippets(): readonly string[] {
-  const readme = readFileSync(join(ROOT, "sdk/README.md"), "utf8");
-  return [...readme.matchAll(/```ts\n(.*?)```/gs)].map(([, snippet]) => snippet!);
-}
-
 /** The fields used from the output of `npm pack --json`. */
 interface Pack {
   readonly filename: string;

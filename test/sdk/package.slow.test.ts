@@ -1,22 +1,18 @@
-import { existsSync } from "node:fs";
+import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "vite";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
+import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
-import { blocksOf } from "../docs/markdown.ts";
+import { blocksOf, ROOT } from "../docs/markdown.ts";
+import { queryOnce } from "../faults/query.ts";
+import { createEmptyDatabase } from "../support/database.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import {
-  installPackedSdk,
-  JEST,
-  nodePackage,
-  type PackedSdk,
-  readmeSnippets,
-  type ScratchProject,
-} from "./installed.ts";
+import { installPackedSdk, JEST, nodePackage, type PackedSdk, type ScratchProject } from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
@@ -25,6 +21,12 @@ const BROWSER_BUDGET = 69_000;
 const guideBlocks = (language: string): string[] =>
   blocksOf("docs/guides/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
 
+/** The programs of the SDK's tour and reference. */
+const SNIPPETS = ["sdk/README.md", "docs/reference/sdk.md"].flatMap((page) =>
+  blocksOf(page).flatMap(({ language, text }) => (language === "ts" ? [text] : [])),
+);
+const snippetWith = (text: string): string => SNIPPETS.find((snippet) => snippet.includes(text))!;
+
 const NODE_20 = "node_modules/node20/bin/node";
 
 const stack = new AsyncDisposableStack();
@@ -32,6 +34,7 @@ let project: ScratchProject & PackedSdk;
 let weir: Weir;
 beforeAll(async () => {
   project = stack.use(await installPackedSdk(["zod@4.6.7", nodePackage("20.20.2"), JEST]));
+  for (const name of ["schemas.ts", "weir.ts"]) project.write(name, snippetWith(`// ${name}`));
   weir = stack.use(await startWeir({ workers: true }));
 }, INSTALL_MS);
 afterAll(() => stack.disposeAsync());
@@ -137,7 +140,7 @@ console.log(JSON.stringify(recordEventStatement({ type: "t", source: "/shop" }).
 
 test("a customer's TypeScript type-checks against the package, for Node.js and browsers", async () => {
   const typedCall = blocksOf("README.md").find(({ language }) => language === "ts")!.text;
-  const snippets = [typedCall, ...readmeSnippets(), ...guideBlocks("ts")].map(
+  const snippets = [typedCall, ...SNIPPETS, ...guideBlocks("ts")].map(
     (snippet, index) => [`readme-${String(index)}.ts`, snippet] as const,
   );
   for (const [name, snippet] of snippets) project.write(name, snippet);
@@ -168,6 +171,7 @@ test("a customer's TypeScript type-checks against the package, for Node.js and b
     "--typeRoots",
     types,
     "--skipLibCheck",
+    "--allowImportingTsExtensions",
   );
   await tsc(["browser.ts"], "--lib", "es2024,dom", "--types", "", "--exactOptionalPropertyTypes");
   await expect(
@@ -215,66 +219,94 @@ test("the testing guide's tests pass, and its script leaves nothing behind and k
   expect(existsSync(stdout.split("\n")[0]!)).toBe(false);
 }, 120_000);
 
-describe("the README's snippets, run unchanged against a real Weir", () => {
-  const [quickStart, first, second, streaming, third, fourth, consuming, verifying, ...more] =
-    readmeSnippets();
+describe("the snippets of the tour and the reference, run against a real Weir", () => {
+  let databaseUrl: string;
 
-  beforeAll(() => untilConsuming(weir), 180_000);
+  beforeAll(async () => {
+    databaseUrl = stack.use(await createEmptyDatabase()).url;
+    await queryOnce(databaseUrl, OUTBOX_INSTALL_SQL);
+    await queryOnce(
+      databaseUrl,
+      "create table orders (id text, amount int); create table invoices (order_id text, amount int)",
+    );
+    // Only now, because the tests above show that the package works without a database library.
+    symlinkSync(join(ROOT, "node_modules/pg"), join(project.folder, "node_modules/pg"));
+    await untilConsuming(weir);
+  }, 180_000);
 
-  async function run(snippet = "", scope = "events.write events.read"): Promise<readonly string[]> {
+  async function run(snippet: string, scope = "events.write events.read"): Promise<readonly string[]> {
     project.write("snippet.ts", snippet);
-    const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };
+    const env = {
+      WEIR_URL: weir.baseUrl,
+      WEIR_TOKEN: await weir.token({ scope }),
+      DATABASE_URL: databaseUrl,
+    };
     return (await project.run("node", ["snippet.ts"], env)).trimEnd().split("\n");
   }
 
-  test("are eight", () => expect(more).toEqual([]));
+  const recordedBy = (source: string) =>
+    queryOnce(databaseUrl, `select type, subject from weir.outbox where source = '${source}'`);
 
-  test("an event is published and read back", async () => {
-    expect(await run(first)).toEqual([
-      expect.stringMatching(/^accepted: events\/%2Fshop:[0-9a-f-]{36}$/),
-      'stored: {"amount":120,"currency":"EUR"}',
+  test("a subscription is created, and an order is published", async () => {
+    expect(await run(snippetWith("createSubscription("), "events.read subscriptions.write")).toEqual([
+      "subscriptions/invoicing",
+    ]);
+    expect(await run(snippetWith("idempotencyKey"))).toEqual([
+      expect.stringMatching(/^events\/%2Fshop:[0-9a-f-]{36}$/),
     ]);
   });
 
+  test("the order is invoiced in a transaction, and the process ends after the signal", async () => {
+    const signal = `setImmediate(async () => {
+  while ((await pool.query("select from invoices")).rowCount === 0) await pool.query("select pg_sleep(0.1)");
+  process.emit("SIGTERM");
+});`;
+    await run(`${signal}\n${snippetWith("weir.consume")}`, "deliveries.pull");
+    expect(await queryOnce(databaseUrl, "select * from invoices")).toEqual([
+      { order_id: "order-17", amount: 120 },
+    ]);
+    expect(await recordedBy("/billing")).toEqual([{ type: "com.acme.invoice.created", subject: "order-17" }]);
+  });
+
+  test("the order is found and followed", async () => {
+    expect(await run(snippetWith("weir.list"))).toEqual(["found: 120", "followed: order-17"]);
+  });
+
+  test("a page follows the order with a token from its backend", async () => {
+    const browser = `const send = fetch;
+globalThis.fetch = async (url, init) => url === "/viewer-token" ? new Response(process.env.WEIR_TOKEN) : send(url, init);
+console.log = (line) => process.stdout.write(line, () => process.exit());`;
+    const page = snippetWith("/viewer-token").replace(/baseUrl: ".*?"/, "baseUrl: process.env.WEIR_URL");
+    expect(await run(`${browser}\n${page}`)).toEqual(["order-17"]);
+  });
+
+  test("an order and its event are committed together", async () => {
+    await run(`${snippetWith("createOutbox")}
+import { Client } from "pg";
+const tx = new Client(process.env.DATABASE_URL);
+await tx.connect();
+await tx.query("begin");
+await placeOrder(tx, "order-18", 80);
+await tx.query("commit");
+await tx.end();`);
+    expect(await queryOnce(databaseUrl, "select * from orders")).toEqual([{ id: "order-18", amount: 80 }]);
+    expect(await recordedBy("/shop")).toEqual([{ type: "com.acme.order.placed", subject: "order-18" }]);
+  });
+
+  test("the unit test passes without the URL of a Weir", async () => {
+    project.write("snippet.ts", snippetWith("createTestClient"));
+    expect(await project.run("node", ["snippet.ts"], { WEIR_URL: "" })).toBe("");
+  });
+
   test("many events are published, and the one that is too old is reported", async () => {
-    expect(await run(second)).toEqual([
-      expect.stringMatching(
-        /^TIME_OUT_OF_WINDOW Event "[0-9a-f-]{36}" from "\/thermometers" was not published: /,
-      ),
+    expect(await run(snippetWith("publisher("))).toEqual([
+      expect.stringMatching(/^TIME_OUT_OF_WINDOW Event "[0-9a-f-]{36}" from "\/billing" was not published: /),
       "acknowledged: 999",
     ]);
   });
 
   test("more events than the first credit allows are streamed, and the process ends", async () => {
-    expect(await run(streaming)).toEqual(["accepted: 1000"]);
-  });
-
-  test("events are found by a filter, counted and exported", async () => {
-    const [newest, total, ...exported] = await run(third);
-    expect(newest).toMatch(/^newest: events\/%2Fshop:[0-9a-f-]{36}$/);
-    expect(total).toBe("total: 1, types: com.acme.order.placed");
-    const events = exported.map((line) => JSON.parse(line) as { id: string; data: unknown });
-    expect(events).toMatchObject([
-      { id: newest!.slice(-36), type: "com.acme.order.placed", data: { amount: 120, currency: "EUR" } },
-    ]);
-  });
-
-  test("events are followed, and the tail has a cursor to resume from", async () => {
-    expect(await run(fourth)).toEqual([
-      expect.stringMatching(/^followed: events\/%2Fshop:[0-9a-f-]{36}$/),
-      expect.stringMatching(/^cursor: [\w-]+$/),
-    ]);
-  });
-
-  test("the quick start publishes JSON and reads it back as plain objects", async () => {
-    const [amount, listed, ...rest] = await run(quickStart);
-    expect([amount, rest]).toEqual(["amount: 120", []]);
-    expect(JSON.parse(listed!)).toMatchObject({ source: "/billing", data: { amount: 120 } });
-  });
-
-  test("a subscription is consumed, and the process ends after the signal", async () => {
-    const scope = "events.write events.read subscriptions.write deliveries.pull";
-    expect(await run(consuming, scope)).toEqual(["invoice: 120, attempt 1"]);
+    expect(await run(snippetWith("streamEvents("))).toEqual(["accepted: 1000"]);
   });
 
   test("a CommonJS service does the same under Jest with its defaults on Node.js 20", async () => {
@@ -290,7 +322,8 @@ describe("the README's snippets, run unchanged against a real Weir", () => {
 
   test("a signed webhook is accepted, and an altered one gets 401", async () => {
     const { secret } = generateSigningKey("hmac");
-    const body = '{"specversion":"1.0","id":"1","source":"/shop","type":"paid","data":{"amount":120}}';
+    const body =
+      '{"specversion":"1.0","id":"1","source":"/shop","type":"com.acme.order.placed","data":{"amount":120}}';
     const sign = createRequestSigner({ keys: [{ secret }] });
     const headers = Object.fromEntries(
       sign("msg_1", { headers: [], body: Buffer.from(body) }, Date.now()).headers,
@@ -300,7 +333,11 @@ for (const body of ${JSON.stringify([body, body.replace("120", "999")])}) {
   const init = { method: "POST", headers: ${JSON.stringify(headers)}, body };
   console.log(String((await POST(new Request("http://localhost/", init))).status));
 }`;
-    expect(await run(`${verifying}\n${requests}`)).toEqual(["verified: paid, amount 120", "204", "401"]);
+    expect(await run(`${snippetWith("verifyWebhook")}\n${requests}`)).toEqual([
+      "verified: com.acme.order.placed, amount 120",
+      "204",
+      "401",
+    ]);
   });
 });
 
