@@ -15,6 +15,15 @@ updates:
       # These are the Kafka clients of released versions, which test/upgrade/ runs.
       - dependency-name: "platformatic-kafka-*"
 
+  - package-ecosystem: npm
+    directory: /dev/site
+    schedule: { interval: monthly }
+    groups:
+      site: { patterns: ["*"] }
+    ignore:
+      # TypeDoc does not support TypeScript 7.
+      - { dependency-name: typescript, update-types: ["version-update:semver-major"] }
+
   - package-ecosystem: docker-compose
     directory: /deploy
     schedule: { interval: weekly }

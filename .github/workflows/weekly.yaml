@@ -28,3 +28,4 @@ jobs:
         with: { persist-credentials: false }
       # With the development dependencies, because the console is built from them.
       - run: npm audit
+      - run: npm audit --prefix dev/site

@@ -16,7 +16,7 @@ const NOT_SHIPPED = [
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,
   /^sdk\/python$/,
   // Of the scripts in dev/, only two are `weir` commands.
-  /^dev\/(package|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
+  /^dev\/(package|site|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
 ];
 
 rmSync(dist, { recursive: true, force: true });

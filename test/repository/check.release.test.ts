@@ -48,8 +48,8 @@ beforeEach(() => {
 });
 
 function copyHere(paths: readonly string[]): void {
-  // Skip build output, so that it is rebuilt.
-  const filter = (path: string): boolean => !/[/](dist|[.]tsbuildinfo)$/.test(path);
+  // Skip build output, so that it is rebuilt, and the packages of the manual's site.
+  const filter = (path: string): boolean => !/[/](dist|node_modules|[.]tsbuildinfo)$/.test(path);
   for (const path of paths) cpSync(join(root, path), join(copy, path), { recursive: true, filter });
 }
 

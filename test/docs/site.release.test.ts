@@ -1,0 +1,140 @@
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { globSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import type { Page } from "playwright-core";
+import { afterEach, beforeAll, describe, expect, test } from "vitest";
+
+import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
+import { PAGES, read, ROOT } from "./markdown.ts";
+import { RELEASED_LINKS } from "./released-links.ts";
+
+const DOCS = join(ROOT, "dev/docs.mjs");
+
+/** Where the site has a Markdown file of the repository. */
+const addressOf = (path: string) => path.replace("README.md", "index.md").replace(".md", ".html");
+
+describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { timeout: 180_000 }, () => {
+  let site: string;
+  let page: Page;
+  const problems: string[] = [];
+
+  beforeAll(async () => {
+    const server = spawn(process.execPath, [DOCS, "--port=0", "--base=https://example.com/weir"], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    const exit = once(server, "exit");
+    const output: string[] = [];
+    for await (const line of createInterface(server.stdout)) {
+      output.push(line);
+      if (line.startsWith("The manual is at ")) break;
+    }
+    site = output.at(-1)?.split(" ").at(-1) ?? "";
+    if (!/^http:\/\/127\.0\.0\.1:\d+\/weir\/$/.test(site)) throw new Error(output.join("\n"));
+
+    const browser = await launchChromium();
+    page = await browser.newPage({ viewport: { width: 1440, height: 900 }, colorScheme: "light" });
+    // The browser builds the search index itself, which is slow on a busy machine.
+    page.setDefaultTimeout(120_000);
+    page.on("pageerror", (error) => problems.push(error.message));
+    page.on("response", (response) => response.status() >= 400 && problems.push(response.url()));
+    await page.route(
+      (url) => !url.href.startsWith(site),
+      (route) => {
+        problems.push(`a request outside the site: ${route.request().url()}`);
+        return route.abort();
+      },
+    );
+    return async () => {
+      await browser.close();
+      server.kill();
+      await exit;
+    };
+  }, 900_000);
+
+  afterEach(() => {
+    if (problems.length > 0) throw new Error(problems.splice(0).join("\n"));
+  });
+
+  /** Opens a page, and waits until React handles its buttons. */
+  async function open(path: string) {
+    await page.goto(site + path);
+    await page.waitForFunction(
+      `Object.keys(document.querySelector(".rp-search-button")).some((key) => key.startsWith("__reactProps"))`,
+    );
+  }
+
+  test.each([
+    ["Rebuilding a read model", "docs/guides/rebuilding"],
+    ["createWeirClient", "sdk/reference/sdk/functions/createWeirClient"],
+  ])("the search for %s leads to %s", async (words, path) => {
+    await open("");
+    await page.locator(".rp-search-button").first().click();
+    await page.locator(".rp-search-panel__input").fill(words);
+    await page.locator(`.rp-suggest-item a[href*="${path}"]`).first().click();
+    await expect.poll(() => page.locator("h1").innerText()).toContain(words);
+    expect(page.url()).toContain(site + path);
+    expect((await fetch(page.url())).status).toBe(200);
+  });
+
+  test("the navigation has the parts of the manual, and leads to their pages", async () => {
+    await open("");
+    const sidebar = page.locator(".rp-doc-layout__sidebar");
+    await sidebar.getByText("Operating", { exact: true }).click();
+    await sidebar.getByRole("link", { name: "Runbook" }).click();
+    await expect.poll(() => page.url()).toBe(`${site}docs/operating/runbook`);
+  });
+
+  test("dark mode can be chosen, and lasts", async () => {
+    const background = () => page.evaluate("getComputedStyle(document.body).backgroundColor");
+    await open("");
+    const light = await background();
+    await page.locator(".rp-switch-appearance:visible").first().click();
+    await expect.poll(background).not.toBe(light);
+    await open("docs/");
+    expect(await background()).not.toBe(light);
+  });
+
+  test("every link and anchor resolves, and the manual, released links and SDK exports are all there", async () => {
+    const files = globSync("**/*.html", { cwd: join(ROOT, "dev/site/dist/html") });
+    await open("");
+    const pages = (await page.evaluate(`Promise.all(${JSON.stringify(files)}.map(async (file) => {
+      const url = ${JSON.stringify(site)} + file;
+      const html = new DOMParser().parseFromString(await (await fetch(url)).text(), "text/html");
+      const all = (name) => Array.from(html.querySelectorAll("[" + name + "]"), (node) => node.getAttribute(name));
+      return { url, ids: all("id"), links: [...all("href"), ...all("src")].map((link) => new URL(link, url).href) };
+    }))`)) as { url: string; ids: string[]; links: string[] }[];
+    const anchors = new Map(pages.map(({ url, ids }) => [url, ids]));
+
+    const manual = [...PAGES.filter((path) => path.startsWith("docs/")), ...RELEASED_LINKS];
+    const links = new Set([
+      ...pages.flatMap((each) => each.links).filter((link) => link.startsWith(new URL(site).origin)),
+      ...manual.map((path) => site + addressOf(path)),
+    ]);
+    expect(links.size).toBeGreaterThan(1000);
+    const broken: string[] = [];
+    for (const link of links) {
+      const [url = "", anchor] = link.split("#");
+      const ids = anchors.get(url.replace(/\/$/, "/index.html")) ?? anchors.get(`${url}.html`);
+      const resolves = anchor ? ids?.includes(decodeURIComponent(anchor)) : (ids ?? (await fetch(url)).ok);
+      if (!resolves) broken.push(link);
+    }
+    expect(broken).toEqual([]);
+
+    const subpaths = Object.keys((JSON.parse(read("sdk/package.json")) as { exports: object }).exports);
+    for (const subpath of subpaths.filter((each) => !each.includes("*"))) {
+      const names = Object.keys(await import(join(ROOT, "sdk", `${subpath === "." ? "index" : subpath}.ts`)));
+      const list = await (await fetch(site + join("sdk/reference/sdk", subpath, "index.html"))).text();
+      expect(names.filter((name) => !list.includes(`>${name}<`))).toEqual([]);
+    }
+  });
+
+  test("a busy port is reported, and the running site is left alone", async () => {
+    const { port } = new URL(site);
+    const { status, stderr } = spawnSync(process.execPath, [DOCS, "--port", port], { encoding: "utf8" });
+    expect(stderr).toContain(`Port ${port} is in use.`);
+    expect(status).toBe(1);
+    expect((await fetch(site)).status).toBe(200);
+  });
+});
