@@ -36,7 +36,10 @@ export async function build(base: string, signal: AbortSignal): Promise<void> {
 
   const entryPoints = writeEntryPoints();
   // A shared export is described under the first entry point that has it, so the main one comes first.
-  const modules = ["dist/entries/index.mts", "dist/entries/*.mts"];
+  const modules = new Set([
+    "dist/entries/index.mts",
+    ...globSync("dist/entries/*.mts", { cwd: HERE }).toSorted(),
+  ]);
   await run("node_modules/.bin/typedoc", "--out", join(PAGES, REFERENCE), ...modules);
   for (const file of globSync(join(PAGES, REFERENCE, "**/*.md"))) {
     const markdown = readFileSync(file, "utf8");
@@ -73,7 +76,10 @@ function configure(base: string, entryPoints: readonly Link[]): object {
     base,
     // By default it builds every page a second time, as Markdown for language models.
     llms: false,
-    builderConfig: { performance: { printFileSize: false } },
+    builderConfig: {
+      performance: { printFileSize: false },
+      resolve: { alias: { flexsearch: join(HERE, "search.ts") } },
+    },
     globalStyles: join(HERE, "site.css"),
     markdown: { link: { checkDeadLinks: true, checkAnchors: true } },
     themeConfig: {

@@ -35,8 +35,10 @@ export function copyManual(output: string): void {
       cpSync(join(ROOT, target), join(output, "public", target));
       return `/${target}`;
     };
-    const markdown = path.endsWith(".md") ? convert(path, link) : hideFromSearch(showSource(path, link));
-    write(join(output, pageOf(path)), markdown);
+    const markdown = path.endsWith(".md") ? convert(path, link) : showSource(path, link);
+    // A search shows only a few pages, and the changelog mentions almost everything.
+    const searched = path.endsWith(".md") && path !== "CHANGELOG.md";
+    write(join(output, pageOf(path)), searched ? markdown : hideFromSearch(markdown));
   }
 }
 

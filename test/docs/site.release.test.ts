@@ -35,7 +35,7 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
 
     const browser = await launchChromium();
     page = await browser.newPage({ viewport: { width: 1440, height: 900 }, colorScheme: "light" });
-    // The browser builds the search index itself, which is slow on a busy machine.
+    // The browser is slow on a busy machine.
     page.setDefaultTimeout(120_000);
     page.on("pageerror", (error) => problems.push(error.message));
     page.on("response", (response) => response.status() >= 400 && problems.push(response.url()));
@@ -76,6 +76,14 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
     await expect.poll(() => page.locator("h1").innerText()).toContain(words);
     expect(page.url()).toContain(site + path);
     expect((await fetch(page.url())).status).toBe(200);
+  });
+
+  test("the search for a setting finds it in the text of the reference", async () => {
+    await open("");
+    await page.locator(".rp-search-button").first().click();
+    await page.locator(".rp-search-panel__input").fill("WEIR_RETENTION");
+    await page.locator('.rp-suggest-item a[href*="docs/reference/settings"]').first().click();
+    await expect.poll(() => page.url()).toContain(`${site}docs/reference/settings`);
   });
 
   test("the navigation has the parts of the manual, and leads to their pages", async () => {
@@ -128,6 +136,8 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
       const list = await (await fetch(site + join("sdk/reference/sdk", subpath, "index.html"))).text();
       expect(names.filter((name) => !list.includes(`>${name}<`))).toEqual([]);
     }
+    // TypeDoc numbers the page of an entry point that it is given twice.
+    expect(files.filter((file) => /index-\d/.test(file))).toEqual([]);
   });
 
   test("a busy port is reported, and the running site is left alone", async () => {
