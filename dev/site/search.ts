@@ -13,17 +13,15 @@ export class Document {
     this.#pages.set(id, page);
   }
 
-  /** For each field in `index`, finds the `limit` pages that have the text most often. In a tie, the shorter field wins. */
+  /** For each field in `index`, finds up to `limit` pages with the text in it. Those that mention it most come first. */
   searchAsync(text: string, { index, limit }: { index: readonly string[]; limit: number }): object[] {
+    const wanted = text.toLowerCase();
+    const mentions = (page: Page): number => page["normalizedContent"]!.split(wanted).length - 1;
+    const ranked = Array.from(this.#pages, ([id, doc]) => ({ id, doc, count: mentions(doc) })).toSorted(
+      (a, b) => b.count - a.count,
+    );
     return index.map((field) => ({
-      result: Array.from(this.#pages, ([id, doc]) => ({
-        id,
-        doc,
-        count: doc[field]!.split(text.toLowerCase()).length - 1,
-      }))
-        .filter(({ count }) => count > 0)
-        .toSorted((a, b) => b.count - a.count || a.doc[field]!.length - b.doc[field]!.length)
-        .slice(0, limit),
+      result: ranked.filter(({ doc }) => doc[field]!.includes(wanted)).slice(0, limit),
     }));
   }
 }
