@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { callbackify } from "node:util";
-import type pg from "pg";
+import pg from "pg";
 
 import { Client } from "#postgres-client/client.ts";
 import { weirCommand } from "#runtime/installation.ts";
