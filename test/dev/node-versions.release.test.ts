@@ -57,6 +57,7 @@ function createClone(bundled: string | undefined): string {
     "cli/weir.mjs",
     "dev/start.mjs",
     "dev/install.mjs",
+    "dev/require-posix.mjs",
     "lib/runtime/versions",
   ])
     cpSync(join(ROOT, path), join(clone, path), { recursive: true });

@@ -190,6 +190,6 @@ describe("npm run check, for code and packages,", () => {
 
 it("lists the checks if given an unknown one", () => {
   const { status, output } = check(["typos"]);
-  expect(output).toContain("Unknown check: typos. Choose from sdk-build, types");
+  expect(output).toContain("Unknown check: typos. Choose from lint, types");
   expect(status).toBe(2);
 });
