@@ -47,12 +47,18 @@ export function findCleared<Schema extends DescMessage>(
   mask: readonly string[],
   { before, request, after }: Readonly<Record<"before" | "request" | "after", MessageShape<Schema>>>,
 ): string[] {
+  const valuesAt = (path: string): unknown[] =>
+    [before, request, after].map((each) => valueAt(reflect(schema, each), path.split(".")));
+  // Naming a message and leaving it out is the way to remove it, such as a webhook's OAuth settings.
+  const isRemoval = (name: string): boolean =>
+    name !== "*" &&
+    valuesAt(name)
+      .slice(1)
+      .every((value) => value === undefined);
   return schema.fields.flatMap(pathsOf).filter((path) => {
-    if (NOT_SETTINGS.includes(path) || mask.includes(path) || !mask.some((given) => covers(given, path)))
-      return false;
-    const [old, given, now] = [before, request, after].map((each) =>
-      valueAt(reflect(schema, each), path.split(".")),
-    );
+    const selecting = mask.filter((name) => covers(name, path));
+    if (NOT_SETTINGS.includes(path) || mask.includes(path) || selecting.every(isRemoval)) return false;
+    const [old, given, now] = valuesAt(path);
     return old !== undefined && given === undefined && !isDeepStrictEqual(old, now);
   });
 }
