@@ -16,10 +16,13 @@ export class VerifiedPool extends pg.Pool {
   override connect(): Promise<pg.PoolClient>;
   override connect(callback: Connected): void;
   override connect(callback?: Connected): Promise<pg.PoolClient> | void {
-    if (callback === undefined)
-      return new Promise((resolve, reject) => {
-        this.connect((error, client) => (error ? reject(error) : resolve(client!)));
-      });
+    if (callback !== undefined) return this.#answerOnce(callback);
+    return new Promise((resolve, reject) => {
+      this.#answerOnce((error, client) => (error ? reject(error) : resolve(client!)));
+    });
+  }
+
+  #answerOnce(callback: Connected): void {
     let isAnswered = false;
     super.connect((error, client, done) => {
       if (isAnswered) return client?.release();
