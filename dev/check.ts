@@ -62,7 +62,6 @@ const CHECKS: Readonly<Record<string, Check>> = {
     await sdkBuild();
     return await tool("publint", "--strict", "sdk");
   },
-  schema: checkSchema,
   format: async () => await tool("oxfmt", "--check"),
   contract: async () => await tool("buf", "lint"),
   "contract-format": async () => {
@@ -132,11 +131,6 @@ function hasCommit(commit: string): Promise<boolean> {
 async function checkPage(path: string, page: string, source: string): Promise<undefined> {
   if (readFileSync(join(root, path), "utf8") === page) return undefined;
   throw new Error(`${path} differs from ${source}; run \`npm run config -- --markdown\`.`);
-}
-
-/** Compares lib/postgres/schema/snapshot.txt with the result of migrating an empty database. */
-async function checkSchema(): Promise<undefined> {
-  await tool("vitest", "run", "--project", "integration", "test/postgres/schema/schema.test.ts");
 }
 
 function once<T>(work: () => Promise<T>): () => Promise<T> {

@@ -15,6 +15,7 @@ const NOT_SHIPPED = [
   /\.test\.ts$/,
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,
   /^sdk\/python$/,
+  /^lib\/postgres\/schema\/ddl$/,
   // Of the scripts in dev/, only two are `weir` commands.
   /^dev\/(package|site|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
 ];

@@ -1,12 +1,12 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
-import { renderSchema } from "#postgres/schema/snapshot.ts";
 
 import { createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../fixture.ts";
 import { findFoldingErrors } from "./case-folding.ts";
+import { renderSchema } from "./catalog.ts";
 import { diagnose } from "./diagnose.ts";
 import { describeNetworkCut } from "./network-cut.ts";
 import { startOtherServer } from "./other-server.ts";

@@ -1,41 +1,63 @@
-import { fileURLToPath } from "node:url";
-import { expect, test } from "vitest";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
 
-import { renderSchema } from "#postgres/schema/snapshot.ts";
-
+import { findPgDump, run } from "../../deploy/programs.ts";
 import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
+const pgDump = findPgDump();
 
-test("the schema matches the reviewed snapshot", async () => {
-  await expect(
-    await renderSchema(suite.db),
-    "If the change is intended, run: npx vitest run test/postgres/schema/schema.test.ts --update",
-  ).toMatchFileSnapshot(fileURLToPath(new URL("../../../lib/postgres/schema/snapshot.txt", import.meta.url)));
-});
+const FOLDER = join(import.meta.dirname, "../../../lib/postgres/schema/ddl");
+const UPDATE = "npm test -- postgres/schema/schema.test --update";
 
-test("the snapshot shows objects of every kind, and their comments", async () => {
-  let before = await renderSchema(suite.db);
-  const changes = [
-    "create view events.seen as select 1 as one",
-    "create function events.one() returns int language sql as 'select 1'",
-    "create type events.mood as enum ('good')",
-    "create sequence events.numbers",
-    "alter table events.event alter column data set storage external",
-    "create trigger noticed before update on events.event for each row execute function suppress_redundant_updates_trigger()",
-    "create index another on consumer.checkpoint (owner)",
-    "comment on table consumer.checkpoint is 'New.'",
-    "comment on column consumer.checkpoint.owner is 'New.'",
-    "comment on index consumer.another is 'New.'",
-    "comment on view events.seen is 'New.'",
-    "comment on function events.one is 'New.'",
-  ];
-  const unseen: string[] = [];
-  for (const change of changes) {
-    await suite.db.pool.query(change);
-    const after = await renderSchema(suite.db);
-    if (after === before) unseen.push(change);
-    before = after;
-  }
-  expect(unseen).toEqual([]);
+const SCHEMAS = `
+select nspname as name from pg_namespace where nspname not in ('information_schema', 'public') and nspname !~ '^pg_'`;
+
+const DATED_PARTITIONS = `
+select oid::regclass::text as name from pg_class where pg_get_expr(relpartbound, oid) <> 'DEFAULT'`;
+
+/** pg_dump's random key, its versions, its session settings, and the banner above each statement. */
+const NOISE = /^(\\(un)?restrict .*|-- Dumped .*|SET .*;|SELECT pg_catalog\.set_config.*|--\n-- .*\n--)\n/gm;
+
+/** The bundled PostgreSQL itself gives each column a version. No migration sets it. */
+const COLUMN_VERSIONS = /^ALTER .* SET \(pg_attver=\d+\);\n/gm;
+
+async function selectNames(query: string): Promise<string[]> {
+  const { rows } = await suite.db.pool.query<{ name: string }>(query);
+  return rows.map(({ name }) => name).toSorted();
+}
+
+async function dump(schema: string): Promise<string> {
+  const excluded = (await selectNames(DATED_PARTITIONS)).map((name) => `--exclude-table=${name}`);
+  const options = ["--schema-only", "--no-owner", `--schema=${schema}`, ...excluded];
+  const statements = (await run(pgDump!, [...options, suite.url]))
+    .replaceAll(NOISE, "")
+    .replaceAll(COLUMN_VERSIONS, "")
+    .replaceAll(/\n{3,}/g, "\n\n")
+    .replaceAll("\n\nCOMMENT ON", "\nCOMMENT ON");
+  return `-- Generated from migrations/ for reading. To update it, run: ${UPDATE}\n\n${statements.trim()}\n`;
+}
+
+describe.skipIf(pgDump === undefined)("the DDL files", () => {
+  test("match the migrated database", async () => {
+    const schemas = await selectNames(SCHEMAS);
+    for (const schema of schemas) {
+      await expect(await dump(schema), `If the change is intended, run: ${UPDATE}`).toMatchFileSnapshot(
+        join(FOLDER, `${schema}.sql`),
+      );
+    }
+    expect(schemas.map((schema) => `${schema}.sql`)).toEqual(expect.arrayContaining(readdirSync(FOLDER)));
+  });
+
+  test("show identity columns, view queries, enum values and comments", async () => {
+    await suite.db.pool.query(`
+      create table public.ticket (id bigint generated always as identity);
+      create view public.answer as select 42 as value;
+      create type public.mood as enum ('good');
+      comment on view public.answer is 'The answer.'`);
+    const ddl = await dump("public");
+    for (const part of ["GENERATED ALWAYS AS IDENTITY", "SELECT 42 AS value", "'good'", "'The answer.'"])
+      expect(ddl).toContain(part);
+  });
 });

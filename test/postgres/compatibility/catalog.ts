@@ -1,4 +1,4 @@
-import { type Database } from "../db/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
 /** SQL: an object's comment as a line to put above it, or nothing if it has none. */
 const commentLine = (description: string): string => `coalesce('-- ' || ${description} || chr(10), '')`;
@@ -63,7 +63,8 @@ interface Relation {
 
 /**
  * Renders the schema as text from the catalog: every table with its columns, constraints and indexes, then all other
- * objects, each below its comment. Monthly partitions are omitted because they depend on the date.
+ * objects, each below its comment. Monthly partitions are omitted because they depend on the date. Unlike the
+ * pinned pg_dump, it also works on a newer PostgreSQL.
  */
 export async function renderSchema(db: Database): Promise<string> {
   const { rows: relations } = await db.pool.query<Relation>(

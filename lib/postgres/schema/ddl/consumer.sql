@@ -1,0 +1,327 @@
+-- Generated from migrations/ for reading. To update it, run: npm test -- postgres/schema/schema.test --update
+
+CREATE SCHEMA consumer;
+
+CREATE FUNCTION consumer.check_assumption(holds boolean, change text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if holds is not true then
+    raise sqlstate 'WR001' using
+      message = format('Weir repeats this transaction, because %s. No action is needed.', change);
+  end if;
+end $$;
+
+CREATE FUNCTION consumer.record_loss_period() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  insert into consumer.loss_period (topic, since, until)
+  values (new.topic, coalesce((select stored_until from consumer.watermark where topic = new.topic), '-infinity'), clock_timestamp())
+  on conflict (topic, since) do update set until = excluded.until, acknowledged_at = null;
+  return null;
+end $$;
+
+CREATE TABLE consumer.checkpoint (
+    next_offset bigint,
+    high_water bigint,
+    epoch bigint NOT NULL,
+    generation bigint DEFAULT 1 NOT NULL,
+    records bigint DEFAULT 0 NOT NULL,
+    updated_at timestamp with time zone DEFAULT now() NOT NULL,
+    partition integer NOT NULL,
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    topic text NOT NULL COLLATE pg_catalog."C",
+    owner text NOT NULL,
+    log_id text COLLATE pg_catalog."C",
+    log_since timestamp with time zone DEFAULT '-infinity'::timestamp with time zone NOT NULL,
+    batches bigint DEFAULT 0 NOT NULL,
+    CONSTRAINT checkpoint_high_water CHECK (((next_offset IS NULL) OR ((next_offset >= 0) AND (high_water IS NOT NULL) AND (high_water >= next_offset))))
+)
+WITH (fillfactor='50');
+COMMENT ON TABLE consumer.checkpoint IS 'How far a consumer group has stored each Kafka partition, and which worker may continue.';
+COMMENT ON COLUMN consumer.checkpoint.next_offset IS 'The next offset to read. It never decreases within a generation. Null before the first batch.';
+COMMENT ON COLUMN consumer.checkpoint.high_water IS 'The highest next_offset so far. It decreases only if the topic is recreated or truncated.';
+COMMENT ON COLUMN consumer.checkpoint.epoch IS 'The fencing token. Each takeover of the partition increments it, and each write checks it.';
+COMMENT ON COLUMN consumer.checkpoint.generation IS 'Incremented when an operator moves the group''s offsets.';
+COMMENT ON COLUMN consumer.checkpoint.records IS 'The number of records consumed, including those read more than once.';
+COMMENT ON COLUMN consumer.checkpoint.owner IS 'The worker that last took over the partition.';
+COMMENT ON COLUMN consumer.checkpoint.log_id IS 'Kafka''s topic id. If null, the next read sets it. If empty, the log ends below next_offset, and the partition is stopped until an operator acts.';
+COMMENT ON COLUMN consumer.checkpoint.log_since IS 'When reading the current log began. Older rows with the same offsets are from before the topic was recreated or truncated.';
+COMMENT ON COLUMN consumer.checkpoint.batches IS 'Unused, but Weir 0.5 increments it.';
+
+CREATE TABLE consumer.control (
+    revision bigint DEFAULT 1 NOT NULL,
+    changed_at timestamp with time zone DEFAULT now() NOT NULL,
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    desired text NOT NULL COLLATE pg_catalog."C",
+    changed_by text NOT NULL COLLATE pg_catalog."C",
+    CONSTRAINT control_desired CHECK ((desired = ANY (ARRAY['RUNNING'::text, 'PAUSED'::text, 'STOPPED'::text, 'RESTARTING'::text])))
+);
+COMMENT ON TABLE consumer.control IS 'The desired state of each consumer group. A group without a row is running.';
+COMMENT ON COLUMN consumer.control.revision IS 'Incremented by each change.';
+COMMENT ON COLUMN consumer.control.changed_by IS 'The subject of the token that made the last change.';
+
+CREATE TABLE consumer.dead_letter (
+    "time" timestamp with time zone NOT NULL,
+    record_time timestamp with time zone NOT NULL,
+    event_time timestamp with time zone,
+    replayed_at timestamp with time zone,
+    "offset" bigint NOT NULL,
+    letter_offset bigint,
+    partition integer NOT NULL,
+    letter_partition integer,
+    attempt integer NOT NULL,
+    replays integer DEFAULT 0 NOT NULL,
+    value_size integer,
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    topic text NOT NULL COLLATE pg_catalog."C",
+    letter_topic text NOT NULL COLLATE pg_catalog."C",
+    reason text NOT NULL COLLATE pg_catalog."C",
+    detail text NOT NULL COLLATE pg_catalog."C",
+    source text COLLATE pg_catalog."C",
+    id text COLLATE pg_catalog."C",
+    type text COLLATE pg_catalog."C",
+    subject text COLLATE pg_catalog."C",
+    principal text COLLATE pg_catalog."C",
+    preview bytea,
+    recorded_at timestamp with time zone DEFAULT now() NOT NULL,
+    resolved_at timestamp with time zone,
+    first_offset bigint,
+    first_partition integer,
+    resolved_by text COLLATE pg_catalog."C",
+    resolve_note text COLLATE pg_catalog."C",
+    erased_at timestamp with time zone,
+    tenant text,
+    rewritten_at timestamp with time zone
+)
+WITH (fillfactor='50');
+COMMENT ON TABLE consumer.dead_letter IS 'An index of the records that could not be stored. The dead-letter topic has their full content.';
+COMMENT ON COLUMN consumer.dead_letter."time" IS 'When the record became a dead letter.';
+COMMENT ON COLUMN consumer.dead_letter.record_time IS 'The Kafka timestamp of the original record.';
+COMMENT ON COLUMN consumer.dead_letter.event_time IS 'With source, id, type and subject: the event''s attributes, if they could be read. Those are truncated to 1024, 512, 256 and 1024 bytes.';
+COMMENT ON COLUMN consumer.dead_letter.replayed_at IS 'The time of the last replay. Null if there was none.';
+COMMENT ON COLUMN consumer.dead_letter."offset" IS 'With topic and partition: the position of the original record in Kafka.';
+COMMENT ON COLUMN consumer.dead_letter.letter_offset IS 'With letter_topic and letter_partition: the position in the dead-letter topic. Null if unknown.';
+COMMENT ON COLUMN consumer.dead_letter.attempt IS '0 for an original record, and n for its nth replay.';
+COMMENT ON COLUMN consumer.dead_letter.replays IS 'The number of times that this dead letter was replayed.';
+COMMENT ON COLUMN consumer.dead_letter.value_size IS 'The size of the record''s value in bytes. Null if it has no value.';
+COMMENT ON COLUMN consumer.dead_letter.detail IS 'A message that says what was wrong.';
+COMMENT ON COLUMN consumer.dead_letter.principal IS 'The subject of the producer''s token, if the record has one.';
+COMMENT ON COLUMN consumer.dead_letter.preview IS 'Up to the first 512 bytes of the record''s value.';
+COMMENT ON COLUMN consumer.dead_letter.recorded_at IS 'The start of the transaction that inserted this row.';
+COMMENT ON COLUMN consumer.dead_letter.resolved_at IS 'When it was dismissed or superseded. A dead letter is unresolved while this and replayed_at are null.';
+COMMENT ON COLUMN consumer.dead_letter.first_offset IS 'With first_partition: the first dead letter of the same record, if this one is a failed replay.';
+COMMENT ON COLUMN consumer.dead_letter.resolved_by IS 'The subject of the token that dismissed it. Null if it was superseded.';
+COMMENT ON COLUMN consumer.dead_letter.erased_at IS 'When it was erased. The row then only accounts for its offset, and is neither listed nor replayed.';
+COMMENT ON COLUMN consumer.dead_letter.tenant IS 'The tenant of a conflict. Erasing the event that it conflicts with clears it only if that has the same tenant.';
+COMMENT ON COLUMN consumer.dead_letter.rewritten_at IS 'When a rewind or `weir log move` wrote it to the log again, which restarts its retention.';
+
+CREATE TABLE consumer.expired_range (
+    log_since timestamp with time zone NOT NULL,
+    from_offset bigint NOT NULL,
+    to_offset bigint NOT NULL,
+    partition integer NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE consumer.expired_range IS 'Offsets whose events were stored, and which retention has removed or is about to. Kept while Kafka has the records.';
+COMMENT ON COLUMN consumer.expired_range.log_since IS 'Identifies the log, as in consumer.checkpoint.';
+COMMENT ON COLUMN consumer.expired_range.to_offset IS 'One past the last offset.';
+
+CREATE TABLE consumer.foreign_letter (
+    "time" timestamp with time zone NOT NULL,
+    "offset" bigint NOT NULL,
+    partition integer NOT NULL,
+    value_size integer,
+    topic text NOT NULL COLLATE pg_catalog."C",
+    why text NOT NULL COLLATE pg_catalog."C",
+    key_preview bytea,
+    preview bytea
+);
+COMMENT ON TABLE consumer.foreign_letter IS 'Records in a dead-letter topic that are not in Weir''s dead-letter format.';
+COMMENT ON COLUMN consumer.foreign_letter."time" IS 'The Kafka timestamp of the record.';
+COMMENT ON COLUMN consumer.foreign_letter.why IS 'A message that says why it could not be read as a dead letter.';
+
+CREATE TABLE consumer.letter_scan (
+    next_offset bigint NOT NULL,
+    began_at timestamp with time zone DEFAULT now() NOT NULL,
+    updated_at timestamp with time zone DEFAULT now() NOT NULL,
+    partition integer NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE consumer.letter_scan IS 'How far consumer.dead_letter has been reconciled with the dead-letter topic. Without a row, a scan starts at the earliest offset.';
+COMMENT ON COLUMN consumer.letter_scan.began_at IS 'When the current scan started. The next one starts a day later.';
+
+CREATE TABLE consumer.loss_period (
+    topic text NOT NULL,
+    since timestamp with time zone NOT NULL,
+    until timestamp with time zone NOT NULL,
+    acknowledged_at timestamp with time zone
+);
+COMMENT ON TABLE consumer.loss_period IS 'The topic was recreated or truncated, so events that were accepted in this period may be lost.';
+COMMENT ON COLUMN consumer.loss_period.since IS 'The watermark at the time, or -infinity if there was none.';
+
+CREATE TABLE consumer.member (
+    started_at timestamp with time zone NOT NULL,
+    heartbeat_at timestamp with time zone DEFAULT now() NOT NULL,
+    revision bigint NOT NULL,
+    generation bigint NOT NULL,
+    records bigint NOT NULL,
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    worker text NOT NULL COLLATE pg_catalog."C",
+    member_id text NOT NULL COLLATE pg_catalog."C",
+    state text NOT NULL COLLATE pg_catalog."C",
+    error text NOT NULL COLLATE pg_catalog."C",
+    partitions integer[] NOT NULL
+)
+WITH (fillfactor='50');
+COMMENT ON TABLE consumer.member IS 'The workers of each consumer group, as of their last heartbeat.';
+COMMENT ON COLUMN consumer.member.revision IS 'The revision of consumer.control that the worker is applying, or 0.';
+COMMENT ON COLUMN consumer.member.generation IS 'The generation of the checkpoints that the worker last wrote, or 0.';
+COMMENT ON COLUMN consumer.member.records IS 'The number of records that the worker has stored since it started.';
+COMMENT ON COLUMN consumer.member.worker IS 'A unique name for the process, which includes its host.';
+COMMENT ON COLUMN consumer.member.member_id IS 'Its latest Kafka member id. Empty until it joins the group.';
+COMMENT ON COLUMN consumer.member.error IS 'Why the worker is not consuming, or its last error. Empty if there is none.';
+
+CREATE TABLE consumer.replay (
+    replayed_at timestamp with time zone DEFAULT now() NOT NULL,
+    "offset" bigint NOT NULL,
+    to_offset bigint NOT NULL,
+    partition integer NOT NULL,
+    to_partition integer NOT NULL,
+    attempt integer NOT NULL,
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    topic text NOT NULL COLLATE pg_catalog."C",
+    to_topic text NOT NULL COLLATE pg_catalog."C",
+    principal text NOT NULL COLLATE pg_catalog."C",
+    cause text NOT NULL COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE consumer.replay IS 'One row for each time that a dead letter was published again.';
+COMMENT ON COLUMN consumer.replay.replayed_at IS 'The start of the transaction that inserted this row, after Kafka had acknowledged the record.';
+COMMENT ON COLUMN consumer.replay."offset" IS 'With group_id, topic and partition: the key of the dead letter.';
+COMMENT ON COLUMN consumer.replay.to_offset IS 'With to_topic and to_partition: the position of the new record in Kafka.';
+COMMENT ON COLUMN consumer.replay.attempt IS '1 for the first replay of a record, 2 for the second, and so on.';
+COMMENT ON COLUMN consumer.replay.principal IS 'The subject of the token that requested the replay.';
+COMMENT ON COLUMN consumer.replay.cause IS 'What requested the replay: auditEntries/{id} or redrives/{id}.';
+
+CREATE TABLE consumer.restart (
+    started_at timestamp with time zone DEFAULT now() NOT NULL,
+    updated_at timestamp with time zone DEFAULT now() NOT NULL,
+    ended_at timestamp with time zone,
+    lease_until timestamp with time zone,
+    epoch bigint DEFAULT 0 NOT NULL,
+    generation bigint,
+    id text NOT NULL COLLATE pg_catalog."C",
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    step text NOT NULL COLLATE pg_catalog."C",
+    started_by text NOT NULL COLLATE pg_catalog."C",
+    owner text COLLATE pg_catalog."C",
+    reason text COLLATE pg_catalog."C",
+    error text COLLATE pg_catalog."C",
+    target jsonb NOT NULL,
+    seeks jsonb NOT NULL,
+    CONSTRAINT restart_step CHECK ((step = ANY (ARRAY['DRAINING'::text, 'MOVING'::text, 'STARTING'::text, 'COMPLETED'::text])))
+);
+COMMENT ON TABLE consumer.restart IS 'Restarts of consumer groups, and their progress.';
+COMMENT ON COLUMN consumer.restart.epoch IS 'The fencing token. Each takeover increments it, and each write checks it.';
+COMMENT ON COLUMN consumer.restart.generation IS 'The new generation of the checkpoints. Null until they are moved.';
+COMMENT ON COLUMN consumer.restart.owner IS 'The server that holds the lease. Another can take over after lease_until.';
+COMMENT ON COLUMN consumer.restart.reason IS 'The reason code of the failure. Null unless the step failed.';
+COMMENT ON COLUMN consumer.restart.error IS 'A message that says why the step failed.';
+COMMENT ON COLUMN consumer.restart.target IS 'The requested target, from which the new offsets were computed.';
+COMMENT ON COLUMN consumer.restart.seeks IS 'For each partition: the old offset, the new offset, and Kafka''s offset range when the restart was planned.';
+
+CREATE TABLE consumer.retention (
+    cutoff timestamp with time zone NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE consumer.retention IS 'Dead letters, replays and skips from before the cutoff may have been deleted.';
+
+CREATE TABLE consumer.skip (
+    from_offset bigint NOT NULL,
+    to_offset bigint NOT NULL,
+    recorded_at timestamp with time zone DEFAULT now() NOT NULL,
+    partition integer NOT NULL,
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    topic text NOT NULL COLLATE pg_catalog."C",
+    kind text NOT NULL COLLATE pg_catalog."C",
+    CONSTRAINT skip_range CHECK ((from_offset < to_offset))
+);
+COMMENT ON TABLE consumer.skip IS 'Offset ranges that a checkpoint passed without processing a record.';
+COMMENT ON COLUMN consumer.skip.to_offset IS 'The end of the range, exclusive.';
+COMMENT ON COLUMN consumer.skip.kind IS 'NO_RECORD: control records, aborted transactions or compaction. LOST: deleted from Kafka before they were read. ELSEWHERE: the group had no checkpoint, and started at Kafka''s committed offset. RESTART: skipped by a restart.';
+
+CREATE TABLE consumer.watermark (
+    topic text NOT NULL,
+    stored_until timestamp with time zone NOT NULL
+);
+COMMENT ON TABLE consumer.watermark IS 'Every record that the topic accepted before this time has been processed.';
+
+ALTER TABLE ONLY consumer.checkpoint
+    ADD CONSTRAINT checkpoint_pkey PRIMARY KEY (group_id, topic, partition);
+
+ALTER TABLE ONLY consumer.control
+    ADD CONSTRAINT control_pkey PRIMARY KEY (group_id);
+
+ALTER TABLE ONLY consumer.dead_letter
+    ADD CONSTRAINT dead_letter_pkey PRIMARY KEY (group_id, topic, partition, "offset");
+
+ALTER TABLE ONLY consumer.expired_range
+    ADD CONSTRAINT expired_range_pkey PRIMARY KEY (topic, partition, log_since, to_offset);
+
+ALTER TABLE ONLY consumer.foreign_letter
+    ADD CONSTRAINT foreign_letter_pkey PRIMARY KEY (topic, partition, "offset");
+
+ALTER TABLE ONLY consumer.letter_scan
+    ADD CONSTRAINT letter_scan_pkey PRIMARY KEY (topic, partition);
+
+ALTER TABLE ONLY consumer.loss_period
+    ADD CONSTRAINT loss_period_pkey PRIMARY KEY (topic, since);
+
+ALTER TABLE ONLY consumer.member
+    ADD CONSTRAINT member_pkey PRIMARY KEY (group_id, worker);
+
+ALTER TABLE ONLY consumer.replay
+    ADD CONSTRAINT replay_pkey PRIMARY KEY (to_topic, to_partition, to_offset);
+
+ALTER TABLE ONLY consumer.restart
+    ADD CONSTRAINT restart_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY consumer.retention
+    ADD CONSTRAINT retention_pkey PRIMARY KEY (topic);
+
+ALTER TABLE ONLY consumer.skip
+    ADD CONSTRAINT skip_pkey PRIMARY KEY (group_id, topic, partition, from_offset);
+
+ALTER TABLE ONLY consumer.watermark
+    ADD CONSTRAINT watermark_pkey PRIMARY KEY (topic);
+
+CREATE UNIQUE INDEX checkpoint_topic_idx ON consumer.checkpoint USING btree (topic, partition);
+
+CREATE INDEX dead_letter_event_idx ON consumer.dead_letter USING hash (id) WHERE (id IS NOT NULL);
+
+CREATE INDEX dead_letter_first_idx ON consumer.dead_letter USING btree (first_offset, first_partition) WHERE (first_offset IS NOT NULL);
+
+CREATE INDEX dead_letter_page_idx ON consumer.dead_letter USING btree (group_id, "time" DESC, topic, partition, "offset");
+
+CREATE INDEX dead_letter_position_idx ON consumer.dead_letter USING btree (letter_partition, letter_offset);
+
+CREATE INDEX dead_letter_reason_page_idx ON consumer.dead_letter USING btree (group_id, reason, "time" DESC, topic, partition, "offset");
+
+CREATE INDEX foreign_letter_page_idx ON consumer.foreign_letter USING btree (topic, "time" DESC, partition, "offset");
+
+CREATE INDEX replay_letter_idx ON consumer.replay USING btree (group_id, topic, partition, "offset");
+
+CREATE INDEX restart_group_idx ON consumer.restart USING btree (group_id, started_at DESC);
+
+CREATE UNIQUE INDEX restart_open_idx ON consumer.restart USING btree (group_id) WHERE (ended_at IS NULL);
+
+CREATE INDEX skip_unread_idx ON consumer.skip USING btree (group_id) WHERE (kind <> 'NO_RECORD'::text);
+
+CREATE TRIGGER delete_copy AFTER UPDATE ON consumer.dead_letter FOR EACH ROW WHEN (((old.replayed_at IS NULL) AND (old.resolved_at IS NULL) AND ((new.replayed_at IS NOT NULL) OR (new.resolved_at IS NOT NULL) OR ((new.letter_topic <> old.letter_topic) OR (new.letter_partition <> old.letter_partition) OR (new.letter_offset <> old.letter_offset))))) EXECUTE FUNCTION event_log.delete_dead_letter_copy();
+
+CREATE TRIGGER record_loss_period AFTER UPDATE OF log_id, log_since ON consumer.checkpoint FOR EACH ROW WHEN (((new.log_since <> old.log_since) OR (NULLIF(new.log_id, ''::text) <> NULLIF(old.log_id, ''::text)))) EXECUTE FUNCTION consumer.record_loss_period();
+
+CREATE TRIGGER reject_old_worker BEFORE UPDATE OF records ON consumer.checkpoint FOR EACH ROW WHEN ((new.records > old.records)) EXECUTE FUNCTION delivery.require_version();
+
+CREATE TRIGGER rollup_era AFTER INSERT OR DELETE OR UPDATE OF generation ON consumer.checkpoint FOR EACH ROW EXECUTE FUNCTION events.begin_rollup_era();

@@ -1,0 +1,562 @@
+-- Generated from migrations/ for reading. To update it, run: npm test -- postgres/schema/schema.test --update
+
+CREATE SCHEMA events;
+
+CREATE FUNCTION events.add_to_days() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if tg_op = 'INSERT' then
+    insert into events.rollup_day as held (kind, value, day, severity, count)
+    select kind, value, date_bin('1 day', hour, '2000-01-01Z'), severity, sum(count) from added group by 1, 2, 3, 4
+    on conflict (kind, value, day, severity) do update set count = held.count + excluded.count;
+  elsif tg_op = 'UPDATE' then
+    insert into events.rollup_day as held (kind, value, day, severity, count)
+    select kind, value, date_bin('1 day', hour, '2000-01-01Z'), severity, sum(count)
+    from (select kind, value, hour, severity, count from added union all select kind, value, hour, severity, -count from removed) as change
+    group by 1, 2, 3, 4
+    on conflict (kind, value, day, severity) do update set count = held.count + excluded.count;
+  elsif tg_op = 'DELETE' then
+    update events.rollup_day as held set count = held.count - gone.count
+    from (
+      select kind, value, date_bin('1 day', hour, '2000-01-01Z') as day, severity, sum(count) as count from removed group by 1, 2, 3, 4
+    ) as gone
+    where (held.kind, held.value, held.day, held.severity) = (gone.kind, gone.value, gone.day, gone.severity);
+    delete from events.rollup_day where count = 0;
+  else
+    delete from events.rollup_day;
+  end if;
+  return null;
+end $$;
+
+CREATE FUNCTION events.begin_rollup_era() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+declare
+  place constant consumer.checkpoint := case when tg_op = 'DELETE' then old else new end;
+  moment constant timestamptz := clock_timestamp();
+  is_first constant boolean := not exists (
+    select from events.rollup_era as era where era.topic = place.topic and era.partition = place.partition
+  );
+  start constant bigint := case when is_first then 0 else coalesce(place.next_offset, 0) end;
+begin
+  update events.rollup_era as era
+  set until = moment, end_offset = greatest(era.next_offset, place.high_water, old.high_water, (
+    select max(high_water) from consumer.checkpoint where topic = place.topic and partition = place.partition
+  ))
+  where era.topic = place.topic and era.partition = place.partition and end_offset is null;
+  if tg_op <> 'DELETE' then
+    insert into events.rollup_era (group_id, topic, partition, next_offset, grouped_offset, since)
+    values (place.group_id, place.topic, place.partition, start, start, case when is_first then '-infinity' else moment end);
+  end if;
+  return null;
+end $$;
+
+CREATE FUNCTION events.block_of(length interval, moment timestamp with time zone) RETURNS bigint
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    RETURN ((date_part('epoch'::text, (date_bin(length, moment, '2000-01-01 00:00:00+00'::timestamp with time zone) - '2000-01-01 00:00:00+00'::timestamp with time zone)))::bigint * 4096);
+
+CREATE FUNCTION events.blocks_of(moment timestamp with time zone, type text, source text, subject text) RETURNS bigint[]
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    RETURN ARRAY[events.block_of('24:00:00'::interval, moment), (events.block_of('03:00:00'::interval, moment) + 1), (events.block_of('00:10:00'::interval, moment) + 2), (events.block_of('00:00:30'::interval, moment) + 3), ((events.block_of('24:00:00'::interval, moment) + 1024) + (hashtext(type) & 1023)), ((events.block_of('24:00:00'::interval, moment) + 2048) + (hashtext(source) & 1023)), ((events.block_of('24:00:00'::interval, moment) + 3072) + (hashtext(subject) & 63))];
+
+CREATE FUNCTION events.clear_readable_data() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  new.readable_data := null;
+  return new;
+end $$;
+
+CREATE FUNCTION events.day_of(moment timestamp with time zone) RETURNS timestamp with time zone
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    RETURN date_bin('24:00:00'::interval, moment, '2000-01-01 00:00:00+00'::timestamp with time zone);
+
+CREATE FUNCTION events.forget_located() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  new.located := '{}';
+  return new;
+end $$;
+
+CREATE FUNCTION events.is_skewed(occurred_at timestamp with time zone, receive_time timestamp with time zone) RETURNS boolean
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    RETURN ((((receive_time - '2000-01-01 00:00:00+00'::timestamp with time zone) - (occurred_at - '2000-01-01 00:00:00+00'::timestamp with time zone)) < '-00:01:00'::interval) OR (((receive_time - '2000-01-01 00:00:00+00'::timestamp with time zone) - (occurred_at - '2000-01-01 00:00:00+00'::timestamp with time zone)) > '00:01:00'::interval));
+
+CREATE FUNCTION events.number_of(value text) RETURNS numeric
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    RETURN CASE WHEN ((length(value) <= 100) AND (value ~ '^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]{1,3})?$'::text)) THEN (value)::numeric ELSE NULL::numeric END;
+COMMENT ON FUNCTION events.number_of(value text) IS 'The numeric value of an extension attribute. Null if it is not a number, or is too long or too large.';
+
+CREATE FUNCTION events.reject_other_store() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise object_not_in_prerequisite_state using
+    message = 'This installation keeps its events in OpenSearch. Upgrade this process, and set WEIR_OPENSEARCH_URL.';
+end $$;
+
+CREATE FUNCTION events.reject_removal() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  raise object_not_in_prerequisite_state using message = 'Retention is suspended while the events are moved to OpenSearch.';
+end $$;
+
+CREATE FUNCTION events.short_hash(value text) RETURNS smallint
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    RETURN ((hashtext(value) >> 16))::smallint;
+
+CREATE FUNCTION events.switch_to_opensearch(prefix text) RETURNS void
+    LANGUAGE plpgsql
+    AS $_$
+declare
+  is_other constant text := $is$current_setting('weir.event_store', true) is distinct from 'opensearch'$is$;
+  fenced text;
+begin
+  insert into events.opensearch_store (index_prefix) values (prefix);
+  foreach fenced in array array['consumer.checkpoint', 'delivery.worker', 'delivery.queue', 'delivery.recovery'] loop
+    execute format('create trigger reject_other_store before insert or update on %s for each statement when (%s)
+      execute function events.reject_other_store()', fenced, is_other);
+  end loop;
+  execute format('create trigger reject_other_store before update on delivery.delivery for each row
+    when (new.failure_reason = ''EVENT_REMOVED'' and %s) execute function events.reject_other_store()', is_other);
+end $_$;
+
+CREATE TABLE events.committed_offsets (
+    log bigint NOT NULL,
+    commits bigint DEFAULT 1 NOT NULL,
+    partition integer NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C",
+    offsets int8multirange NOT NULL,
+    located int8multirange DEFAULT '{}'::int8multirange NOT NULL,
+    located_commits bigint DEFAULT 0 NOT NULL
+)
+WITH (fillfactor='50');
+COMMENT ON TABLE events.committed_offsets IS 'The offsets that were read and committed with their deliveries. A document from any other offset is not committed yet.';
+COMMENT ON COLUMN events.committed_offsets.log IS 'The checkpoint''s log_since in microseconds since 1970, or 0 for a topic''s first log.';
+COMMENT ON COLUMN events.committed_offsets.commits IS 'Counts the updates, so that readers know when to refresh the indices.';
+COMMENT ON COLUMN events.committed_offsets.located IS 'The offsets whose indices are all in opensearch_offsets.';
+COMMENT ON COLUMN events.committed_offsets.located_commits IS 'How many of the commits recorded their indices. Any other, by Weir 0.3 or by a move, may have written to every index.';
+
+CREATE TABLE events.duplicate (
+    occurred_at timestamp with time zone NOT NULL,
+    recorded_at timestamp with time zone DEFAULT now() NOT NULL,
+    "offset" bigint NOT NULL,
+    partition integer NOT NULL,
+    differs boolean NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C",
+    source text NOT NULL COLLATE pg_catalog."C",
+    id text NOT NULL COLLATE pg_catalog."C",
+    first_id text COLLATE pg_catalog."C",
+    first_occurred_at timestamp with time zone
+);
+COMMENT ON TABLE events.duplicate IS 'Records whose source, id and time, or whose idempotency key, were already stored from another position in the log.';
+COMMENT ON COLUMN events.duplicate."offset" IS 'With topic and partition: the position of the duplicate in Kafka.';
+COMMENT ON COLUMN events.duplicate.differs IS 'True for a conflict: the record is another event than the stored one, and no retry of it.';
+COMMENT ON COLUMN events.duplicate.first_id IS 'If only the idempotency key was repeated, the id of the stored event that has it.';
+COMMENT ON COLUMN events.duplicate.first_occurred_at IS 'With the source and first_id: the key of the row in events.event.';
+
+CREATE TABLE events.event (
+    occurred_at timestamp with time zone NOT NULL,
+    receive_time timestamp with time zone NOT NULL,
+    stored_at timestamp with time zone DEFAULT now() NOT NULL,
+    "offset" bigint NOT NULL,
+    partition integer NOT NULL,
+    data_size integer NOT NULL,
+    severity smallint,
+    source text NOT NULL COLLATE pg_catalog."C",
+    id text NOT NULL COLLATE pg_catalog."C",
+    type text NOT NULL COLLATE pg_catalog."C",
+    time_text text COLLATE pg_catalog."C",
+    subject text COLLATE pg_catalog."C",
+    dataschema text COLLATE pg_catalog."C",
+    datacontenttype text COLLATE pg_catalog."C",
+    data_type_url text COLLATE pg_catalog."C",
+    topic text NOT NULL COLLATE pg_catalog."C",
+    principal text NOT NULL COLLATE pg_catalog."C",
+    trace_parent text COLLATE pg_catalog."C",
+    trace_state text COLLATE pg_catalog."C",
+    tags text[] NOT NULL COLLATE pg_catalog."C",
+    extensions jsonb NOT NULL,
+    data bytea,
+    terms integer[] NOT NULL,
+    data_form "char",
+    shape bigint DEFAULT 0 NOT NULL,
+    erased_at timestamp with time zone,
+    readable_data bytea
+)
+PARTITION BY RANGE (occurred_at);
+ALTER TABLE ONLY events.event ALTER COLUMN source SET STATISTICS 300;
+ALTER TABLE ONLY events.event ALTER COLUMN time_text SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN subject SET STATISTICS 300;
+ALTER TABLE ONLY events.event ALTER COLUMN trace_parent SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN trace_state SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN tags SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN extensions SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN data SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN terms SET STATISTICS 300;
+ALTER TABLE ONLY events.event ALTER COLUMN shape SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN erased_at SET STATISTICS 0;
+ALTER TABLE ONLY events.event ALTER COLUMN readable_data SET STATISTICS 0;
+COMMENT ON TABLE events.event IS 'The stored events, with one row for each source, id and time.';
+COMMENT ON COLUMN events.event.occurred_at IS 'The time attribute, truncated to microseconds. For an event without one, receive_time.';
+COMMENT ON COLUMN events.event.receive_time IS 'When the server accepted the event, to the millisecond.';
+COMMENT ON COLUMN events.event.stored_at IS 'The start of the transaction that stored the event.';
+COMMENT ON COLUMN events.event."offset" IS 'With topic and partition: the position of the event in Kafka.';
+COMMENT ON COLUMN events.event.data_size IS 'The size of the payload in bytes, or 0 if there is none.';
+COMMENT ON COLUMN events.event.severity IS 'The OpenTelemetry severity number, from 1 to 24.';
+COMMENT ON COLUMN events.event.time_text IS 'The time attribute as it was sent. Null if there was none.';
+COMMENT ON COLUMN events.event.data_type_url IS 'The type URL of a payload that was sent as proto_data.';
+COMMENT ON COLUMN events.event.principal IS 'The subject of the producer''s token.';
+COMMENT ON COLUMN events.event.extensions IS 'The extension attributes, each as its canonical CloudEvents string.';
+COMMENT ON COLUMN events.event.data IS 'The payload, byte for byte. Null if there is none.';
+COMMENT ON COLUMN events.event.terms IS 'Hashes of the event''s values and words, for the search index. The value 1462569099 marks an incomplete list.';
+COMMENT ON COLUMN events.event.data_form IS 'How filters read the payload: j as JSON, t as text, J and T likewise but from readable_data, null not at all.';
+COMMENT ON COLUMN events.event.shape IS 'A hash of the event''s type, schema and field names. 0 if unknown.';
+COMMENT ON COLUMN events.event.erased_at IS 'When the payload, subject and extensions were erased; null if they were not.';
+COMMENT ON COLUMN events.event.readable_data IS 'The payload as filters read it, in UTF-8, if that differs from data. Otherwise null.';
+
+CREATE TABLE events.event_default (
+    occurred_at timestamp with time zone CONSTRAINT event_occurred_at_not_null NOT NULL,
+    receive_time timestamp with time zone CONSTRAINT event_receive_time_not_null NOT NULL,
+    stored_at timestamp with time zone DEFAULT now() CONSTRAINT event_stored_at_not_null NOT NULL,
+    "offset" bigint CONSTRAINT event_offset_not_null NOT NULL,
+    partition integer CONSTRAINT event_partition_not_null NOT NULL,
+    data_size integer CONSTRAINT event_data_size_not_null NOT NULL,
+    severity smallint,
+    source text CONSTRAINT event_source_not_null NOT NULL COLLATE pg_catalog."C",
+    id text CONSTRAINT event_id_not_null NOT NULL COLLATE pg_catalog."C",
+    type text CONSTRAINT event_type_not_null NOT NULL COLLATE pg_catalog."C",
+    time_text text COLLATE pg_catalog."C",
+    subject text COLLATE pg_catalog."C",
+    dataschema text COLLATE pg_catalog."C",
+    datacontenttype text COLLATE pg_catalog."C",
+    data_type_url text COLLATE pg_catalog."C",
+    topic text CONSTRAINT event_topic_not_null NOT NULL COLLATE pg_catalog."C",
+    principal text CONSTRAINT event_principal_not_null NOT NULL COLLATE pg_catalog."C",
+    trace_parent text COLLATE pg_catalog."C",
+    trace_state text COLLATE pg_catalog."C",
+    tags text[] CONSTRAINT event_tags_not_null NOT NULL COLLATE pg_catalog."C",
+    extensions jsonb CONSTRAINT event_extensions_not_null NOT NULL,
+    data bytea,
+    terms integer[] CONSTRAINT event_terms_not_null NOT NULL,
+    data_form "char",
+    shape bigint DEFAULT 0 CONSTRAINT event_shape_not_null NOT NULL,
+    erased_at timestamp with time zone,
+    readable_data bytea
+);
+ALTER TABLE ONLY events.event_default ALTER COLUMN source SET STATISTICS 300;
+ALTER TABLE ONLY events.event_default ALTER COLUMN time_text SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN subject SET STATISTICS 300;
+ALTER TABLE ONLY events.event_default ALTER COLUMN trace_parent SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN trace_state SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN tags SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN extensions SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN data SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN terms SET STATISTICS 300;
+ALTER TABLE ONLY events.event_default ALTER COLUMN shape SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN erased_at SET STATISTICS 0;
+ALTER TABLE ONLY events.event_default ALTER COLUMN readable_data SET STATISTICS 0;
+COMMENT ON COLUMN events.event_default.occurred_at IS 'The time attribute, truncated to microseconds. For an event without one, receive_time.';
+COMMENT ON COLUMN events.event_default.receive_time IS 'When the server accepted the event, to the millisecond.';
+COMMENT ON COLUMN events.event_default.stored_at IS 'The start of the transaction that stored the event.';
+COMMENT ON COLUMN events.event_default."offset" IS 'With topic and partition: the position of the event in Kafka.';
+COMMENT ON COLUMN events.event_default.data_size IS 'The size of the payload in bytes, or 0 if there is none.';
+COMMENT ON COLUMN events.event_default.severity IS 'The OpenTelemetry severity number, from 1 to 24.';
+COMMENT ON COLUMN events.event_default.time_text IS 'The time attribute as it was sent. Null if there was none.';
+COMMENT ON COLUMN events.event_default.data_type_url IS 'The type URL of a payload that was sent as proto_data.';
+COMMENT ON COLUMN events.event_default.principal IS 'The subject of the producer''s token.';
+COMMENT ON COLUMN events.event_default.extensions IS 'The extension attributes, each as its canonical CloudEvents string.';
+COMMENT ON COLUMN events.event_default.data IS 'The payload, byte for byte. Null if there is none.';
+COMMENT ON COLUMN events.event_default.terms IS 'Hashes of the event''s values and words, for the search index. The value 1462569099 marks an incomplete list.';
+COMMENT ON COLUMN events.event_default.data_form IS 'How filters can read the payload: j as JSON, t as text, null not at all.';
+COMMENT ON COLUMN events.event_default.shape IS 'A hash of the event''s type, schema and field names. 0 if unknown.';
+
+CREATE TABLE events.log_floor (
+    next_offset bigint NOT NULL,
+    receive_time timestamp with time zone NOT NULL,
+    partition integer NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C",
+    log_since timestamp with time zone DEFAULT '-infinity'::timestamp with time zone NOT NULL
+);
+COMMENT ON TABLE events.log_floor IS 'How far retention has removed events from each Kafka partition. Some events below next_offset are gone.';
+COMMENT ON COLUMN events.log_floor.next_offset IS 'The offset after the last removed event.';
+COMMENT ON COLUMN events.log_floor.receive_time IS 'When the last removed event was accepted.';
+COMMENT ON COLUMN events.log_floor.log_since IS 'The checkpoint''s log_since when this row was written. The row is ignored if they differ.';
+
+CREATE TABLE events.opensearch_index (
+    id integer NOT NULL,
+    name text NOT NULL COLLATE pg_catalog."C",
+    days int4range NOT NULL,
+    removed_index text,
+    is_dropped boolean DEFAULT false NOT NULL
+);
+COMMENT ON TABLE events.opensearch_index IS 'The OpenSearch indices that hold events.';
+COMMENT ON COLUMN events.opensearch_index.name IS 'The alias through which the index is read and written.';
+COMMENT ON COLUMN events.opensearch_index.days IS 'The event times that it holds, in days since 1970.';
+COMMENT ON COLUMN events.opensearch_index.removed_index IS 'Set once retention has removed its events: the index behind the alias, which is still to be dropped or detached.';
+
+ALTER TABLE events.opensearch_index ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
+    SEQUENCE NAME events.opensearch_index_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+
+CREATE TABLE events.opensearch_move (
+    is_only boolean DEFAULT true NOT NULL,
+    index_prefix text NOT NULL,
+    copied bigint DEFAULT 0 NOT NULL,
+    erasures bigint[] NOT NULL,
+    CONSTRAINT opensearch_move_is_only_check CHECK (is_only)
+);
+COMMENT ON TABLE events.opensearch_move IS 'Has one row from the start of a move to OpenSearch until only one store has the events.';
+COMMENT ON COLUMN events.opensearch_move.copied IS 'The number of events below the segments'' moved_offset.';
+COMMENT ON COLUMN events.opensearch_move.erasures IS 'The erasures that have left nothing in either store.';
+
+CREATE TABLE events.opensearch_offsets (
+    log bigint NOT NULL,
+    committed_at timestamp with time zone NOT NULL,
+    partition integer NOT NULL,
+    index_name text NOT NULL COLLATE pg_catalog."C",
+    topic text NOT NULL COLLATE pg_catalog."C",
+    offsets int8range NOT NULL
+)
+WITH (fillfactor='50');
+COMMENT ON TABLE events.opensearch_offsets IS 'What each partition has committed to each OpenSearch index.';
+COMMENT ON COLUMN events.opensearch_offsets.committed_at IS 'The time of the last commit. When it changes, readers refresh the index.';
+COMMENT ON COLUMN events.opensearch_offsets.offsets IS 'From the first offset to the last. Those in between can be in other indices.';
+
+CREATE TABLE events.opensearch_store (
+    is_only boolean DEFAULT true NOT NULL,
+    index_prefix text NOT NULL,
+    CONSTRAINT opensearch_store_is_only_check CHECK (is_only)
+);
+COMMENT ON TABLE events.opensearch_store IS 'Has one row if OpenSearch keeps the events of this installation.';
+
+CREATE TABLE events.rollup (
+    hour timestamp with time zone NOT NULL,
+    count bigint NOT NULL,
+    kind smallint NOT NULL,
+    severity smallint NOT NULL,
+    value text NOT NULL COLLATE pg_catalog."C"
+)
+WITH (fillfactor='60');
+COMMENT ON TABLE events.rollup IS 'Event counts by hour and severity: in total, by type and by source.';
+COMMENT ON COLUMN events.rollup.hour IS 'The start of the UTC hour of occurred_at.';
+COMMENT ON COLUMN events.rollup.kind IS '0 counts all events, 1 those of one type, and 2 those of one source.';
+COMMENT ON COLUMN events.rollup.severity IS '1 TRACE, 2 DEBUG, 3 INFO, 4 WARN, 5 ERROR, 6 FATAL, or 0 for none.';
+COMMENT ON COLUMN events.rollup.value IS 'The type or source. Empty for kind 0, and for the remainder in an hour with too many distinct values.';
+
+CREATE TABLE events.rollup_day (
+    day timestamp with time zone NOT NULL,
+    count bigint NOT NULL,
+    kind smallint NOT NULL,
+    severity smallint NOT NULL,
+    value text NOT NULL COLLATE pg_catalog."C"
+)
+WITH (fillfactor='60');
+COMMENT ON TABLE events.rollup_day IS 'The counts of events.rollup by day, maintained by triggers.';
+COMMENT ON COLUMN events.rollup_day.day IS 'The start of the UTC day.';
+
+CREATE TABLE events.rollup_era (
+    era bigint NOT NULL,
+    next_offset bigint NOT NULL,
+    end_offset bigint,
+    since timestamp with time zone NOT NULL,
+    until timestamp with time zone DEFAULT 'infinity'::timestamp with time zone NOT NULL,
+    summed_at timestamp with time zone,
+    partition integer NOT NULL,
+    group_id text NOT NULL COLLATE pg_catalog."C",
+    topic text NOT NULL COLLATE pg_catalog."C",
+    grouped_offset bigint DEFAULT 0 NOT NULL,
+    moved_offset bigint DEFAULT 0 NOT NULL
+);
+COMMENT ON TABLE events.rollup_era IS 'How far rollups and row groups cover each Kafka partition, with one row for each generation of its checkpoint.';
+COMMENT ON COLUMN events.rollup_era.next_offset IS 'This generation''s events below this offset are in events.rollup.';
+COMMENT ON COLUMN events.rollup_era.end_offset IS 'The end of this generation''s offsets, exclusive. Null for the current generation, which ends at the checkpoint.';
+COMMENT ON COLUMN events.rollup_era.since IS 'With until: the range of stored_at of this generation''s events.';
+COMMENT ON COLUMN events.rollup_era.summed_at IS 'All events stored before this time are in events.rollup. Null until the rollups first catch up.';
+COMMENT ON COLUMN events.rollup_era.grouped_offset IS 'This generation''s events below this offset are in events.row_group.';
+COMMENT ON COLUMN events.rollup_era.moved_offset IS 'The rows of the segment below it have been copied to OpenSearch.';
+
+ALTER TABLE events.rollup_era ALTER COLUMN era ADD GENERATED ALWAYS AS IDENTITY (
+    SEQUENCE NAME events.rollup_era_era_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+
+CREATE TABLE events.row_group (
+    id uuid DEFAULT gen_random_uuid() NOT NULL,
+    day timestamp with time zone NOT NULL,
+    first_time timestamp with time zone NOT NULL,
+    last_time timestamp with time zone NOT NULL,
+    events integer NOT NULL,
+    least_events integer,
+    extensions text[] NOT NULL COLLATE pg_catalog."C",
+    terms integer[],
+    term_ends integer[],
+    times bytea NOT NULL,
+    severities bytea NOT NULL,
+    types bytea,
+    sources bytea,
+    subjects bytea,
+    tags bytea,
+    extension_values bytea[] NOT NULL,
+    term_events bytea
+);
+ALTER TABLE ONLY events.row_group ALTER COLUMN times SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN severities SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN types SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN sources SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN subjects SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN tags SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN extension_values SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN term_events SET STORAGE EXTERNAL;
+COMMENT ON TABLE events.row_group IS 'The attributes of a few thousand events in columnar form, from which facets are counted.';
+COMMENT ON COLUMN events.row_group.day IS 'The start of the UTC day that contains all of its events.';
+COMMENT ON COLUMN events.row_group.first_time IS 'With last_time: the earliest and latest occurred_at.';
+COMMENT ON COLUMN events.row_group.least_events IS 'Terms that occur in fewer events than this are omitted. Null if no terms are kept, because an event''s terms are incomplete or too many.';
+COMMENT ON COLUMN events.row_group.extensions IS 'The names of the extension attributes in extension_values.';
+COMMENT ON COLUMN events.row_group.term_ends IS 'For each term, where its entries end in term_events. They start where those of the previous term end.';
+COMMENT ON COLUMN events.row_group.types IS 'Null if an event''s value is too long to keep here. The same holds for sources, subjects, tags and each element of extension_values.';
+COMMENT ON COLUMN events.row_group.term_events IS 'For each term, the indexes of the events that have it, as two bytes each.';
+
+CREATE TABLE events.timeless_key (
+    event_hash uuid NOT NULL,
+    occurred_at timestamp with time zone NOT NULL,
+    event_id text COLLATE pg_catalog."C",
+    claimed_at timestamp with time zone
+);
+COMMENT ON TABLE events.timeless_key IS 'What identifies an event whatever its time: the source and id of one without a time, or an idempotency key.';
+COMMENT ON COLUMN events.timeless_key.event_hash IS 'A hash of the source and id, as in delivery.delivery, or of the source, tenant and idempotency key.';
+COMMENT ON COLUMN events.timeless_key.occurred_at IS 'With the source and id: the key of the row in events.event.';
+COMMENT ON COLUMN events.timeless_key.event_id IS 'For an idempotency key, the id of the event that has it.';
+COMMENT ON COLUMN events.timeless_key.claimed_at IS 'For an idempotency key, when a worker last set out to store its event.';
+
+ALTER TABLE ONLY events.event ATTACH PARTITION events.event_default DEFAULT;
+
+ALTER TABLE ONLY events.committed_offsets
+    ADD CONSTRAINT committed_offsets_pkey PRIMARY KEY (topic, partition, log);
+
+ALTER TABLE ONLY events.duplicate
+    ADD CONSTRAINT duplicate_pkey PRIMARY KEY (topic, partition, "offset");
+
+ALTER TABLE ONLY events.event
+    ADD CONSTRAINT event_pkey PRIMARY KEY (occurred_at, source, id);
+
+ALTER TABLE ONLY events.event_default
+    ADD CONSTRAINT event_default_pkey PRIMARY KEY (occurred_at, source, id);
+
+ALTER TABLE ONLY events.log_floor
+    ADD CONSTRAINT log_floor_pkey PRIMARY KEY (topic, partition);
+
+ALTER TABLE ONLY events.opensearch_index
+    ADD CONSTRAINT opensearch_index_days EXCLUDE USING gist (days WITH &&);
+
+ALTER TABLE ONLY events.opensearch_index
+    ADD CONSTRAINT opensearch_index_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY events.opensearch_move
+    ADD CONSTRAINT opensearch_move_pkey PRIMARY KEY (is_only);
+
+ALTER TABLE ONLY events.opensearch_offsets
+    ADD CONSTRAINT opensearch_offsets_pkey PRIMARY KEY (index_name, topic, partition, log);
+
+ALTER TABLE ONLY events.opensearch_store
+    ADD CONSTRAINT opensearch_store_pkey PRIMARY KEY (is_only);
+
+ALTER TABLE ONLY events.rollup_day
+    ADD CONSTRAINT rollup_day_pkey PRIMARY KEY (kind, value, day, severity);
+
+ALTER TABLE ONLY events.rollup_era
+    ADD CONSTRAINT rollup_era_pkey PRIMARY KEY (era);
+
+ALTER TABLE ONLY events.rollup
+    ADD CONSTRAINT rollup_pkey PRIMARY KEY (kind, hour, value, severity);
+
+ALTER TABLE ONLY events.row_group
+    ADD CONSTRAINT row_group_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY events.timeless_key
+    ADD CONSTRAINT timeless_key_pkey PRIMARY KEY (event_hash);
+
+CREATE INDEX duplicate_event_idx ON events.duplicate USING btree (source, id);
+
+CREATE INDEX duplicate_first_idx ON events.duplicate USING btree (source, first_id) WHERE (first_id IS NOT NULL);
+
+CREATE INDEX duplicate_recorded_idx ON events.duplicate USING brin (recorded_at);
+
+CREATE INDEX event_source_idx ON ONLY events.event USING btree (((source || ''::text)), events.day_of(occurred_at));
+
+CREATE INDEX event_default_expr_day_of_idx ON events.event_default USING btree (((source || ''::text)), events.day_of(occurred_at));
+
+CREATE INDEX event_skewed_idx ON ONLY events.event USING btree (occurred_at, partition, "offset", receive_time) WHERE events.is_skewed(occurred_at, receive_time);
+
+CREATE INDEX event_default_occurred_at_partition_offset_receive_time_idx ON events.event_default USING btree (occurred_at, partition, "offset", receive_time) WHERE events.is_skewed(occurred_at, receive_time);
+
+CREATE INDEX event_page_idx ON ONLY events.event USING btree (occurred_at, partition, "offset", events.short_hash(type), events.short_hash(source), events.short_hash(subject), severity) WHERE (data_size >= 0);
+
+CREATE INDEX event_default_occurred_at_partition_offset_short_hash_short_idx ON events.event_default USING btree (occurred_at, partition, "offset", events.short_hash(type), events.short_hash(source), events.short_hash(subject), severity) WHERE (data_size >= 0);
+
+CREATE INDEX event_log_idx ON ONLY events.event USING btree (partition, "offset");
+
+CREATE INDEX event_default_partition_offset_idx ON events.event_default USING btree (partition, "offset");
+
+CREATE INDEX event_shape_idx ON ONLY events.event USING btree (shape, events.day_of(occurred_at));
+
+CREATE INDEX event_default_shape_day_of_idx ON events.event_default USING btree (shape, events.day_of(occurred_at));
+
+CREATE INDEX event_terms_idx ON ONLY events.event USING gin (terms, events.blocks_of(occurred_at, type, source, subject)) WITH (fastupdate='on', gin_pending_list_limit='2097151');
+
+CREATE INDEX event_default_terms_blocks_of_idx ON events.event_default USING gin (terms, events.blocks_of(occurred_at, type, source, subject)) WITH (fastupdate='on', gin_pending_list_limit='2097151');
+
+CREATE INDEX event_receive_idx ON ONLY events.event USING brin (((receive_time AT TIME ZONE 'UTC'::text)), ((stored_at AT TIME ZONE 'UTC'::text))) WITH (autosummarize='on');
+
+CREATE INDEX event_default_timezone_timezone1_idx ON events.event_default USING brin (((receive_time AT TIME ZONE 'UTC'::text)), ((stored_at AT TIME ZONE 'UTC'::text))) WITH (autosummarize='on');
+
+CREATE INDEX rollup_era_end_idx ON events.rollup_era USING btree (topic, partition, end_offset) WHERE (end_offset IS NOT NULL);
+
+CREATE UNIQUE INDEX rollup_era_open_idx ON events.rollup_era USING btree (topic, partition) WHERE (end_offset IS NULL);
+
+CREATE INDEX row_group_day_idx ON events.row_group USING btree (day);
+
+CREATE INDEX timeless_key_time_idx ON events.timeless_key USING btree (occurred_at);
+
+ALTER INDEX events.event_source_idx ATTACH PARTITION events.event_default_expr_day_of_idx;
+
+ALTER INDEX events.event_skewed_idx ATTACH PARTITION events.event_default_occurred_at_partition_offset_receive_time_idx;
+
+ALTER INDEX events.event_page_idx ATTACH PARTITION events.event_default_occurred_at_partition_offset_short_hash_short_idx;
+
+ALTER INDEX events.event_log_idx ATTACH PARTITION events.event_default_partition_offset_idx;
+
+ALTER INDEX events.event_pkey ATTACH PARTITION events.event_default_pkey;
+
+ALTER INDEX events.event_shape_idx ATTACH PARTITION events.event_default_shape_day_of_idx;
+
+ALTER INDEX events.event_terms_idx ATTACH PARTITION events.event_default_terms_blocks_of_idx;
+
+ALTER INDEX events.event_receive_idx ATTACH PARTITION events.event_default_timezone_timezone1_idx;
+
+CREATE TRIGGER clear_readable_data BEFORE UPDATE ON events.event FOR EACH ROW WHEN (((new.data IS NULL) AND (new.readable_data IS NOT NULL))) EXECUTE FUNCTION events.clear_readable_data();
+
+CREATE TRIGGER forget_located BEFORE UPDATE OF commits ON events.committed_offsets FOR EACH ROW WHEN ((new.located_commits = old.located_commits)) EXECUTE FUNCTION events.forget_located();
+
+CREATE TRIGGER rollup_day_delete AFTER DELETE ON events.rollup REFERENCING OLD TABLE AS removed FOR EACH STATEMENT EXECUTE FUNCTION events.add_to_days();
+
+CREATE TRIGGER rollup_day_insert AFTER INSERT ON events.rollup REFERENCING NEW TABLE AS added FOR EACH STATEMENT EXECUTE FUNCTION events.add_to_days();
+
+CREATE TRIGGER rollup_day_truncate AFTER TRUNCATE ON events.rollup FOR EACH STATEMENT EXECUTE FUNCTION events.add_to_days();
+
+CREATE TRIGGER rollup_day_update AFTER UPDATE ON events.rollup REFERENCING OLD TABLE AS removed NEW TABLE AS added FOR EACH STATEMENT EXECUTE FUNCTION events.add_to_days();
+
+ALTER TABLE ONLY events.opensearch_offsets
+    ADD CONSTRAINT opensearch_offsets_index_name_fkey FOREIGN KEY (index_name) REFERENCES events.opensearch_index(name) ON DELETE CASCADE;
