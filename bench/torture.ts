@@ -4,7 +4,7 @@ import { parseArgs } from "node:util";
 
 import { CLUSTER_FAULTS, tortureCluster } from "../test/faults/cluster.ts";
 import { DELIVER_SETTINGS, tortureDelivery } from "../test/faults/deliver.ts";
-import { type KillOptions } from "../test/faults/kills.ts";
+import { type KillOptions } from "../test/support/kills.ts";
 import { OPENSEARCH_PARTS, tortureOpenSearch } from "../test/faults/opensearch.ts";
 import { OUTBOX_PARTS, tortureOutbox } from "../test/faults/outbox.ts";
 import { type Part, type PlatformOptions, startPlatform } from "../test/faults/platform.ts";

@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 
-import { createCustomerWebhooks, SECRET_KEY } from "../../test/deliveries/customers.ts";
+import { createCustomerWebhooks, SECRET_KEY } from "../../test/support/deliveries/customers.ts";
 import { install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
 import { describeLoad, describeRatio, printRow } from "../support/report.ts";

@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 
-import { checkOutReleased } from "../../test/upgrade/released.ts";
+import { checkOutReleased } from "../../test/support/programs/released.ts";
 import { startClient } from "../support/child-task.ts";
 import { install } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";

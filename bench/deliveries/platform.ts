@@ -6,7 +6,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 
 import { type Platform, startPlatform } from "../../test/faults/platform.ts";
-import { type Clients, createClients } from "../../test/server/clients.ts";
+import { type Clients, createClients } from "../../test/support/server/clients.ts";
 import { silentLogger } from "../../test/support/logger.ts";
 import { createEvents } from "../persist/events.ts";
 

@@ -5,7 +5,7 @@ import { parseArgs } from "node:util";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 
 import * as current from "../../server/status/subscriptions.ts";
-import { checkOutReleased, RELEASES } from "../../test/upgrade/released.ts";
+import { checkOutReleased, RELEASES } from "../../test/support/programs/released.ts";
 import { install } from "../support/installation.ts";
 import { positive } from "../support/options.ts";
 import { alternate, printRatio, timed } from "../support/rounds.ts";

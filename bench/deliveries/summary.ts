@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 
 import { DeliveryGrouping } from "#gen/weir/v1/delivery_pb.ts";
 
-import { checkOutReleased } from "../../test/upgrade/released.ts";
+import { checkOutReleased } from "../../test/support/programs/released.ts";
 import { cpuSince, install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
 import { describeSpread, printRow } from "../support/report.ts";

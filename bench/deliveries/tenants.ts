@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
 import { weirErrorOf } from "../../sdk/index.ts";
-import { createCustomerWebhooks, SECRET_KEY } from "../../test/deliveries/customers.ts";
-import { queryOnce } from "../../test/faults/query.ts";
+import { createCustomerWebhooks, SECRET_KEY } from "../../test/support/deliveries/customers.ts";
+import { queryOnce } from "../../test/support/postgres/query.ts";
 import { TYPES } from "../persist/events.ts";
 import { cpuSince, install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";

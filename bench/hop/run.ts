@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
-import { checkOutReleased } from "../../test/upgrade/released.ts";
+import { checkOutReleased } from "../../test/support/programs/released.ts";
 import { startClient } from "../support/child-task.ts";
 import { DELAYS_MS, install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";

@@ -6,7 +6,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
 import { createCertificate } from "../../test/support/certificate.ts";
-import { listen } from "../../test/webhooks/servers.ts";
+import { listen } from "../../test/support/deliveries/servers.ts";
 
 /** A loopback endpoint, and the settings of a webhook that is as costly as a tenant's can be. */
 export interface CostlyEndpoint extends Disposable {

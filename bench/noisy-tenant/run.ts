@@ -5,8 +5,8 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { cloudEvent } from "../../sdk/index.ts";
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { queryOnce } from "../../test/faults/query.ts";
-import { type Clients } from "../../test/server/clients.ts";
+import { queryOnce } from "../../test/support/postgres/query.ts";
+import { type Clients } from "../../test/support/server/clients.ts";
 import { createTenantClients } from "../../test/support/tenants.ts";
 import { latencies } from "../deliveries/isolation.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";

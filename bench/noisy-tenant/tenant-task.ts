@@ -9,7 +9,7 @@ import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { type SubscriptionSchema, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { createClients } from "../../test/server/clients.ts";
+import { createClients } from "../../test/support/server/clients.ts";
 import { reply, taskOptions } from "../support/child-task.ts";
 import { startClosing, startRedirecting } from "./endpoints.ts";
 import { scanningFilter, type TenantOptions } from "./scenario.ts";

@@ -4,7 +4,7 @@ import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { BUCKETS } from "#core/outbox/tables-sql.ts";
 
 import { type Platform } from "../../test/faults/platform.ts";
-import { openPool, queryOnce } from "../../test/faults/query.ts";
+import { openPool, queryOnce } from "../../test/support/postgres/query.ts";
 import { createEvents } from "../persist/events.ts";
 
 const [sample] = createEvents(0, 1);

@@ -1,6 +1,6 @@
 import { createOutbox } from "../../sdk/outbox.ts";
 import { type Platform } from "../../test/faults/platform.ts";
-import { openPool } from "../../test/faults/query.ts";
+import { openPool } from "../../test/support/postgres/query.ts";
 import { startServer } from "../support/child-task.ts";
 import { alternate, printRatio, timed } from "../support/rounds.ts";
 import { createApplication, PAYLOAD } from "./application.ts";

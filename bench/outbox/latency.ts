@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Platform } from "../../test/faults/platform.ts";
-import { openPool } from "../../test/faults/query.ts";
+import { openPool } from "../../test/support/postgres/query.ts";
 import { describeLoad } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
 import { holdBackVacuum, PAYLOAD } from "./application.ts";

@@ -7,7 +7,7 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { openLogAt } from "../../test/postgres-log/harness.ts";
+import { openLogAt } from "../../test/support/event-log/postgres-harness.ts";
 import { silentLogger as log } from "../../test/support/logger.ts";
 import { createBatchStore } from "../../workers/persist/batch-store.ts";
 import { describeRatio, describeSpread, printRow } from "../support/report.ts";

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { queryOnce } from "../../test/faults/query.ts";
+import { queryOnce } from "../../test/support/postgres/query.ts";
 import { type Receiver } from "../deliveries/receiver.ts";
 import { type Payloads } from "../persist/events.ts";
 import { install, type Installation } from "../support/installation.ts";

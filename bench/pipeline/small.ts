@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 
-import { RELEASES } from "../../test/upgrade/released.ts";
+import { RELEASES } from "../../test/support/programs/released.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { type Payloads } from "../persist/events.ts";
 import { install, type Installation } from "../support/installation.ts";

@@ -4,7 +4,7 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 
 import { Summary } from "#gen/weir/v1/search_pb.ts";
 
-import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../test/upgrade/released.ts";
+import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../test/support/programs/released.ts";
 import { positive } from "../support/options.ts";
 import { alternate, printRatio } from "../support/rounds.ts";
 import { END, FREQUENT_TAG } from "./events.ts";

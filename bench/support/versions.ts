@@ -2,7 +2,12 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-import { checkOutReleased, LATEST_RELEASE, RELEASES, libraryFile } from "../../test/upgrade/released.ts";
+import {
+  checkOutReleased,
+  LATEST_RELEASE,
+  RELEASES,
+  libraryFile,
+} from "../../test/support/programs/released.ts";
 import { choose, positive } from "./options.ts";
 import { printRow } from "./report.ts";
 import { printRatio, type Target } from "./rounds.ts";

@@ -7,11 +7,11 @@ import { repeat } from "#runtime/periodic.ts";
 
 import { createAlertWatch } from "../../server/alerts/watch.ts";
 import { type Finding } from "../../server/status/finding.ts";
-import { readStatus, runCli } from "../cli/status.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { readStatus, runCli } from "../support/cli/status.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 
 const FINDING = { code: "TEST", resource: "outboxes/shop", title: "It is <b>", detail: "Do this." };

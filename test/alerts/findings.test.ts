@@ -6,8 +6,8 @@ import { cancelRecovery } from "#postgres/recoveries/store.ts";
 import { isBrokenChannel } from "../../server/alerts/watch.ts";
 import { checkCatchUps } from "../../server/recoveries/check.ts";
 import { checkSubscriptions } from "../../server/status/subscriptions.ts";
-import { createQueue, MINUTE } from "../postgres/deliveries/queue.ts";
-import { useDatabase } from "../postgres/fixture.ts";
+import { createQueue, MINUTE } from "../support/deliveries/queue.ts";
+import { useDatabase } from "../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const { signal } = new AbortController();

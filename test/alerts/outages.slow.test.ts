@@ -2,10 +2,10 @@ import { test } from "vitest";
 
 import { createAlertWatch } from "../../server/alerts/watch.ts";
 import { checkSubscriptions } from "../../server/status/subscriptions.ts";
-import { runCli } from "../cli/status.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { openDatabase } from "../postgres/fixture.ts";
+import { runCli } from "../support/cli/status.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
 
 const { signal } = new AbortController();
 const patiently = { timeout: 60_000, interval: 200 };

@@ -1,9 +1,9 @@
 import { test } from "vitest";
 
-import { runCli } from "../cli/status.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { createApplication, record } from "../outbox/application.ts";
+import { runCli } from "../support/cli/status.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { createApplication, record } from "../support/outbox/application.ts";
 
 const patiently = { timeout: 200_000, interval: 1_000 };
 const long = { timeout: 600_000, concurrent: true };

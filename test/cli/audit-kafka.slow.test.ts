@@ -5,10 +5,10 @@ import { expect, test } from "vitest";
 
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 
-import { brokerConnection, openBroker } from "../kafka/broker.ts";
-import { sql } from "../server/dead-letters/poison.ts";
+import { brokerConnection, openBroker } from "../support/kafka/broker.ts";
+import { sql } from "../support/server/poison.ts";
 import { type Weir } from "../support/weir.ts";
-import { describeAudit } from "./audit.ts";
+import { describeAudit } from "./audit.suite.ts";
 
 /**
  * Writes records as a foreign producer: an aborted transaction (three records and its marker), and two committed

@@ -2,8 +2,8 @@
 import pg from "pg";
 import { expect, inject, onTestFinished, test } from "vitest";
 
-import { publish } from "../server/dead-letters/poison.ts";
-import { describeAudit } from "./audit.ts";
+import { publish } from "../support/server/poison.ts";
+import { describeAudit } from "./audit.suite.ts";
 
 let databaseUrl: string;
 const { audit } = describeAudit(async (weir, partition) => {

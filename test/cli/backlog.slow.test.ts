@@ -4,9 +4,13 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
-import { startDeliverRole, WITHOUT_DELIVER_ROLE } from "../deliveries/deliver-role.ts";
-import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
-import { type Run, runWithEnv, startCommand } from "./command.ts";
+import { startDeliverRole, WITHOUT_DELIVER_ROLE } from "../support/deliveries/deliver-role.ts";
+import {
+  type DeliveryFixture,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
 
 let fixture: DeliveryFixture;
 let env: Record<string, string>;

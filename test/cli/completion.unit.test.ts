@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { beforeAll, expect, test } from "vitest";
 
-import { runInProcess } from "./command.ts";
+import { runInProcess } from "../support/cli/command.ts";
 
 let script: string;
 beforeAll(async () => {

@@ -4,7 +4,7 @@ import { stripVTControlCharacters } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 
 import { startWeir } from "../support/weir.ts";
-import { runWithEnv, startCommand } from "./command.ts";
+import { runWithEnv, startCommand } from "../support/cli/command.ts";
 
 /** Allows for process start-up on a busy machine. */
 const STARTUP = { timeout: 60_000 };

@@ -11,10 +11,10 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
-import { createClients } from "../server/clients.ts";
-import { publish } from "../server/dead-letters/poison.ts";
+import { createClients } from "../support/server/clients.ts";
+import { publish } from "../support/server/poison.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Run, type Running, runInProcess, startCommand } from "./command.ts";
+import { type Run, type Running, runInProcess, startCommand } from "../support/cli/command.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 

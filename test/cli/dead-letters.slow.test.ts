@@ -1,8 +1,8 @@
 /** @module-tag both-logs */
 import { beforeAll, expect, test } from "vitest";
 
-import { publish, publishRejected, usePoisoned } from "../server/dead-letters/poison.ts";
-import { type Run, runInProcess } from "./command.ts";
+import { publish, publishRejected, usePoisoned } from "../support/server/poison.ts";
+import { type Run, runInProcess } from "../support/cli/command.ts";
 
 const POISON = '{"specversion":"1.0","id":"p1","source":"/poison","type":"t","tenantId":"x"}';
 const soon = { timeout: 30_000, interval: 100 };

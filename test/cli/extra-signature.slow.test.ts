@@ -5,10 +5,10 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { LIBRARIES } from "../webhooks/provider-libraries.ts";
-import { type Run, runWithEnv, startCommand } from "./command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
+import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
 
 let fixture: DeliveryFixture;
 let env: Record<string, string>;

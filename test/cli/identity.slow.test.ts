@@ -5,9 +5,9 @@ import { sign } from "@octokit/webhooks-methods";
 import { Webhook } from "standardwebhooks";
 import { describe, expect, test } from "vitest";
 
-import { startReceiver } from "../deliveries/receiver.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { HANDLER_SECRET, PROVIDER_SECRET, useSources } from "./sources.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { sql } from "../support/server/poison.ts";
+import { HANDLER_SECRET, PROVIDER_SECRET, useSources } from "../support/cli/sources.ts";
 
 const suite = useSources({ WEIR_PUBLIC_URL: "https://hooks.example.com" });
 const { weir, output, json } = suite;

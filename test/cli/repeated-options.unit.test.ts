@@ -2,8 +2,8 @@ import { type Command } from "commander";
 import { expect, test } from "vitest";
 
 import { WeirCommand } from "../../cli/command/command.ts";
-import { loadCommands } from "../docs/commands.ts";
-import { runWithEnv } from "./command.ts";
+import { loadCommands } from "../support/cli/load-commands.ts";
+import { runWithEnv } from "../support/cli/command.ts";
 
 /** Parses a command's options without running it. */
 function parse(command: Command, args: string): unknown {

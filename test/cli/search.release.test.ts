@@ -16,11 +16,11 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { cloudEvent } from "../../sdk/index.ts";
 import { toConnectError } from "../../server/rpc/errors.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { type FaultProxy, startFaultProxy } from "../support/sdk/fault-proxy.ts";
 import { createToken, startRpcServer } from "../support/rpc-server.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Run, type Running, runWithEnv, startCommand } from "./command.ts";
+import { type Run, type Running, runWithEnv, startCommand } from "../support/cli/command.ts";
 
 const COUNT = 2_000;
 /** An eighth of an export, which is several messages. */

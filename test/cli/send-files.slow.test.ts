@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
-import { startFaultProxy } from "../sdk/fault-proxy.ts";
+import { startFaultProxy } from "../support/sdk/fault-proxy.ts";
 import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import {
@@ -15,7 +15,7 @@ import {
   type Running,
   runWithEnv,
   startCommand,
-} from "./command.ts";
+} from "../support/cli/command.ts";
 
 // How `weir send` treats existing files, inputs that are not regular files, and interruptions.
 

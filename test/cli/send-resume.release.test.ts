@@ -4,10 +4,10 @@ import { join } from "node:path";
 
 import { expect, onTestFinished, test } from "vitest";
 
-import { startFaultProxy } from "../sdk/fault-proxy.ts";
+import { startFaultProxy } from "../support/sdk/fault-proxy.ts";
 import { readLog } from "../support/event-log.ts";
 import { startWeir } from "../support/weir.ts";
-import { startCommand } from "./command.ts";
+import { startCommand } from "../support/cli/command.ts";
 
 test("resumes after a signal and a kill, and survives a broken connection", async () => {
   await using weir = await startWeir();

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
 import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { enterNewFolder, type Run, runWithEnv, startCommand } from "./command.ts";
+import { enterNewFolder, type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
 
 let weir: Weir;
 let env: Record<string, string>;

@@ -5,9 +5,9 @@ import { Webhook } from "standardwebhooks";
 import { Webhook as SvixWebhook } from "svix";
 import { expect, onTestFinished, test } from "vitest";
 
-import { type Received, startReceiver } from "../deliveries/receiver.ts";
-import { LIBRARIES } from "../webhooks/provider-libraries.ts";
-import { startCommand } from "./command.ts";
+import { type Received, startReceiver } from "../support/deliveries/receiver.ts";
+import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
+import { startCommand } from "../support/cli/command.ts";
 import {
   bodyOf,
   describeForwarding,
@@ -17,7 +17,7 @@ import {
   PROVIDER_SECRET,
   stripeHeaders,
   useSources,
-} from "./sources.ts";
+} from "../support/cli/sources.ts";
 
 const suite = useSources();
 const { output, post, listenerOf } = suite;

@@ -5,9 +5,9 @@ import * as github from "@octokit/webhooks-methods";
 import { describe, expect, onTestFinished, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { blocksOf, ROOT } from "../docs/markdown.ts";
-import { LIBRARIES } from "../webhooks/provider-libraries.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { blocksOf, ROOT } from "../support/markdown.ts";
+import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
 import {
   bodyOf,
   describeForwarding,
@@ -15,7 +15,7 @@ import {
   PROVIDER_SECRET,
   stripeHeaders,
   useSources,
-} from "./sources.ts";
+} from "../support/cli/sources.ts";
 
 const suite = useSources();
 const { weir, output, json, post } = suite;

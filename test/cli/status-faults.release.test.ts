@@ -4,16 +4,16 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 
 import { checkVacuum } from "../../server/status/vacuum.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { queryOnce } from "../faults/query.ts";
-import { openBroker } from "../kafka/broker.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { untilConsuming } from "../sdk/running-consumer.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { openBroker } from "../support/kafka/broker.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { untilConsuming } from "../support/sdk/running-consumer.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
-import { doctor, GREEN, problem, soon } from "./faults.ts";
-import { readStatus } from "./status.ts";
+import { doctor, GREEN, problem, soon } from "../support/cli/faults.ts";
+import { readStatus } from "../support/cli/status.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 

@@ -1,13 +1,13 @@
 /** @module-tag kafka */
 import { expect, test, vi } from "vitest";
 
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { queryOnce } from "../faults/query.ts";
-import { openBroker } from "../kafka/broker.ts";
-import { untilConsuming } from "../sdk/running-consumer.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { openBroker } from "../support/kafka/broker.ts";
+import { untilConsuming } from "../support/sdk/running-consumer.ts";
 import { deleteTopics } from "../support/topic.ts";
-import { doctor, GREEN, problem, soon } from "./faults.ts";
-import { readStatus, runCli } from "./status.ts";
+import { doctor, GREEN, problem, soon } from "../support/cli/faults.ts";
+import { readStatus, runCli } from "../support/cli/status.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 

@@ -3,13 +3,13 @@ import { tmpdir } from "node:os";
 import { expect, test } from "vitest";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
-import { queryOnce } from "../faults/query.ts";
-import { diagnose } from "../postgres/compatibility/diagnose.ts";
-import { createClients, rejectionOf } from "../server/clients.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { diagnose } from "../support/postgres/diagnose.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir } from "../support/weir.ts";
-import { runWithEnv, startCommand } from "./command.ts";
+import { runWithEnv, startCommand } from "../support/cli/command.ts";
 
 const soon = { timeout: 20_000, interval: 250 };
 

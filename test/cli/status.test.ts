@@ -10,15 +10,15 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
 import { checkKeys } from "../../server/keys/check.ts";
 import { checkVacuum } from "../../server/status/vacuum.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { silentLogger } from "../support/logger.ts";
 import { openLogOf } from "../support/event-log.ts";
 import { createApiKey } from "../support/keys.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { untilConsuming } from "../sdk/running-consumer.ts";
-import { doctor, problem } from "./faults.ts";
-import { readStatus, runCli } from "./status.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { untilConsuming } from "../support/sdk/running-consumer.ts";
+import { doctor, problem } from "../support/cli/faults.ts";
+import { readStatus, runCli } from "../support/cli/status.ts";
 
 // The tests set times back in the database instead of waiting for a minute.
 

@@ -13,10 +13,10 @@ import {
   type WeirDeliveryClient,
 } from "../../sdk/deliveries.ts";
 import { createWeirClient } from "../../sdk/index.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 import { createCertificate } from "../support/certificate.ts";
-import { type Run, runWithEnv } from "./command.ts";
+import { type Run, runWithEnv } from "../support/cli/command.ts";
 
 type Variables = Readonly<Record<string, string>>;
 

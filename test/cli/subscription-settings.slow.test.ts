@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { type Run, runWithEnv } from "./command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { type Run, runWithEnv } from "../support/cli/command.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-settings-"));
 let fixture: DeliveryFixture;

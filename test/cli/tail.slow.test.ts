@@ -7,9 +7,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 
-import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
-import { openTail, useTails } from "../server/tail/tailing.ts";
-import { type Running, runWithEnv, startCommand } from "./command.ts";
+import { type FaultProxy, startFaultProxy } from "../support/sdk/fault-proxy.ts";
+import { openTail, useTails } from "../support/server/tailing.ts";
+import { type Running, runWithEnv, startCommand } from "../support/cli/command.ts";
 
 const suite = useTails({ env: { WEIR_JWT_LEEWAY: "0s" } });
 /** Allows for process start-up on a busy machine. */

@@ -2,9 +2,9 @@ import { tmpdir } from "node:os";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { runInProcess, startCommand } from "./command.ts";
+import { runInProcess, startCommand } from "../support/cli/command.ts";
 
 const TYPE = "com.acme.order.placed";
 const PATIENT = { timeout: 60_000, interval: 200 };

@@ -7,8 +7,8 @@ import { expect, test, vi } from "vitest";
 
 import { type CommandEntry } from "../../cli/command/program.ts";
 import { COMMANDS } from "../../cli/main.ts";
-import { loadCommands } from "../docs/commands.ts";
-import { type Run, runInProcess, startCommand } from "./command.ts";
+import { loadCommands } from "../support/cli/load-commands.ts";
+import { type Run, runInProcess, startCommand } from "../support/cli/command.ts";
 
 // Help, version and usage errors. None of these commands gets as far as a connection.
 

@@ -15,18 +15,18 @@ import {
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { blocksOf } from "../docs/markdown.ts";
+} from "../support/deliveries/fixture.ts";
+import { blocksOf } from "../support/markdown.ts";
 import {
   type Application,
   begin,
   createApplication,
   markAsPublished,
   record,
-} from "../outbox/application.ts";
+} from "../support/outbox/application.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { type Run, runWithEnv } from "./command.ts";
+import { type Run, runWithEnv } from "../support/cli/command.ts";
 
 const stack = new AsyncDisposableStack();
 let billing: Application;

@@ -9,11 +9,11 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 
 import { freePort } from "../../dev/process/ports.ts";
 import { createWeirClient } from "../../sdk/index.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { erase } from "../erasures/fixture.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { type Run, runWithEnv, startCommand } from "./command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { erase } from "../support/erasures/fixture.ts";
+import { sql } from "../support/server/poison.ts";
+import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const HOSTILE = "\u001b[2J\u009b\u202e";

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Run, runWithEnv } from "./command.ts";
+import { type Run, runWithEnv } from "../support/cli/command.ts";
 
 let weir: Weir;
 let token: string;

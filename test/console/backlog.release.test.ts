@@ -3,9 +3,9 @@ import { expect, it } from "vitest";
 
 import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 
-import { startDeliverRole, WITHOUT_DELIVER_ROLE } from "../deliveries/deliver-role.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { button, confirm, expectText, review, rows } from "./admin.ts";
+import { startDeliverRole, WITHOUT_DELIVER_ROLE } from "../support/deliveries/deliver-role.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { button, confirm, expectText, review, rows } from "../support/console/admin.ts";
 import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
 
 const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal(WITHOUT_DELIVER_ROLE);

@@ -5,11 +5,11 @@ import { reportFaults } from "#postgres/consumers/worker-faults.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
-import { EXTREME_TIMES } from "../event-store/times.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { createClients } from "../server/clients.ts";
-import { button, expectText } from "./admin.ts";
-import { screenshot, useConsole } from "./support.ts";
+import { EXTREME_TIMES } from "../event-store/times.suite.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { createClients } from "../support/server/clients.ts";
+import { button, expectText } from "../support/console/admin.ts";
+import { screenshot, useConsole } from "../support/console/fixture.ts";
 
 const suite = useConsole({ workers: false });
 

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
-import { store } from "../event-types/fixture.ts";
-import { button, confirm, expectText, goTo, review, rows } from "./admin.ts";
-import { useConsole } from "./support.ts";
+import { store } from "../support/event-types/fixture.ts";
+import { button, confirm, expectText, goTo, review, rows } from "../support/console/admin.ts";
+import { useConsole } from "../support/console/fixture.ts";
 
 const suite = useConsole();
 

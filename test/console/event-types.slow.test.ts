@@ -2,10 +2,10 @@ import { beforeAll, expect, it } from "vitest";
 
 import { EVENT_TYPES } from "../../examples/demo/event-types.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
-import { runInProcess } from "../cli/command.ts";
-import { store } from "../event-types/fixture.ts";
-import { button, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
-import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { store } from "../support/event-types/fixture.ts";
+import { button, expectNeedsScope, expectText, goTo, review, rows } from "../support/console/admin.ts";
+import { HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture.ts";
 
 const ORDER = "com.acme.order.placed";
 

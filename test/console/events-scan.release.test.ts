@@ -4,8 +4,8 @@ import { beforeEach, expect, test } from "vitest";
 
 import { type SearchEventsRequest, SearchEventsRequestSchema, Summary } from "#gen/weir/v1/search_pb.ts";
 
-import { NEEDLE_FILTER, NEEDLES, SLICE_ENV, storeHaystack } from "../server/search/haystack.ts";
-import { expectAccessible, screenshot, useConsole } from "./support.ts";
+import { NEEDLE_FILTER, NEEDLES, SLICE_ENV, storeHaystack } from "../support/server/haystack.ts";
+import { expectAccessible, screenshot, useConsole } from "../support/console/fixture.ts";
 
 const suite = useConsole({ env: SLICE_ENV, workers: false });
 

@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from "vitest";
 
-import { sql } from "../server/dead-letters/poison.ts";
-import { button } from "./admin.ts";
+import { sql } from "../support/server/poison.ts";
+import { button } from "../support/console/admin.ts";
 import { FAILURES, panel, param, rows, TRAFFIC, untilTotal, useEvents } from "./events.ts";
 import { store } from "./events-traffic.ts";
-import { HOSTILE_HTML, screenshot } from "./support.ts";
+import { HOSTILE_HTML, screenshot } from "../support/console/fixture.ts";
 
 const { suite, openEvents, openEvent, storeTraffic } = useEvents();
 

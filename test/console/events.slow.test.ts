@@ -4,12 +4,12 @@ import { type Page } from "playwright-core";
 import { beforeEach, describe, expect, test } from "vitest";
 
 import { parseCloudEvent } from "../../sdk/index.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { createClients } from "../server/clients.ts";
-import { button } from "./admin.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { createClients } from "../support/server/clients.ts";
+import { button } from "../support/console/admin.ts";
 import { FAILURES, panel, param, rows, TRAFFIC, untilTotal, useEvents } from "./events.ts";
 import { store } from "./events-traffic.ts";
-import { expectAccessible, HOSTILE_HTML, screenshot } from "./support.ts";
+import { expectAccessible, HOSTILE_HTML, screenshot } from "../support/console/fixture.ts";
 
 const { suite, openEvents, openEvent, storeTraffic } = useEvents();
 

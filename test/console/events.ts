@@ -2,7 +2,7 @@ import { type Locator, type Page } from "playwright-core";
 
 import { type CloudEventInit, formatEventName } from "../../sdk/index.ts";
 import { shopTraffic, store } from "./events-traffic.ts";
-import { type ConsoleSuite, useConsole } from "./support.ts";
+import { type ConsoleSuite, useConsole } from "../support/console/fixture.ts";
 
 export const TRAFFIC: readonly Partial<CloudEventInit>[] = shopTraffic(3000);
 export const FAILURES: typeof TRAFFIC = TRAFFIC.filter(({ type }) => type === "com.acme.payment.failed");

@@ -3,10 +3,10 @@ import { beforeAll, expect, it, onTestFinished } from "vitest";
 
 import { createWeirClient } from "#sdk/index.ts";
 
-import { createClients } from "../server/clients.ts";
-import { button, expectText, goTo, review, rows } from "./admin.ts";
+import { createClients } from "../support/server/clients.ts";
+import { button, expectText, goTo, review, rows } from "../support/console/admin.ts";
 import { store } from "./events-traffic.ts";
-import { useConsole } from "./support.ts";
+import { useConsole } from "../support/console/fixture.ts";
 
 // The deliver role would report the failed delivery with an event, which would change the counts.
 const suite = useConsole({ env: { WEIR_WORKER_ROLES: "persist,maintain" } });

@@ -1,10 +1,10 @@
 import { type Page } from "playwright-core";
 import { expect, test } from "vitest";
 
-import { postEvent } from "../keys/publish.ts";
+import { postEvent } from "../support/server/post-event.ts";
 import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
-import { button, expectText, rows } from "./admin.ts";
-import { expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import { button, expectText, rows } from "../support/console/admin.ts";
+import { expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture.ts";
 
 const WEIR_ADMIN_KEY = "an-admin-key-that-has-no-prefix-0123456789";
 const suite = useConsole({ workers: false, env: { ...WITHOUT_JWT, WEIR_ADMIN_KEY } });

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 
-import { expectText, goTo } from "./admin.ts";
+import { expectText, goTo } from "../support/console/admin.ts";
 import { store } from "./events-traffic.ts";
-import { useConsole } from "./support.ts";
+import { useConsole } from "../support/console/fixture.ts";
 
 const suite = useConsole({ env: { WEIR_WORKER_ROLES: "persist" } });
 

@@ -5,12 +5,20 @@ import { DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { type Application, createApplication } from "../outbox/application.ts";
-import { type Clients, createClients } from "../server/clients.ts";
-import { publish, publishRejected, sql } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
-import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import { type Application, createApplication } from "../support/outbox/application.ts";
+import { type Clients, createClients } from "../support/server/clients.ts";
+import { publish, publishRejected, sql } from "../support/server/poison.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import {
+  button,
+  confirm,
+  expectNeedsScope,
+  expectText,
+  goTo,
+  review,
+  rows,
+} from "../support/console/admin.ts";
+import { HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture.ts";
 
 let application: Application;
 let clients: Clients;

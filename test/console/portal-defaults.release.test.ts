@@ -5,8 +5,8 @@ import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { EVENT_TYPES } from "../../examples/demo/event-types.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { button, expectText } from "./admin.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { button, expectText } from "../support/console/admin.ts";
 import { PLACED, reviewPortal, usePortal } from "./portal.ts";
 
 const { operator, openPortal } = await usePortal({

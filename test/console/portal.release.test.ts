@@ -4,10 +4,10 @@ import { describe, expect, it } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
-import { startReceiver } from "../deliveries/receiver.ts";
-import { messageOf, startStandIn } from "../destinations/sqs-stand-in.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { button, expectText, review, rows } from "./admin.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { messageOf, startStandIn } from "../support/deliveries/sqs-stand-in.ts";
+import { sql } from "../support/server/poison.ts";
+import { button, expectText, review, rows } from "../support/console/admin.ts";
 import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
 
 const { SITE, suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal({

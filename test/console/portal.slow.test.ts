@@ -6,10 +6,10 @@ import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { EVENT_TYPES } from "../../examples/demo/event-types.ts";
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { button, confirm, expectText, review, rows } from "./admin.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { button, confirm, expectText, review, rows } from "../support/console/admin.ts";
 import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
-import { HOSTILE_HTML } from "./support.ts";
+import { HOSTILE_HTML } from "../support/console/fixture.ts";
 
 const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
 

@@ -10,10 +10,10 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { EVENT_TYPES } from "../../examples/demo/event-types.ts";
-import { type Clients, createClients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { review } from "./admin.ts";
-import { type ConsoleSuite, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import { type Clients, createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { review } from "../support/console/admin.ts";
+import { type ConsoleSuite, HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture.ts";
 
 const LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 28 28"><rect width="28" height="28" rx="8" fill="#7048e8"/><path d="M8 20l6-12 6 12" fill="none" stroke="#fff" stroke-width="3"/></svg>`;
 export const PLACED = "com.acme.order.placed";

@@ -5,9 +5,15 @@ import { gzipSync } from "node:zlib";
 
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 
-import { expectText, goTo, review } from "./admin.ts";
+import { expectText, goTo, review } from "../support/console/admin.ts";
 import { type Provider, startProvider } from "./shell-provider.ts";
-import { type ConsoleSuite, expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import {
+  type ConsoleSuite,
+  expectAccessible,
+  HOSTILE_HTML,
+  screenshot,
+  useConsole,
+} from "../support/console/fixture.ts";
 
 let provider: Provider | undefined;
 const suite: ConsoleSuite = useConsole(async () => {

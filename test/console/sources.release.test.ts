@@ -5,10 +5,18 @@ import { beforeAll, expect, test } from "vitest";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
-import { startReceiver } from "../deliveries/receiver.ts";
-import { type Clients, createClients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { type Clients, createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import {
+  button,
+  confirm,
+  expectNeedsScope,
+  expectText,
+  goTo,
+  review,
+  rows,
+} from "../support/console/admin.ts";
 import { post, useSources } from "./sources.ts";
 
 const soon = { timeout: 30_000, interval: 200 };

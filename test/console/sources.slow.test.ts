@@ -1,12 +1,12 @@
 import { sign } from "@octokit/webhooks-methods";
 import { expect, test } from "vitest";
 
-import { runWithEnv } from "../cli/command.ts";
-import { queryOnce } from "../faults/query.ts";
-import { button, expectText, goTo, review, rows } from "./admin.ts";
+import { runWithEnv } from "../support/cli/command.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { button, expectText, goTo, review, rows } from "../support/console/admin.ts";
 import { store } from "./events-traffic.ts";
 import { post, useSources } from "./sources.ts";
-import { HOSTILE_HTML } from "./support.ts";
+import { HOSTILE_HTML } from "../support/console/fixture.ts";
 
 const soon = { timeout: 30_000, interval: 200 };
 

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { type ConsoleSuite, useConsole } from "./support.ts";
+import { type ConsoleSuite, useConsole } from "../support/console/fixture.ts";
 
 /** Starts a console whose Weir can store secrets and send webhooks to loopback. */
 export function useSources(): ConsoleSuite {

@@ -5,14 +5,22 @@ import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { eventHash } from "#postgres/schema/keys.ts";
 
-import { type Receiver, type Respond, startReceiver } from "../deliveries/receiver.ts";
-import { type Clients, createClients } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
+import { type Receiver, type Respond, startReceiver } from "../support/deliveries/receiver.ts";
+import { type Clients, createClients } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import {
+  button,
+  confirm,
+  expectNeedsScope,
+  expectText,
+  goTo,
+  review,
+  rows,
+} from "../support/console/admin.ts";
 import { store } from "./events-traffic.ts";
 import { testSummaries } from "./summaries.ts";
-import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import { HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture.ts";
 
 const NAME = "subscriptions/billing-sync";
 const PATH = `subscriptions?name=${NAME}`;

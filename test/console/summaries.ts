@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 
-import { type Clients } from "../server/clients.ts";
-import { button, confirm, expectText, review, rows } from "./admin.ts";
-import { type ConsoleSuite, HOSTILE_HTML, screenshot } from "./support.ts";
+import { type Clients } from "../support/server/clients.ts";
+import { button, confirm, expectText, review, rows } from "../support/console/admin.ts";
+import { type ConsoleSuite, HOSTILE_HTML, screenshot } from "../support/console/fixture.ts";
 
 /** Goes through an incident of the idle pull subscription search-index. `send` stores events. */
 export function testSummaries(

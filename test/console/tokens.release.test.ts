@@ -1,7 +1,7 @@
 import { afterAll, expect, test } from "vitest";
 
 import { longestToken, startIssuer } from "../support/issuer.ts";
-import { useConsole } from "./support.ts";
+import { useConsole } from "../support/console/fixture.ts";
 
 const issuer = await startIssuer();
 afterAll(() => issuer[Symbol.asyncDispose]());

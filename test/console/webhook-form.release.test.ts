@@ -4,13 +4,13 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { createClients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { createCertificate } from "../support/certificate.ts";
-import { startTokenEndpoint } from "../webhooks/servers.ts";
-import { button, confirm, expectText, review } from "./admin.ts";
-import { HOSTILE_HTML, useConsole } from "./support.ts";
+import { startTokenEndpoint } from "../support/deliveries/servers.ts";
+import { button, confirm, expectText, review } from "../support/console/admin.ts";
+import { HOSTILE_HTML, useConsole } from "../support/console/fixture.ts";
 
 const PATH = "subscriptions?name=subscriptions/chat";
 const [SECRET, NEXT_SECRET] = [1, 2].map((byte) => `whsec_${Buffer.alloc(24, byte).toString("base64")}`);

@@ -11,7 +11,7 @@ import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 
-import { createRandom } from "../server/fuzz/random.ts";
+import { createRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { createFilterText, MARK } from "./filter-texts.ts";
 

@@ -1,4 +1,4 @@
-import { type Random } from "../server/fuzz/random.ts";
+import { type Random } from "../support/random.ts";
 
 /** Appears in every generated name, word and string, and in nothing that Weir writes itself. */
 export const MARK = "Zq";

@@ -14,13 +14,18 @@ import {
   RecoveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
 
-import { runCli } from "../cli/status.ts";
-import { rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
-import { untilCompleted } from "./recovery.ts";
+import { runCli } from "../support/cli/status.ts";
+import { rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { untilCompleted } from "../support/deliveries/recovery.ts";
 
 type Cancel = Omit<MessageInitShape<typeof CancelDeliveriesRequestSchema>, "$typeName">;
 type Recover = Omit<MessageInitShape<typeof RecoverDeliveriesRequestSchema>, "$typeName">;

@@ -6,12 +6,16 @@ import { formatEventName } from "#core/event-name.ts";
 import { DeliveryState, NoDeliveryReasonSchema, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { type Run, runInProcess } from "../cli/command.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { createSubscriber, PULL } from "../tenants/subscriber.ts";
-import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
+import { type Run, runInProcess } from "../support/cli/command.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { createSubscriber, PULL } from "../support/deliveries/subscriber.ts";
+import {
+  type DeliveryFixture,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
 
 const [PUBLIC, PRIVATE] = ["com.example.public", "com.example.private"];
 

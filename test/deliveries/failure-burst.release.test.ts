@@ -5,10 +5,10 @@ import { expect, test } from "vitest";
 import { PROBLEMS_CHANNEL } from "#postgres/alerts/tracking.ts";
 import { updateSubscription } from "#postgres/subscriptions/store.ts";
 
-import { createQueue, MINUTE } from "../postgres/deliveries/queue.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { startDeliveryFixture } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { createQueue, MINUTE } from "../support/deliveries/queue.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 const COUNT = 100_000;
 const BATCH = 1_000;

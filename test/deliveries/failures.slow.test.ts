@@ -5,9 +5,14 @@ import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
 import { AttemptOutcome, DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { CircuitState, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
-import { sql } from "../server/dead-letters/poison.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { type Respond, startReceiver } from "./receiver.ts";
+import { sql } from "../support/server/poison.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { type Respond, startReceiver } from "../support/deliveries/receiver.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {

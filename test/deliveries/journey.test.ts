@@ -11,13 +11,13 @@ import { type WaitForEventRequest, type WaitForEventRequestSchema } from "#gen/w
 
 import { describeChain } from "../../cli/journey/chain.ts";
 import { describeJourney } from "../../cli/journey/format.ts";
-import { runWithEnv } from "../cli/command.ts";
-import { createClients, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { whileBlocked } from "../server/journey/journey.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { runWithEnv } from "../support/cli/command.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { whileBlocked } from "../support/server/journey.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 import { describeWaits } from "./waits.ts";
 
 let fixture: DeliveryFixture;

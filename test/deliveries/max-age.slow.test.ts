@@ -3,10 +3,10 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { CircuitState } from "#gen/weir/v1/subscription_pb.ts";
 
 import { describeDelivery } from "../../cli/journey/deliveries.ts";
-import { runCli } from "../cli/status.ts";
-import { type Application, createApplication } from "../outbox/application.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { runCli } from "../support/cli/status.ts";
+import { type Application, createApplication } from "../support/outbox/application.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 // test/postgres/deliveries/max-age.test.ts has the rules. These cases need a worker.
 

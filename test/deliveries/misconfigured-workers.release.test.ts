@@ -6,12 +6,17 @@ import { AttemptOutcome, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { type Child } from "../../dev/process/child.ts";
-import { startCommand } from "../cli/command.ts";
-import { readStatus } from "../cli/status.ts";
-import { queryOnce } from "../faults/query.ts";
+import { startCommand } from "../support/cli/command.ts";
+import { readStatus } from "../support/cli/status.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { logOf } from "../support/weir.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 const soon = { timeout: 30_000, interval: 250 };

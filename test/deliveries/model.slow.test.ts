@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { createRandom } from "../server/fuzz/random.ts";
+import { createRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import {
   type Answer,

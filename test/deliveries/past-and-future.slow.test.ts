@@ -17,12 +17,12 @@ import {
   weirErrorOf,
 } from "../../sdk/index.ts";
 import { describeDelivery } from "../../cli/journey/deliveries.ts";
-import { runWithEnv } from "../cli/command.ts";
-import { queryOnce } from "../faults/query.ts";
-import { startConsuming } from "../sdk/consuming.ts";
-import { createSubscriber } from "../tenants/subscriber.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { runWithEnv } from "../support/cli/command.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
+import { createSubscriber } from "../support/deliveries/subscriber.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 const DAY = 86_400_000;
 const PULL = { case: "pull", value: {} } as const;

@@ -3,8 +3,13 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
 
 import { createWeirClient, formatEventName } from "../../sdk/index.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {

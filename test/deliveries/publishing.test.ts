@@ -7,7 +7,7 @@ import {
   hasNotices,
 } from "#postgres/deliveries/publishing.ts";
 
-import { openDatabase } from "../postgres/fixture.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
 const as = (owner: string) => ({ owner, leaseMs: 60_000 });

@@ -13,14 +13,19 @@ import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 
 import { AttemptOutcome } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
-import { queryOnce } from "../faults/query.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { startConsuming } from "../sdk/consuming.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { createCaller } from "../telemetry/caller.ts";
-import { createSubscriber } from "../tenants/subscriber.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { testSummaries } from "./summaries.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { createCaller } from "../support/traced-caller.ts";
+import { createSubscriber } from "../support/deliveries/subscriber.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { testSummaries } from "./summaries.suite.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {

@@ -14,10 +14,15 @@ import {
 } from "#gen/weir/v1/delivery_pb.ts";
 
 import { type Child } from "../../dev/process/child.ts";
-import { createClients, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 type Options = Exclude<MessageInitShape<typeof StartRecoveryRequestSchema>, StartRecoveryRequest>;
 

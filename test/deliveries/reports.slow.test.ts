@@ -4,10 +4,10 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type ListSubscriptionsRequestSchema, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
-import { createClients, rejectionOf } from "../server/clients.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {

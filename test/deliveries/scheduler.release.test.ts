@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 
-import { createCustomerWebhooks, sendBacklog } from "./customers.ts";
-import { millis } from "./fixture.ts";
-import { type Receiver, startReceiver } from "./receiver.ts";
+import { createCustomerWebhooks, sendBacklog } from "../support/deliveries/customers.ts";
+import { millis } from "../support/deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
 import { type SmallPool, useSmallPool } from "./small-pool.ts";
 
 const SLOWLY = { timeout: 180_000, interval: 250 };

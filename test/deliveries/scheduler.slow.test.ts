@@ -2,8 +2,8 @@ import { expect, it } from "vitest";
 
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 
-import { millis, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { millis, type TestSubscription } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 import { useSmallPool } from "./small-pool.ts";
 
 const suite = useSmallPool("8s");

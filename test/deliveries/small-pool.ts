@@ -1,9 +1,9 @@
 import pg from "pg";
 import { afterAll, beforeAll } from "vitest";
 
-import { queryOnce } from "../faults/query.ts";
-import { SECRET_KEY } from "./customers.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "./fixture.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { SECRET_KEY } from "../support/deliveries/customers.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 
 /** A Weir whose one worker delivers with a pool of two, and access to its database. */
 export interface SmallPool {

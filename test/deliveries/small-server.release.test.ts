@@ -3,10 +3,10 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { expect, it } from "vitest";
 
-import { findProgram } from "../deploy/programs.ts";
-import { queryOnce } from "../faults/query.ts";
-import { createCustomerWebhooks, SECRET_KEY, sendBacklog } from "./customers.ts";
-import { millis, startDeliveryFixture } from "./fixture.ts";
+import { findProgram } from "../support/programs/find.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { createCustomerWebhooks, SECRET_KEY, sendBacklog } from "../support/deliveries/customers.ts";
+import { millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 
 // It has a thread for each connection. It prints its port, and then each request's id.
 const SERVER = `

@@ -10,11 +10,11 @@ import { AttemptOutcome, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Signature, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { queryOnce } from "../faults/query.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { createClients } from "../server/clients.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
-import { type Received, startReceiver } from "./receiver.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { createClients } from "../support/server/clients.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { type Received, startReceiver } from "../support/deliveries/receiver.ts";
 
 let fixture: DeliveryFixture;
 let workerLog: string;

@@ -6,10 +6,10 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
 
-import { sql } from "../server/dead-letters/poison.ts";
+import { sql } from "../support/server/poison.ts";
 import { deleteTopics, readTopic } from "../support/topic.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 const suite = randomUUID().slice(0, 8);
 const [RESULTS, DEAD_LETTERS, STATE] = [

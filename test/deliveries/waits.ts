@@ -2,9 +2,9 @@ import { describe, expect, it, type TestOptions } from "vitest";
 
 import { describeChain } from "../../cli/journey/chain.ts";
 import { describeJourney } from "../../cli/journey/format.ts";
-import { runWithEnv } from "../cli/command.ts";
-import { type DeliveryFixture, millis, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { runWithEnv } from "../support/cli/command.ts";
+import { type DeliveryFixture, millis, type TestSubscription } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 const DAY_MS = 86_400_000;
 const RETRY_TOMORROW = { retry: { delays: [millis(DAY_MS), millis(DAY_MS)] } };

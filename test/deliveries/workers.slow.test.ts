@@ -4,11 +4,16 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { AttemptOutcome } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
-import { queryOnce } from "../faults/query.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { sql } from "../support/server/poison.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 
 const [OLD_KEY, NEW_KEY] = [0, 1].map(() => randomBytes(32).toString("base64"));
 

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Kubernetes, startKubernetes } from "./kubernetes.ts";
-import { DEPLOY, findProgram } from "./programs.ts";
+import { DEPLOY, findProgram } from "../support/programs/find.ts";
 
 const programs = [
   findProgram("version", ["helm"]),

@@ -6,10 +6,10 @@ import { stringify } from "yaml";
 
 import { startChild, untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
-import { record } from "../outbox/application.ts";
+import { record } from "../support/outbox/application.ts";
 import { startDemo } from "./demo.ts";
 import { QUERIES } from "./files.ts";
-import { DEPLOY, findProgram } from "./programs.ts";
+import { DEPLOY, findProgram } from "../support/programs/find.ts";
 
 const installed = findProgram("--version", ["prometheus"]);
 

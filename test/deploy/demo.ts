@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { expect } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { type Run, startCommand } from "../cli/command.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { type Application } from "../outbox/application.ts";
-import { publish } from "../server/dead-letters/poison.ts";
+import { type Run, startCommand } from "../support/cli/command.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { type Application } from "../support/outbox/application.ts";
+import { publish } from "../support/server/poison.ts";
 import { poisonedOutbox } from "../server/rpc/outbox-methods.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 

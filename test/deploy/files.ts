@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 
-import { DEPLOY } from "./programs.ts";
+import { DEPLOY } from "../support/programs/find.ts";
 
 interface Rule {
   readonly alert: string;

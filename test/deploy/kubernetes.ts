@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
-import { run } from "./programs.ts";
+import { run } from "../support/programs/find.ts";
 
 /** A Kubernetes API server on loopback. It has no controllers or nodes, so it stores objects and runs nothing. */
 export interface Kubernetes extends AsyncDisposable {

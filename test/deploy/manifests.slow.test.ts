@@ -12,7 +12,7 @@ import { type AnyGroup } from "#runtime/settings/setting.ts";
 import { SETTINGS as SERVER } from "../../server/context.ts";
 import { SETTINGS as WORKERS } from "../../workers/context.ts";
 import { RULES } from "./files.ts";
-import { DEPLOY, findProgram, run } from "./programs.ts";
+import { DEPLOY, findProgram, run } from "../support/programs/find.ts";
 
 // None of these programs contacts a container engine or a cluster.
 const compose = findProgram("version", ["docker-compose"], ["docker", "compose"]);

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { test } from "vitest";
 
-import { copyRepository, shell, USER_ENV } from "../dev/package.ts";
-import { expectFirstWebhook } from "../serve/first-webhook.ts";
+import { copyRepository, shell, USER_ENV } from "../support/programs/package.ts";
+import { expectFirstWebhook } from "../support/deliveries/first-webhook.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { read } from "./files.ts";
 

@@ -8,7 +8,7 @@ import { COUNTERS, GAUGES, HISTOGRAMS } from "#runtime/telemetry/instruments.ts"
 import { KAFKA_IMAGE } from "../../dev/broker/properties.ts";
 import { listFiles } from "../support/repository.ts";
 import { QUERIES, read, RULES } from "./files.ts";
-import { DEPLOY } from "./programs.ts";
+import { DEPLOY } from "../support/programs/find.ts";
 
 type Labels = Readonly<Record<string, string | readonly unknown[]>>;
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { sql } from "../server/dead-letters/poison.ts";
+import { sql } from "../support/server/poison.ts";
 import { startDemo } from "./demo.ts";
 import { read } from "./files.ts";
 

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { sql } from "../server/dead-letters/poison.ts";
+import { sql } from "../support/server/poison.ts";
 import { startDemo } from "./demo.ts";
 import { read } from "./files.ts";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { startCommand } from "../cli/command.ts";
+import { startCommand } from "../support/cli/command.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { startDurablePostgres } from "../support/local-services.ts";
 import { startProcess } from "../support/process.ts";

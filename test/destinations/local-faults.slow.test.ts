@@ -5,8 +5,8 @@ import { describeLocalFault } from "#destinations/local-faults.ts";
 import { CircuitState } from "#gen/weir/v1/subscription_pb.ts";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 import { logOf } from "../support/weir.ts";
 
 const FAULT = "Weir has run out of file descriptors (EMFILE).";

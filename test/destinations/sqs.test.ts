@@ -1,5 +1,5 @@
-import { testDestination } from "./conformance.ts";
-import { messageOf, queueAt, startStandIn } from "./sqs-stand-in.ts";
+import { testDestination } from "./conformance.suite.ts";
+import { messageOf, queueAt, startStandIn } from "../support/deliveries/sqs-stand-in.ts";
 
 testDestination({
   startReceiver: startStandIn,

@@ -1,5 +1,5 @@
-import { startReceiver } from "../deliveries/receiver.ts";
-import { testDestination } from "./conformance.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { testDestination } from "./conformance.suite.ts";
 
 testDestination({
   startReceiver,

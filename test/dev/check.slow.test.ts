@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { hasHistory } from "../support/repository.ts";
-import { LATEST_RELEASE, VERSIONS } from "../upgrade/released.ts";
-import { copyRepository, ROOT, shell } from "./package.ts";
+import { LATEST_RELEASE, VERSIONS } from "../support/programs/released.ts";
+import { copyRepository, ROOT, shell } from "../support/programs/package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-check-"));
 const check = (env: NodeJS.ProcessEnv): Promise<string> =>

@@ -7,7 +7,7 @@ import { afterAll, describe, expect, it } from "vitest";
 import { freePort } from "../../dev/process/ports.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createServiceFolder } from "../support/local-services.ts";
-import { startLauncher } from "./launcher.ts";
+import { startLauncher } from "../support/programs/launcher.ts";
 
 const { folder, remove } = createServiceFolder("weir-launcher-");
 afterAll(remove);

@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { environment } from "./launcher.ts";
+import { environment } from "../support/programs/launcher.ts";
 
 const root = join(import.meta.dirname, "../..");
 const INSTALLING = "installing the locked dependencies (npm ci)";

@@ -5,7 +5,7 @@ import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { environment } from "./launcher.ts";
+import { environment } from "../support/programs/launcher.ts";
 
 const root = join(import.meta.dirname, "../..");
 

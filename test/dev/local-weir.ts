@@ -6,10 +6,10 @@ import { expect, onTestFinished, vi } from "vitest";
 
 import { isAlive, type ProcessIdentity } from "../../dev/process/identity.ts";
 import { stopLeftovers } from "../../dev/process/journal.ts";
-import { startCommand } from "../cli/command.ts";
+import { startCommand } from "../support/cli/command.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
-import { environment, type Launcher, startLauncher } from "./launcher.ts";
-import { ROOT } from "./package.ts";
+import { environment, type Launcher, startLauncher } from "../support/programs/launcher.ts";
+import { ROOT } from "../support/programs/package.ts";
 
 /** The time limit of a test that starts a launcher. */
 export const START_MS = 120_000;

@@ -3,8 +3,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 
-import { startCommand } from "../cli/command.ts";
-import { uniqueName } from "../event-log/harness.ts";
+import { startCommand } from "../support/cli/command.ts";
+import { uniqueName } from "../support/event-log/harness.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { deleteTopics } from "../support/topic.ts";

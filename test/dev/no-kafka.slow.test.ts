@@ -4,9 +4,9 @@ import { delimiter, join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 
 import { createServiceFolder } from "../support/local-services.ts";
-import { environment, startedProcesses } from "./launcher.ts";
+import { environment, startedProcesses } from "../support/programs/launcher.ts";
 import { START_MS, startLocalWeir } from "./local-weir.ts";
-import { ROOT } from "./package.ts";
+import { ROOT } from "../support/programs/package.ts";
 
 const { folder, remove } = createServiceFolder("weir-no-kafka-");
 afterAll(remove);

@@ -17,8 +17,8 @@ import { Health } from "#gen/health/v1/health_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { OLDEST_SAFE } from "#runtime/versions/safe.mjs";
 
-import { runCli } from "../cli/status.ts";
-import { createProject, nodePackage } from "../sdk/installed.ts";
+import { runCli } from "../support/cli/status.ts";
+import { createProject, nodePackage } from "../support/sdk/installed.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { startWeir, type Weir } from "../support/weir.ts";

@@ -12,8 +12,8 @@ import { createEmptyDatabase } from "../support/database.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { deleteTopics } from "../support/topic.ts";
-import { expectEventually, start, START_MS, WEIR } from "./installed.ts";
-import { copyRepository, install, ROOT, shell, USER_ENV } from "./package.ts";
+import { expectEventually, start, START_MS, WEIR } from "../support/programs/installed.ts";
+import { copyRepository, install, ROOT, shell, USER_ENV } from "../support/programs/package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const [repository, project] = [join(folder, "repository"), join(folder, "git")];

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
-import { expectEventually, start, START_MS, WEIR } from "./installed.ts";
-import { installTarball, shell } from "./package.ts";
+import { expectEventually, start, START_MS, WEIR } from "../support/programs/installed.ts";
+import { installTarball, shell } from "../support/programs/package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const [repository, project] = [join(folder, "repository"), join(folder, "tarball")];

@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { expectFirstWebhook } from "../serve/first-webhook.ts";
+import { expectFirstWebhook } from "../support/deliveries/first-webhook.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
-import { START_MS, WEIR } from "./installed.ts";
-import { installTarball, shell } from "./package.ts";
+import { START_MS, WEIR } from "../support/programs/installed.ts";
+import { installTarball, shell } from "../support/programs/package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const project = join(folder, "tarball");

@@ -8,12 +8,12 @@ import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { isAlive } from "../../dev/process/identity.ts";
 import { freePort } from "../../dev/process/ports.ts";
-import { openBroker } from "../kafka/broker.ts";
+import { openBroker } from "../support/kafka/broker.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
-import { environment, type Launcher, startedProcesses, startLauncher } from "./launcher.ts";
+import { environment, type Launcher, startedProcesses, startLauncher } from "../support/programs/launcher.ts";
 import {
   expectEventually,
   expectNothingLeft,
@@ -24,7 +24,7 @@ import {
   readEnvFile,
   START_MS,
 } from "./local-weir.ts";
-import { ROOT } from "./package.ts";
+import { ROOT } from "../support/programs/package.ts";
 
 const { folder, remove } = createServiceFolder("weir-launcher-");
 afterAll(remove);

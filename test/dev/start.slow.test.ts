@@ -8,7 +8,7 @@ import { isAlive } from "../../dev/process/identity.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
-import { environment, type Launcher, startedProcesses, startLauncher } from "./launcher.ts";
+import { environment, type Launcher, startedProcesses, startLauncher } from "../support/programs/launcher.ts";
 import {
   expectEventually,
   expectNothingLeft,
@@ -18,7 +18,7 @@ import {
   paste,
   START_MS,
 } from "./local-weir.ts";
-import { ROOT } from "./package.ts";
+import { ROOT } from "../support/programs/package.ts";
 
 /** In the order in which they stop. */
 const PARTS = ["workers", "server", "Kafka", "PostgreSQL"];

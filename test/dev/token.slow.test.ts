@@ -10,7 +10,7 @@ import { silentLogger } from "#runtime/log.ts";
 import { readOrCreateSecret } from "../../dev/launcher/data-folder.ts";
 import { createJwtAuthenticate } from "../../server/auth/jwt.ts";
 import { createTokenKeys } from "../../server/auth/token-keys.ts";
-import { environment } from "./launcher.ts";
+import { environment } from "../support/programs/launcher.ts";
 
 let folder: string;
 

@@ -5,9 +5,9 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { isAlive } from "../../dev/process/identity.ts";
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { createServiceFolder } from "../support/local-services.ts";
-import { type Launcher, startedProcesses, startLauncher } from "./launcher.ts";
+import { type Launcher, startedProcesses, startLauncher } from "../support/programs/launcher.ts";
 import { START_MS } from "./local-weir.ts";
-import { copyRepository, ROOT } from "./package.ts";
+import { copyRepository, ROOT } from "../support/programs/package.ts";
 
 // Edits a copy of the repository while `npm start -- --watch` runs in it.
 

@@ -2,8 +2,8 @@ import { globSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-import { findProgram, run } from "../deploy/programs.ts";
-import { ROOT } from "./package.ts";
+import { findProgram, run } from "../support/programs/find.ts";
+import { ROOT } from "../support/programs/package.ts";
 
 const actionlint = findProgram("-version", ["actionlint"]);
 

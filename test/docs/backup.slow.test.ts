@@ -10,18 +10,18 @@ import { expect, test } from "vitest";
 
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { startReceiver } from "../deliveries/receiver.ts";
-import { findPgDump } from "../deploy/programs.ts";
-import { erase, untilCompleted } from "../erasures/fixture.ts";
-import { queryOnce } from "../faults/query.ts";
-import { createClients, rejectionOf } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { findPgDump } from "../support/programs/find.ts";
+import { erase, untilCompleted } from "../support/erasures/fixture.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { bundledWeir } from "./bundled-weir.ts";
-import { blocksOf } from "./markdown.ts";
+import { bundledWeir } from "../support/cli/bundled-weir.ts";
+import { blocksOf } from "../support/markdown.ts";
 
 const suite = randomUUID().slice(0, 8);
 const env = {

@@ -2,8 +2,8 @@ import { type Command } from "commander";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-import { loadCommands } from "./commands.ts";
-import { ROOT } from "./markdown.ts";
+import { loadCommands } from "../support/cli/load-commands.ts";
+import { ROOT } from "../support/markdown.ts";
 
 const UPDATE = "npm test -- cli-reference --update";
 

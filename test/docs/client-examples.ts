@@ -13,7 +13,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ),
   "docs/guides/rebuilding.md": [{ runBy: "test/docs/consumers.slow.test.ts" }],
   "sdk/README.md": [
-    ...notRun("It needs a second project. test/sdk/installed.ts does the same in one.", "npm pack"),
+    ...notRun("It needs a second project. test/support/sdk/installed.ts does the same in one.", "npm pack"),
     ...runBy(
       "test/sdk/package.slow.test.ts",
       "// schemas.ts",

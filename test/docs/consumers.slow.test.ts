@@ -13,13 +13,13 @@ import {
   PostponeDelivery,
 } from "../../sdk/index.ts";
 import { createInbox } from "../../sdk/outbox.ts";
-import { runInProcess } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { untilCompleted } from "../deliveries/recovery.ts";
-import { queryOnce } from "../faults/query.ts";
-import { type Application, begin, createApplication } from "../outbox/application.ts";
-import { startConsuming } from "../sdk/consuming.ts";
-import { blocksOf, ROOT } from "./markdown.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { untilCompleted } from "../support/deliveries/recovery.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { type Application, begin, createApplication } from "../support/outbox/application.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
+import { blocksOf, ROOT } from "../support/markdown.ts";
 
 // Runs the inbox guide's program through the faults that a reader meets, the steps of rebuilding a read model, the
 // recipes that postpone, and the runbook's steps after a bad deploy.

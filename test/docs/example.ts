@@ -1,4 +1,4 @@
-import { type Block } from "./markdown.ts";
+import { type Block } from "../support/markdown.ts";
 
 /** How a block of the manual is tested. It has one of `prints`, `runBy` and `notRun`. */
 export interface Example {

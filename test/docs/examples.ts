@@ -214,7 +214,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       after: stored("subject = order-17"),
       prints: /"order-17"/,
     },
-    ...runBy("test/outbox/application.ts", "to shop_app", "to shop_relay"),
+    ...runBy("test/support/outbox/application.ts", "to shop_app", "to shop_relay"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
     ...runBy("test/outbox/end-to-end.test.ts", "delete from weir.poisoned"),
     { has: "createOutbox", after: stored("subject = order-18"), prints: /"order-18"/ },

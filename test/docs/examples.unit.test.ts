@@ -2,10 +2,10 @@ import { type Command } from "commander";
 import { expect, test } from "vitest";
 
 import { unknownVariables } from "#runtime/config.ts";
-import { loadCommands } from "./commands.ts";
+import { loadCommands } from "../support/cli/load-commands.ts";
 import { isExample } from "./example.ts";
 import { EXAMPLES } from "./examples.ts";
-import { blocksOf, FILES, PAGES, proseOf, read } from "./markdown.ts";
+import { blocksOf, FILES, PAGES, proseOf, read } from "../support/markdown.ts";
 
 /** The changelog may name commands and settings of other versions. */
 const MANUAL = PAGES.filter((page) => page !== "CHANGELOG.md");

@@ -1,5 +1,5 @@
 /** @module-tag kafka */
 import { EXAMPLES } from "./examples.ts";
-import { describeGuides } from "./guides.ts";
+import { describeGuides } from "./guides.suite.ts";
 
 describeGuides(Object.keys(EXAMPLES));

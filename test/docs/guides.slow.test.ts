@@ -1,4 +1,4 @@
-import { describeGuides } from "./guides.ts";
+import { describeGuides } from "./guides.suite.ts";
 
 // The pages that most readers need. The release tier runs them all.
 describeGuides([

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, matchesGlob } from "node:path";
 import { expect, test } from "vitest";
 
-import { FILES, PAGES, proseOf, read, ROOT } from "./markdown.ts";
+import { FILES, PAGES, proseOf, read, ROOT } from "../support/markdown.ts";
 import { RELEASED_LINKS } from "./released-links.ts";
 
 /** The anchors that GitHub gives a page's headings. */

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { createWeirClient, DeliveryState, type WeirClient } from "../../sdk/index.ts";
-import { installPackedSdk, type ScratchProject } from "../sdk/installed.ts";
+import { installPackedSdk, type ScratchProject } from "../support/sdk/installed.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { blocksOf, ROOT } from "./markdown.ts";
+import { blocksOf, ROOT } from "../support/markdown.ts";
 
 // Compiles the guide's files in a project with NestJS and the packed SDK, and runs them.
 

@@ -7,7 +7,7 @@ import type { Page } from "playwright-core";
 import { afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
-import { PAGES, read, ROOT } from "./markdown.ts";
+import { PAGES, read, ROOT } from "../support/markdown.ts";
 import { RELEASED_LINKS } from "./released-links.ts";
 
 const DOCS = join(ROOT, "dev/docs.mjs");

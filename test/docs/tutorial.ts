@@ -4,9 +4,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, vi } from "vitest";
 
-import { START_MS } from "../dev/installed.ts";
-import { shell, USER_ENV } from "../dev/package.ts";
-import { blocksOf } from "./markdown.ts";
+import { START_MS } from "../support/programs/installed.ts";
+import { shell, USER_ENV } from "../support/programs/package.ts";
+import { blocksOf } from "../support/markdown.ts";
 
 /** Follows a tutorial as its reader would. Each step takes the page's next block. */
 export interface Tutorial {

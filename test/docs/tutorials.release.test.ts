@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { findPgDump } from "../deploy/programs.ts";
-import { copyRepository, ROOT, shell, USER_ENV } from "../dev/package.ts";
-import { queryOnce } from "../faults/query.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { findPgDump } from "../support/programs/find.ts";
+import { copyRepository, ROOT, shell, USER_ENV } from "../support/programs/package.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { createServiceFolder, startDurablePostgres } from "../support/local-services.ts";

@@ -9,12 +9,12 @@ import { Summary } from "#gen/weir/v1/search_pb.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 
 import { toPlainEvent } from "../../sdk/cloudevents/plain-event.ts";
-import { type Run, startCommand } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { httpRejectionOf } from "../server/clients.ts";
-import { type HttpEvent, sketch, toBinaryMode, toStructured } from "../server/events.ts";
+import { type Run, startCommand } from "../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { httpRejectionOf } from "../support/server/clients.ts";
+import { type HttpEvent, sketch, toBinaryMode, toStructured } from "../support/server/events.ts";
 
 // Input as real producers send it, from the wire to the database and back.
 

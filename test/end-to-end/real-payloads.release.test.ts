@@ -1,3 +1,3 @@
-import { testRealPayloads } from "./real-payloads.ts";
+import { testRealPayloads } from "./real-payloads.suite.ts";
 
 testRealPayloads(10_000);

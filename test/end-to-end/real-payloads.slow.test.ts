@@ -1,4 +1,4 @@
-import { testRealPayloads } from "./real-payloads.ts";
+import { testRealPayloads } from "./real-payloads.suite.ts";
 
 // Each payload once.
 testRealPayloads(329);

@@ -10,13 +10,13 @@ import { transaction } from "#postgres/db/tx.ts";
 import { keepEvents } from "#postgres/retention/kept-events.ts";
 
 import { type Child } from "../../dev/process/child.ts";
-import { runInProcess, startCommand } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { type Clients, rejectionOf } from "../server/clients.ts";
-import { publish, sql } from "../server/dead-letters/poison.ts";
-import { eraseContaining, expectSpellingsErased } from "./containing-cases.ts";
-import { textOf, until } from "./fixture.ts";
+import { runInProcess, startCommand } from "../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { type Clients, rejectionOf } from "../support/server/clients.ts";
+import { publish, sql } from "../support/server/poison.ts";
+import { eraseContaining, expectSpellingsErased } from "../support/erasures/containing-cases.ts";
+import { textOf, until } from "../support/erasures/fixture.ts";
 
 let fixture: DeliveryFixture;
 let clients: Clients;

@@ -7,13 +7,13 @@ import { formatEventName } from "#core/event-name.ts";
 import { announceJob } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-import { runInProcess } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { PAYLOADS } from "../event-store/payload-cases.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { type Clients } from "../server/clients.ts";
-import { publish, sql } from "../server/dead-letters/poison.ts";
-import { erase, textOf, until, untilCompleted } from "./fixture.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { PAYLOADS } from "../support/event-store/payload-cases.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { type Clients } from "../support/server/clients.ts";
+import { publish, sql } from "../support/server/poison.ts";
+import { erase, textOf, until, untilCompleted } from "../support/erasures/fixture.ts";
 
 const TIME = new Date().toISOString();
 const JSON_TYPE = { datacontenttype: "application/json" };

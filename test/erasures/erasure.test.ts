@@ -17,16 +17,20 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 
 import { createRepeatCleanup } from "../../workers/erasures/repeats.ts";
-import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { findPgDump, run } from "../deploy/programs.ts";
-import { type Application, createApplication, record } from "../outbox/application.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { type Clients, rejectionOf } from "../server/clients.ts";
-import { publish } from "../server/dead-letters/poison.ts";
+import {
+  type DeliveryFixture,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { findPgDump, run } from "../support/programs/find.ts";
+import { type Application, createApplication, record } from "../support/outbox/application.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { type Clients, rejectionOf } from "../support/server/clients.ts";
+import { publish } from "../support/server/poison.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { erase, rewind, textOf, until } from "./fixture.ts";
+import { erase, rewind, textOf, until } from "../support/erasures/fixture.ts";
 
 const pgDump = findPgDump();
 const MARKER = `marker${randomUUID().replaceAll("-", "")}`;

@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 
 import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { begin, createApplication } from "../outbox/application.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { begin, createApplication } from "../support/outbox/application.ts";
 
 test("a step that outlasts its lease says what it waits for, and no other worker takes it away", async () => {
   await using shop = await createApplication();

@@ -7,11 +7,11 @@ import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { type Child } from "../../dev/process/child.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { consumerName, textOf, untilCompleted } from "./fixture.ts";
+import { consumerName, textOf, untilCompleted } from "../support/erasures/fixture.ts";
 
 let weir: Weir;
 let clients: Clients;

@@ -4,8 +4,8 @@ import { type StoredEvent } from "#core/event.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
-import { sketchEvent } from "../postgres/fixture.ts";
-import { filters, storedEvents } from "./filter-cases.ts";
+import { sketchEvent } from "../support/postgres/fixture.ts";
+import { filters, storedEvents } from "../support/event-store/filter-cases.ts";
 
 /** How many events have the time {@link TIE}. */
 export const TIED = 300;

@@ -6,9 +6,9 @@ import { migrate } from "#event-store/setup.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
 import { loadConfig } from "#runtime/config.ts";
 
-import { openHarness } from "../postgres-log/harness.ts";
-import { diagnose } from "../postgres/compatibility/diagnose.ts";
-import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
+import { openHarness } from "../support/event-log/postgres-harness.ts";
+import { diagnose } from "../support/postgres/diagnose.ts";
+import { createProxy, openDatabase, withoutProbeTimeout } from "../support/postgres/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createDatabaseBefore, createTestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";

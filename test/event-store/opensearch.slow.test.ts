@@ -6,7 +6,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { useOpenSearch } from "./opensearch/fixture.ts";
 import { silentLogger } from "../support/logger.ts";
-import { testEventStore } from "./conformance.ts";
+import { testEventStore } from "./conformance.suite.ts";
 
 const MIN_EVENTS = 70;
 

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { compileSchema } from "#json-schema/compile.ts";
 import { typeOf } from "#json-schema/type-of.ts";
 import { bundleSchema } from "../../cli/event-types/bundle.ts";
-import { folderWith } from "./tools.ts";
+import { folderWith } from "../support/event-types/tools.ts";
 
 const NAMES = ["a.json", "b.json", "c.json"];
 const FRAGMENTS = ["#", "#/$defs/x", "#/$defs/xy", "#/$defs/x/properties/p", "#/properties/q"];

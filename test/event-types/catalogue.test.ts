@@ -4,10 +4,10 @@ import { describe, expect, onTestFinished, test } from "vitest";
 
 import { type EventType, formatEventTypeName as nameOf } from "../../sdk/event-types.ts";
 import { cloudEvent, createWeirClient } from "../../sdk/index.ts";
-import { runInProcess } from "../cli/command.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { type Changes, failure, store, useFixture } from "./fixture.ts";
-import { folderWith } from "./tools.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { sql } from "../support/server/poison.ts";
+import { type Changes, failure, store, useFixture } from "../support/event-types/fixture.ts";
+import { folderWith } from "../support/event-types/tools.ts";
 
 const suite = useFixture();
 const { types, update, validate } = suite;

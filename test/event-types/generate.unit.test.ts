@@ -2,8 +2,8 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { compileSchema } from "#json-schema/compile.ts";
-import { runInProcess } from "../cli/command.ts";
-import { compileErrors, folderWith } from "./tools.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { compileErrors, folderWith } from "../support/event-types/tools.ts";
 
 const text = { type: "string" };
 const Base = { type: "object", properties: { a: text, b: text } };

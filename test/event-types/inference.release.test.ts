@@ -2,8 +2,8 @@ import hooks from "@octokit/webhooks-examples" with { type: "json" };
 import { expect, test } from "vitest";
 
 import { formatEventTypeName } from "../../sdk/event-types.ts";
-import { store, useFixture } from "./fixture.ts";
-import { compileErrors, expectAsyncApi } from "./tools.ts";
+import { store, useFixture } from "../support/event-types/fixture.ts";
+import { compileErrors, expectAsyncApi } from "../support/event-types/tools.ts";
 
 const suite = useFixture();
 

@@ -2,8 +2,8 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { formatEventTypeName } from "../../sdk/event-types.ts";
-import { failure, store, useFixture } from "./fixture.ts";
-import { folderWith } from "./tools.ts";
+import { failure, store, useFixture } from "../support/event-types/fixture.ts";
+import { folderWith } from "../support/event-types/tools.ts";
 
 const suite = useFixture();
 const { update, validate } = suite;

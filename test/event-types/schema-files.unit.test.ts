@@ -7,9 +7,9 @@ import { describe, expect, test } from "vitest";
 
 import { compileSchema } from "#json-schema/compile.ts";
 import { readDefinitions, writeDefinitions } from "../../cli/event-types/folder.ts";
-import { runInProcess } from "../cli/command.ts";
+import { runInProcess } from "../support/cli/command.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
-import { folderWith } from "./tools.ts";
+import { folderWith } from "../support/event-types/tools.ts";
 
 type Files = Readonly<Record<string, unknown>>;
 

@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { stripTypeScriptTypes } from "node:module";
 import { expect, test } from "vitest";
 
-import { runInProcess } from "../cli/command.ts";
-import { compileErrors, expectAsyncApi, folderWith } from "./tools.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { compileErrors, expectAsyncApi, folderWith } from "../support/event-types/tools.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const GUIDE = readFileSync(join(ROOT, "docs/guides/event-types.md"), "utf8");

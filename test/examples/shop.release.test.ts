@@ -8,11 +8,11 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { ALL_SCOPES, devSecret, signDevToken } from "../../dev/token.ts";
-import { button, expectText } from "../console/admin.ts";
-import { openPage, screenshot } from "../console/support.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { environment, type Launcher, startLauncher } from "../dev/launcher.ts";
-import { createClients } from "../server/clients.ts";
+import { button, expectText } from "../support/console/admin.ts";
+import { openPage, screenshot } from "../support/console/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { environment, type Launcher, startLauncher } from "../support/programs/launcher.ts";
+import { createClients } from "../support/server/clients.ts";
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 
 import { schemas } from "../../examples/shop/schemas.ts";
 import { createTestOutbox } from "../../sdk/testing.ts";
-import { read, ROOT } from "../docs/markdown.ts";
+import { read, ROOT } from "../support/markdown.ts";
 
 test("the shop's own tests pass without a Weir", async () => {
   const { stdout } = await promisify(execFile)("npm", ["run", "shop:test"], { cwd: ROOT });

@@ -25,8 +25,8 @@ import {
 import { checkSubscriptions } from "../../server/status/subscriptions.ts";
 import { checkExpectations } from "../../workers/expectations/check.ts";
 import { WRITE_MARGIN_MS } from "../../workers/expectations/stored-until.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../deliveries/reference/clock.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../support/deliveries/clock.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { SEED } from "../support/seed.ts";
 import { type Entry, type Ledger, owed, storedUntil } from "./ledger.ts";

@@ -7,15 +7,15 @@ import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
-import { runWithEnv } from "../cli/command.ts";
+import { runWithEnv } from "../support/cli/command.ts";
 import {
   type DeliveryFixture,
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { untilCompleted } from "../deliveries/recovery.ts";
-import { queryOnce } from "../faults/query.ts";
+} from "../support/deliveries/fixture.ts";
+import { untilCompleted } from "../support/deliveries/recovery.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 
 const HOUR = millis(3_600_000);
 

@@ -1,9 +1,9 @@
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { openLogOf } from "../support/event-log.ts";
-import { poll } from "./kills.ts";
+import { poll } from "../support/kills.ts";
 import { type Platform } from "./platform.ts";
-import { queryOnce } from "./query.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 
 const AUDIT_COUNTS = [
   "stored",

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
-import { createRandom } from "../server/fuzz/random.ts";
+import { createRandom } from "../support/random.ts";
 import { type Audit, auditLog, untilStored } from "./audit.ts";
 import { CONNECTION_FAULTS, isConnectionFault } from "./connections.ts";
 import {
@@ -14,12 +14,12 @@ import {
   subscribe,
   watchDeliveries,
 } from "./deliver.ts";
-import { createKiller, type KillOptions, runTogether } from "./kills.ts";
+import { createKiller, type KillOptions, runTogether } from "../support/kills.ts";
 import { createLedger, rowsOf, type Verdict } from "./ledger.ts";
 import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
 import { createPoison, type PoisonVerdict } from "./poison.ts";
 import { startPullReceiver } from "./pull-receiver.ts";
-import { queryOnce } from "./query.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { createSenders, dataOf, PAID_EVERY, type Senders } from "./senders.ts";
 import { openTails, openWriter, type TailsVerdict } from "./tails.ts";
 import { startCheckingReceiver } from "./webhook-receiver.ts";

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { startLossyLink } from "../postgres/lossy-link.ts";
-import { poll } from "./kills.ts";
-import { queryOnce } from "./query.ts";
+import { startLossyLink } from "../support/postgres/lossy-link.ts";
+import { poll } from "../support/kills.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 
 /**
  * What can go wrong between Weir and a hosted PostgreSQL. "network" silently cuts the open connections, and "black hole"

@@ -1,3 +1,3 @@
-import { testDeliveryKills } from "./suites.ts";
+import { testDeliveryKills } from "./faults.suite.ts";
 
 testDeliveryKills({ events: 2_000, kills: 4 });

@@ -1,3 +1,3 @@
-import { testDeliveryKills } from "./suites.ts";
+import { testDeliveryKills } from "./faults.suite.ts";
 
 testDeliveryKills({ events: 600, kills: 1 });

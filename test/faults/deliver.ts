@@ -4,13 +4,20 @@ import { type Duration, durationFromMs } from "@bufbuild/protobuf/wkt";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type CloudEvent, cloudEvent, createWeirClient } from "../../sdk/index.ts";
-import { createCustomerWebhooks, SECRET_KEY } from "../deliveries/customers.ts";
-import { createClients } from "../server/clients.ts";
-import { createRandom } from "../server/fuzz/random.ts";
-import { createKiller, type Killer, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
+import { createCustomerWebhooks, SECRET_KEY } from "../support/deliveries/customers.ts";
+import { createClients } from "../support/server/clients.ts";
+import { createRandom } from "../support/random.ts";
+import {
+  createKiller,
+  type Killer,
+  type KillOptions,
+  pause,
+  runTogether,
+  watchProgress,
+} from "../support/kills.ts";
 import { nameOf, SOURCE } from "./ledger.ts";
 import { type Part, type Platform } from "./platform.ts";
-import { queryOnce } from "./query.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import {
   type CheckingReceiver,
   payloadOf,

@@ -1,7 +1,7 @@
 /** @module-tag kafka */
 import { CLUSTER_FAULTS } from "./cluster.ts";
 import { CONNECTION_FAULTS, isConnectionFault } from "./connections.ts";
-import { testClusterFaults } from "./suites.ts";
+import { testClusterFaults } from "./faults.suite.ts";
 
 testClusterFaults({
   eventLog: "kafka",

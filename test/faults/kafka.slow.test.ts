@@ -1,4 +1,4 @@
 /** @module-tag kafka */
-import { testClusterFaults } from "./suites.ts";
+import { testClusterFaults } from "./faults.suite.ts";
 
 testClusterFaults({ eventLog: "kafka", events: 3_000, parts: ["server", "PostgreSQL", "worker", "broker"] });

@@ -3,10 +3,10 @@ import type pg from "pg";
 
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 
-import { createRandom } from "../server/fuzz/random.ts";
-import { createKiller, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
+import { createRandom } from "../support/random.ts";
+import { createKiller, type KillOptions, pause, runTogether, watchProgress } from "../support/kills.ts";
 import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
-import { openPool, queryOnce } from "./query.ts";
+import { openPool, queryOnce } from "../support/postgres/query.ts";
 import { untilStored } from "./audit.ts";
 
 /** The parts between an application's commit and the stored event. */

@@ -14,15 +14,15 @@ import { freePort } from "../../dev/process/ports.ts";
 import { postgresBinaries } from "../../dev/database/binaries.ts";
 import { postgresOwner } from "../../dev/database/owner.ts";
 import { type PostgresOptions, postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
-import { environment } from "../dev/launcher.ts";
-import { openCluster } from "../kafka/cluster-fixture.ts";
-import { type OwnBroker, startOwnCluster } from "../kafka/own-broker.ts";
+import { environment } from "../support/programs/launcher.ts";
+import { openCluster } from "../support/kafka/cluster-fixture.ts";
+import { type OwnBroker, startOwnCluster } from "../support/kafka/own-broker.ts";
 import { startLocalOpenSearch } from "../support/local-services.ts";
 import { type SCRIPTS, startProcess } from "../support/process.ts";
 import { startBalancer } from "./balancer.ts";
 import { type ConnectionFault, isConnectionFault, startFaultyConnections } from "./connections.ts";
-import { freeze } from "./kills.ts";
-import { queryOnce } from "./query.ts";
+import { freeze } from "../support/kills.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { startReplicatedPostgres } from "./standby.ts";
 
 /** The nodes of a platform with the `opensearch` option. */

@@ -6,7 +6,7 @@ import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { type LogAddress, openLogOf, readLog } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
-import { pause } from "./kills.ts";
+import { pause } from "../support/kills.ts";
 
 /** The outcome of the poison records. Each list has at most 20 entries. */
 export interface PoisonVerdict {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { CONNECTION_FAULTS } from "./connections.ts";
-import { runCluster, testClusterFaults } from "./suites.ts";
+import { runCluster, testClusterFaults } from "./faults.suite.ts";
 
 testClusterFaults({ eventLog: "postgres", events: 2_000, parts: ["server", "network", "worker"] });
 

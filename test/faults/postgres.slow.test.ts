@@ -1,4 +1,4 @@
-import { testClusterFaults } from "./suites.ts";
+import { testClusterFaults } from "./faults.suite.ts";
 
 testClusterFaults({
   eventLog: "postgres",

@@ -8,8 +8,8 @@ import {
   type WeirError,
   weirErrorOf,
 } from "../../sdk/index.ts";
-import { createRandom } from "../server/fuzz/random.ts";
-import { type Killer, pause } from "./kills.ts";
+import { createRandom } from "../support/random.ts";
+import { type Killer, pause } from "../support/kills.ts";
 import { type Ledger, nameOf } from "./ledger.ts";
 import { type Part, type Platform } from "./platform.ts";
 import { payloadOf } from "./webhook-receiver.ts";

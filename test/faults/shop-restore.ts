@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { bundledWeir } from "../docs/bundled-weir.ts";
-import { blocksOf } from "../docs/markdown.ts";
+import { bundledWeir } from "../support/cli/bundled-weir.ts";
+import { blocksOf } from "../support/markdown.ts";
 import { untilStored } from "./audit.ts";
-import { poll } from "./kills.ts";
+import { poll } from "../support/kills.ts";
 import { type Platform } from "./platform.ts";
-import { queryOnce } from "./query.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 
 /** Runs a script in an operator's shell, and returns its output. Rejects if a command fails. */
 export async function runAsOperator(

@@ -7,7 +7,7 @@ import { ORDER_PLACED, placeOrder } from "../../examples/shop/orders.ts";
 import { type Handlers, schemas } from "../../examples/shop/schemas.ts";
 import { createWeirClient } from "../../sdk/node.ts";
 import { createInbox } from "../../sdk/outbox.ts";
-import { openPool } from "./query.ts";
+import { openPool } from "../support/postgres/query.ts";
 
 // Runs one service of the example shop as a process of its own, which shop.ts kills.
 

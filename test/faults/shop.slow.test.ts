@@ -1,6 +1,6 @@
 import { expect, onTestFailed, test } from "vitest";
 
-import { findPgDump } from "../deploy/programs.ts";
+import { findPgDump } from "../support/programs/find.ts";
 import { tortureShop } from "./shop.ts";
 
 test("each order has one invoice and a whole chain after handlers that hang, kills of the shop's services and of two `weir serve`, and a restore", async () => {

@@ -4,12 +4,12 @@ import { type Child, describeExit, startChild } from "../../dev/process/child.ts
 import { createTables } from "../../examples/shop/database.ts";
 import { createWeirClient, DeliveryState, formatEventName, type WeirClient } from "../../sdk/node.ts";
 import { stopsOf } from "#frontend/journey/chain.ts";
-import { findPgDump } from "../deploy/programs.ts";
+import { findPgDump } from "../support/programs/find.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { untilStored } from "./audit.ts";
-import { createKiller, type KillOptions, pause, poll, runTogether, watchProgress } from "./kills.ts";
+import { createKiller, type KillOptions, pause, poll, runTogether, watchProgress } from "../support/kills.ts";
 import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
-import { openPool, queryOnce } from "./query.ts";
+import { openPool, queryOnce } from "../support/postgres/query.ts";
 import { backUpAndRestore, runAsOperator } from "./shop-restore.ts";
 
 const SERVICES = ["billing", "mail", "orders"] as const;

@@ -6,8 +6,8 @@ import { type Child } from "../../dev/process/child.ts";
 import { type PostgresOptions, postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { runTool } from "../../dev/process/tool.ts";
-import { freeze, poll } from "./kills.ts";
-import { queryOnce } from "./query.ts";
+import { freeze, poll } from "../support/kills.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 
 /** A PostgreSQL with a synchronous standby. The primary is always on the same port, as if behind a virtual address. */
 export interface ReplicatedPostgres extends AsyncDisposable {

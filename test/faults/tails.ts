@@ -1,7 +1,7 @@
 import pg from "pg";
 
 import { createWeirTailClient } from "../../sdk/tail.ts";
-import { createRandom } from "../server/fuzz/random.ts";
+import { createRandom } from "../support/random.ts";
 import { indexOf, SOURCE } from "./ledger.ts";
 
 /** What the tails have seen, which follow a run from its start. */

@@ -4,7 +4,7 @@ import { createServer, type IncomingHttpHeaders, type IncomingMessage } from "no
 import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 
-import { type Random } from "../server/fuzz/random.ts";
+import { type Random } from "../support/random.ts";
 
 /** What one subscription's receiver should get. Events are numbered from 0. */
 export interface Expectation {

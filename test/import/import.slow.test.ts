@@ -10,10 +10,10 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { subscriptionIdOf } from "../../cli/import/convert.ts";
 import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
-import { type Run, runWithEnv, startCommand } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { type Received, startReceiver } from "../deliveries/receiver.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { type Received, startReceiver } from "../support/deliveries/receiver.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { createCertificate } from "../support/certificate.ts";
 import {
   application,
@@ -25,7 +25,7 @@ import {
   SVIX_TOKEN,
   type SvixEndpoint,
   type SvixServer,
-} from "./svix-server.ts";
+} from "../support/deliveries/svix-server.ts";
 
 const [PAID, SENT] = ["invoice.paid", "invoice.sent"];
 const PAYLOAD = '{"total": 12345678901234567890,  "a": 1}';

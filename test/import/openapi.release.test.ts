@@ -12,7 +12,7 @@ import {
   readSettings,
 } from "../../cli/import/svix-account.ts";
 import { createSvixClient, svixUrlOf } from "../../cli/import/svix-client.ts";
-import { need, offer, run } from "../interop/program.ts";
+import { need, offer, run } from "../support/programs/toolchains.ts";
 import { createCertificate } from "../support/certificate.ts";
 import {
   application,
@@ -23,7 +23,7 @@ import {
   startSvixServer,
   SVIX_TOKEN,
   type SvixServer,
-} from "./svix-server.ts";
+} from "../support/deliveries/svix-server.ts";
 
 interface Operation {
   readonly parameters: readonly { readonly name: string; readonly in: string; readonly schema: object }[];

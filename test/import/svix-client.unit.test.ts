@@ -2,8 +2,15 @@ import { expect, test } from "vitest";
 
 import { readApplications, readEndpoints, readSettings } from "../../cli/import/svix-account.ts";
 import { createSvixClient, type SvixClient, svixUrlOf } from "../../cli/import/svix-client.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { application, endpoint, failure, type Reply, startSvixServer, SVIX_TOKEN } from "./svix-server.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import {
+  application,
+  endpoint,
+  failure,
+  type Reply,
+  startSvixServer,
+  SVIX_TOKEN,
+} from "../support/deliveries/svix-server.ts";
 
 /** A client that notes its waits, and does not wait. */
 function clientOf(url: string, timeoutMs = 30_000): SvixClient & { readonly waits: readonly number[] } {

@@ -5,10 +5,10 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { DeliveryState } from "../../sdk/gen/weir/v1/delivery_pb.ts";
 import { createWeirClient } from "../../sdk/index.ts";
-import { blocksOf } from "../docs/markdown.ts";
+import { blocksOf } from "../support/markdown.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { installPython, need, offer, run } from "./program.ts";
+import { installPython, need, offer, run } from "../support/programs/toolchains.ts";
 
 // Follows docs/getting-started/clients.md: generates each client, and runs a program with it against a server.
 

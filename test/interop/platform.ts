@@ -22,7 +22,7 @@ import {
   type WeirClient,
   weirErrorOf,
 } from "../../sdk/index.ts";
-import { httpRejectionOf } from "../server/clients.ts";
+import { httpRejectionOf } from "../support/server/clients.ts";
 import { readTopic } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import {

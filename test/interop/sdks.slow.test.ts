@@ -1,8 +1,8 @@
 /** @module-tag kafka */
 import { OF_JAVASCRIPT, OF_PYTHON } from "./expectations.ts";
 import { javascript } from "./javascript.ts";
-import { offer, preparePython } from "./program.ts";
-import { COMMON, describeSdks } from "./sdks.ts";
+import { offer, preparePython } from "../support/programs/toolchains.ts";
+import { COMMON, describeSdks } from "./sdks.suite.ts";
 
 const PYTHON = "Python's cloudevents 2.2.0";
 

@@ -1,8 +1,8 @@
 /** @module-tag kafka */
 import { test } from "vitest";
 
-import { consume } from "../event-log/consuming.ts";
-import { brokerConnection, CLIENTS, openBroker } from "./broker.ts";
+import { consume } from "../support/event-log/consuming.ts";
+import { brokerConnection, CLIENTS, openBroker } from "../support/kafka/broker.ts";
 
 const soon = { timeout: 50_000, interval: 50 };
 

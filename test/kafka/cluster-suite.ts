@@ -1,9 +1,15 @@
 import { afterAll, afterEach, beforeAll } from "vitest";
 
-import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
-import { type Cluster, openCluster } from "./cluster-fixture.ts";
-import { startOwnCluster } from "./own-broker.ts";
-import { judge, openPublisher, type Publisher, type PublisherName, type Verdict } from "./publishers.ts";
+import { type Broker, brokerConnection, CLIENTS, openBroker } from "../support/kafka/broker.ts";
+import { type Cluster, openCluster } from "../support/kafka/cluster-fixture.ts";
+import { startOwnCluster } from "../support/kafka/own-broker.ts";
+import {
+  judge,
+  openPublisher,
+  type Publisher,
+  type PublisherName,
+  type Verdict,
+} from "../support/kafka/publishers.ts";
 
 interface Experiment {
   readonly name: PublisherName;

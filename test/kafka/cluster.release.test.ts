@@ -6,10 +6,10 @@ import { ensureTopics, findTopics, describeUnderReplication } from "#event-log/k
 import { loadConfig } from "#runtime/config.ts";
 import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
-import { type Broker, CLIENTS } from "./broker.ts";
-import { killLeader } from "./cluster-fixture.ts";
+import { type Broker, CLIENTS } from "../support/kafka/broker.ts";
+import { killLeader } from "../support/kafka/cluster-fixture.ts";
 import { useCluster } from "./cluster-suite.ts";
-import { type PublisherName, type Verdict } from "./publishers.ts";
+import { type PublisherName, type Verdict } from "../support/kafka/publishers.ts";
 
 const suite = useCluster();
 const { brokers, experiment } = suite;

@@ -1,9 +1,9 @@
 /** @module-tag kafka */
 import { expect, test } from "vitest";
 
-import { textRecord } from "../event-log/harness.ts";
-import { brokerConnection, openBroker } from "./broker.ts";
-import { startOwnBroker } from "./own-broker.ts";
+import { textRecord } from "../support/event-log/harness.ts";
+import { brokerConnection, openBroker } from "../support/kafka/broker.ts";
+import { startOwnBroker } from "../support/kafka/own-broker.ts";
 
 test("each client reads past a record batch that compaction has emptied", async () => {
   // The default is 15 s between compactions.

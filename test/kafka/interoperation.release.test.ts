@@ -15,9 +15,9 @@ import { type KafkaClientName } from "#event-log/kafka/client.ts";
 import { openProduceSession } from "#event-log/kafka/platformatic/produce-session.ts";
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
 
-import { consume } from "../event-log/consuming.ts";
-import { textRecord } from "../event-log/harness.ts";
-import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
+import { consume } from "../support/event-log/consuming.ts";
+import { textRecord } from "../support/event-log/harness.ts";
+import { type Broker, brokerConnection, CLIENTS, openBroker } from "../support/kafka/broker.ts";
 
 const resources = new AsyncDisposableStack();
 const brokers = {} as Record<KafkaClientName, Broker>;

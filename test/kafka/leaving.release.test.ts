@@ -5,8 +5,8 @@ import { expect, test, vi } from "vitest";
 
 import { MEMBERSHIP } from "#event-log/kafka/adapter.ts";
 
-import { consume } from "../event-log/consuming.ts";
-import { brokerConnection, CLIENTS, openBroker } from "./broker.ts";
+import { consume } from "../support/event-log/consuming.ts";
+import { brokerConnection, CLIENTS, openBroker } from "../support/kafka/broker.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 

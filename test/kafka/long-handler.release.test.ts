@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 
 import { MEMBERSHIP } from "#event-log/kafka/adapter.ts";
 
-import { consume } from "../event-log/consuming.ts";
-import { textRecord } from "../event-log/harness.ts";
-import { brokerConnection, CLIENTS, openBroker } from "./broker.ts";
+import { consume } from "../support/event-log/consuming.ts";
+import { textRecord } from "../support/event-log/harness.ts";
+import { brokerConnection, CLIENTS, openBroker } from "../support/kafka/broker.ts";
 
 const soon = { timeout: 30_000 };
 

@@ -1,4 +1,4 @@
 /** @module-tag kafka */
-import { describeOutages } from "./outages.ts";
+import { describeOutages } from "./outages.suite.ts";
 
 describeOutages("kafkajs");

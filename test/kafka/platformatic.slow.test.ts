@@ -1,10 +1,10 @@
 /** @module-tag kafka */
 import { afterAll } from "vitest";
 
-import { describeEventLog } from "../event-log/suite.ts";
-import { brokerConnection, harnessOf, openBroker } from "./broker.ts";
-import { describeKafkaProtocol } from "./protocol.ts";
-import { describeKafkaTopics } from "./topics.ts";
+import { describeEventLog } from "../event-log/conformance.suite.ts";
+import { brokerConnection, harnessOf, openBroker } from "../support/kafka/broker.ts";
+import { describeKafkaProtocol } from "./protocol.suite.ts";
+import { describeKafkaTopics } from "./topics.suite.ts";
 
 const broker = await openBroker(brokerConnection(), "platformatic");
 afterAll(() => broker[Symbol.asyncDispose]());

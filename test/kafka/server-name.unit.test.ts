@@ -7,7 +7,7 @@ import { loadKafkaClient } from "#event-log/kafka/client.ts";
 
 import { createCertificate } from "../support/certificate.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
-import { brokerConnection, CLIENTS, createRecordingLogger } from "./broker.ts";
+import { brokerConnection, CLIENTS, createRecordingLogger } from "../support/kafka/broker.ts";
 
 // A proxy in front of several brokers routes by this name, which must not be an IP address (RFC 6066 § 3).
 test.each(

@@ -1,9 +1,15 @@
 /** @module-tag kafka */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
-import { type OwnBroker, startOwnBroker } from "./own-broker.ts";
-import { judge, openPublisher, type Publisher, type PublisherName, type Verdict } from "./publishers.ts";
+import { type Broker, brokerConnection, CLIENTS, openBroker } from "../support/kafka/broker.ts";
+import { type OwnBroker, startOwnBroker } from "../support/kafka/own-broker.ts";
+import {
+  judge,
+  openPublisher,
+  type Publisher,
+  type PublisherName,
+  type Verdict,
+} from "../support/kafka/publishers.ts";
 
 // Reproduces the ways in which a Kafka client silently loses records (docs/internals/decisions/kafka-client.md), on a real broker
 // behind a proxy. Plain kafkajs is the control: it must lose records in every scenario, or the scenario proves nothing.

@@ -5,7 +5,7 @@ import { type Producer } from "#event-log/log.ts";
 import { createProducer, type KafkaProducerOptions } from "#event-log/kafka/producer/producer.ts";
 
 import { silentLogger } from "../support/logger.ts";
-import { createRecordingLogger } from "./broker.ts";
+import { createRecordingLogger } from "../support/kafka/broker.ts";
 
 const NOT_LEADER = 6;
 const NOT_ENOUGH_REPLICAS = 19;

@@ -7,10 +7,10 @@ import { createConsumer } from "#event-log/kafka/consumer.ts";
 import { adapter as kafkajs } from "#event-log/kafka/kafkajs/adapter.ts";
 import { adapter as platformatic } from "#event-log/kafka/platformatic/adapter.ts";
 
-import { consume } from "../event-log/consuming.ts";
-import { textRecord } from "../event-log/harness.ts";
-import { type Broker, brokerConnection, openBroker } from "./broker.ts";
-import { type OwnBroker, startOwnBroker } from "./own-broker.ts";
+import { consume } from "../support/event-log/consuming.ts";
+import { textRecord } from "../support/event-log/harness.ts";
+import { type Broker, brokerConnection, openBroker } from "../support/kafka/broker.ts";
+import { type OwnBroker, startOwnBroker } from "../support/kafka/own-broker.ts";
 
 const resources = new AsyncDisposableStack();
 let own: OwnBroker;

@@ -6,15 +6,21 @@ import { MAX_KEYS } from "#postgres/keys/keys.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { SCOPES } from "../../server/auth/scopes.ts";
 import { checkApiKeys } from "../../server/doctor/api-keys.ts";
-import { runInProcess, runWithEnv } from "../cli/command.ts";
-import { type Clients, createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { runInProcess, runWithEnv } from "../support/cli/command.ts";
+import {
+  type Clients,
+  createClients,
+  httpRejectionOf,
+  PROTOCOLS,
+  rejectionOf,
+} from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { describeNarrowPublishing } from "./narrow-publishing.ts";
-import { postEvent } from "./publish.ts";
+import { postEvent } from "../support/server/post-event.ts";
 
 const PATIENT = { timeout: 60_000, interval: 100 };
 

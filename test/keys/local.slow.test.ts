@@ -1,8 +1,8 @@
 import { tmpdir } from "node:os";
 import { expect, test } from "vitest";
 
-import { runWithEnv, startCommand } from "../cli/command.ts";
-import { sql } from "../server/dead-letters/poison.ts";
+import { runWithEnv, startCommand } from "../support/cli/command.ts";
+import { sql } from "../support/server/poison.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 
 const run = (url: string, line: string) => runWithEnv({ WEIR_DATABASE_URL: url }, line.split(" "));

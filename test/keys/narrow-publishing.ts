@@ -11,12 +11,12 @@ import {
   PROTOCOLS,
   rejectionOf,
   statusRejectionOf,
-} from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+} from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { readLog } from "../support/event-log.ts";
 import { createApiKey } from "../support/keys.ts";
 import { type Weir } from "../support/weir.ts";
-import { postEvent } from "./publish.ts";
+import { postEvent } from "../support/server/post-event.ts";
 
 const SCOPES = ["events.write:/own", "events.write:/team/*"];
 const OTHER = "/own/other";

@@ -1,12 +1,12 @@
 /** @module-tag kafka */
 import { test, vi } from "vitest";
 
-import { createProxy } from "../postgres/fixture.ts";
-import { createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
+import { createProxy } from "../support/postgres/fixture.ts";
+import { createClients, httpRejectionOf, rejectionOf } from "../support/server/clients.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir } from "../support/weir.ts";
-import { postEvent } from "./publish.ts";
+import { postEvent } from "../support/server/post-event.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 const PATIENT = { timeout: 90_000, interval: 250 };

@@ -3,11 +3,11 @@ import { expect, it } from "vitest";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient, Stage } from "../../sdk/index.ts";
-import { queryOnce } from "../faults/query.ts";
-import { openBroker } from "../kafka/broker.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { openBroker } from "../support/kafka/broker.ts";
 import { startWeir } from "../support/weir.ts";
-import { begin, createApplication, record } from "./application.ts";
-import { readEvents } from "./relays.ts";
+import { begin, createApplication, record } from "../support/outbox/application.ts";
+import { readEvents } from "../support/outbox/relays.ts";
 
 const PATIENT = { timeout: 40_000 };
 

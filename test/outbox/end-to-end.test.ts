@@ -13,12 +13,12 @@ import {
 } from "../../sdk/admin.ts";
 import { createWeirClient, dataOf, Stage, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { recordEvent } from "../../sdk/outbox.ts";
-import { runInProcess } from "../cli/command.ts";
-import { blocksOf } from "../docs/markdown.ts";
-import { queryOnce } from "../faults/query.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { blocksOf } from "../support/markdown.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Application, begin, createApplication, record } from "./application.ts";
+import { type Application, begin, createApplication, record } from "../support/outbox/application.ts";
 
 const parent = "outboxes/shop";
 const LONG_SUBJECT = "s".repeat(100);

@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Kysely } from "kysely";
 import { afterAll, beforeAll, test } from "vitest";
 
-import { type Application, createApplication } from "./application.ts";
-import { connectLibrary, type InboxLibrary } from "./inbox-libraries.ts";
+import { type Application, createApplication } from "../support/outbox/application.ts";
+import { connectLibrary, type InboxLibrary } from "../support/outbox/inbox-libraries.ts";
 
 // How the inbox's connection limit adapts to a pool whose size it cannot read.
 

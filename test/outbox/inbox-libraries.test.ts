@@ -7,16 +7,16 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 
 
 import { hasSqlState } from "../../sdk/deliveries/describe-error.ts";
 import { createInbox, type Inbox, recordEvent, type Transaction } from "../../sdk/outbox.ts";
-import { type Application, createApplication } from "./application.ts";
+import { type Application, createApplication } from "../support/outbox/application.ts";
 import {
   connectLibrary,
   type InboxLibrary,
   INSTALLED_LIBRARIES,
   type LibraryName,
   type Row,
-} from "./inbox-libraries.ts";
+} from "../support/outbox/inbox-libraries.ts";
 import { LIBRARIES } from "./libraries.ts";
-import { type generatePrismaClient } from "./prisma-client.ts";
+import { type generatePrismaClient } from "../support/outbox/prisma-client.ts";
 
 // The features of single libraries, which the conformance suite in test/sdk/scenarios/ cannot express.
 

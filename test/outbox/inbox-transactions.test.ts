@@ -5,7 +5,7 @@ import postgres from "postgres";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 
 import { createInbox, type Inbox, markHandled } from "../../sdk/outbox.ts";
-import { type Application, begin, createApplication } from "./application.ts";
+import { type Application, begin, createApplication } from "../support/outbox/application.ts";
 
 // The rules of the inbox's transaction. test/sdk/scenarios/ has the conformance suite for all libraries.
 

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 
-import { type Application, begin, createApplication } from "./application.ts";
+import { type Application, begin, createApplication } from "../support/outbox/application.ts";
 
 const EVENT = { consumer: "billing", source: "/shop", id: "1", time: "2026-11-01T09:30:00.000001Z" };
 

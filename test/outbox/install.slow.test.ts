@@ -4,10 +4,16 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "#core/outbox/install-sql.ts";
 
-import { findPgDump, run as runProgram } from "../deploy/programs.ts";
-import { queryOnce } from "../faults/query.ts";
+import { findPgDump, run as runProgram } from "../support/programs/find.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
-import { type Application, begin, createApplication, record, untilRetryingLock } from "./application.ts";
+import {
+  type Application,
+  begin,
+  createApplication,
+  record,
+  untilRetryingLock,
+} from "../support/outbox/application.ts";
 
 const pgDump = findPgDump();
 

@@ -8,8 +8,8 @@ import postgres from "postgres";
 import { DataSource, EntitySchema } from "typeorm";
 
 import { type Transaction } from "../../sdk/outbox.ts";
-import { begin } from "./application.ts";
-import { generatePrismaClient } from "./prisma-client.ts";
+import { begin } from "../support/outbox/application.ts";
+import { generatePrismaClient } from "../support/outbox/prisma-client.ts";
 
 /** A database library, connected as its manual shows. */
 export interface Library {

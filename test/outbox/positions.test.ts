@@ -7,8 +7,8 @@ import { peekOutbox } from "#postgres/outbox/status.ts";
 
 import { withClaim } from "../../workers/outbox/pass.ts";
 import { type ClaimPositions, createClaimPositions } from "../../workers/outbox/positions.ts";
-import { type Application, begin, createApplication, record } from "./application.ts";
-import { openDatabase } from "./relays.ts";
+import { type Application, begin, createApplication, record } from "../support/outbox/application.ts";
+import { openDatabase } from "../support/outbox/relays.ts";
 
 let shop: Application;
 let db: OutboxDatabase;

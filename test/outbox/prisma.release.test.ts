@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 
-import { installPackedSdk } from "../sdk/installed.ts";
+import { installPackedSdk } from "../support/sdk/installed.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
-import { createApplication } from "./application.ts";
+import { createApplication } from "../support/outbox/application.ts";
 
 // sdk.test.ts covers Prisma 7, with the other libraries that this repository installs.
 

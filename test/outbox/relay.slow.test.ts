@@ -6,9 +6,9 @@ import { type Claim, claimStatement, readClaimed } from "#postgres/outbox/claims
 import { deleteExpiredEntries } from "#postgres/outbox/retention.ts";
 
 import { retryDelay } from "../../workers/outbox/pass.ts";
-import { type Broker, openBroker } from "../kafka/broker.ts";
-import { startProxy } from "../kafka/proxy.ts";
-import { type Application, begin, createApplication, record } from "./application.ts";
+import { type Broker, openBroker } from "../support/kafka/broker.ts";
+import { startProxy } from "../support/kafka/proxy.ts";
+import { type Application, begin, createApplication, record } from "../support/outbox/application.ts";
 import {
   openDatabase,
   PARTITIONS,
@@ -16,7 +16,7 @@ import {
   type RunningRelay,
   startRelay,
   type TestRelayOptions,
-} from "./relays.ts";
+} from "../support/outbox/relays.ts";
 
 const HOUR = 3_600_000;
 /** Over the default limit, which an operator can raise. */

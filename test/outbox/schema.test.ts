@@ -5,7 +5,13 @@ import { formatEventName } from "#core/event-name.ts";
 import { admitRecordedEvent, HIGHEST_LIMITS } from "#core/outbox/recorded-event.ts";
 import { loadConfig } from "#runtime/config.ts";
 
-import { type Application, begin, createApplication, noticesOf, record } from "./application.ts";
+import {
+  type Application,
+  begin,
+  createApplication,
+  noticesOf,
+  record,
+} from "../support/outbox/application.ts";
 
 let shop: Application;
 beforeAll(async () => void (shop = await createApplication()));

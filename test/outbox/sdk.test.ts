@@ -18,7 +18,7 @@ import {
   type Transaction,
 } from "../../sdk/outbox.ts";
 import { createTestOutbox, runBatchHandler } from "../../sdk/testing.ts";
-import { type Application, begin, createApplication } from "./application.ts";
+import { type Application, begin, createApplication } from "../support/outbox/application.ts";
 import { LIBRARIES, type Library } from "./libraries.ts";
 
 const DATA = Uint8Array.from([0, 255, 39, 92, 0xc3]);

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, expect, inject, it } from "vitest";
 
-import { runInProcess } from "../cli/command.ts";
-import { type Application, begin, createApplication } from "./application.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { type Application, begin, createApplication } from "../support/outbox/application.ts";
 
 let shop: Application;
 beforeAll(async () => void (shop = await createApplication()));

@@ -6,10 +6,10 @@ import { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "#core/outbox/install-sql
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 
-import { runInProcess } from "../cli/command.ts";
-import { type Broker, openBroker } from "../kafka/broker.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { type Broker, openBroker } from "../support/kafka/broker.ts";
 import { hasHistory } from "../support/repository.ts";
-import { checkOutReleased, RELEASES, libraryFile } from "../upgrade/released.ts";
+import { checkOutReleased, RELEASES, libraryFile } from "../support/programs/released.ts";
 import {
   type Application,
   begin,
@@ -17,8 +17,8 @@ import {
   noticesOf,
   record,
   untilRetryingLock,
-} from "./application.ts";
-import { PARTITIONS, readEvents, startRelay, type TestRelayOptions } from "./relays.ts";
+} from "../support/outbox/application.ts";
+import { PARTITIONS, readEvents, startRelay, type TestRelayOptions } from "../support/outbox/relays.ts";
 
 const stack = new AsyncDisposableStack();
 let broker: Broker;

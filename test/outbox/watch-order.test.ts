@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { type Application, createApplication } from "./application.ts";
+import { type Application, createApplication } from "../support/outbox/application.ts";
 
 let shop: Application;
 beforeAll(async () => void (shop = await createApplication()));

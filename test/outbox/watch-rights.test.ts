@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { type Application, begin, createApplication, noticesOf } from "./application.ts";
+import { type Application, begin, createApplication, noticesOf } from "../support/outbox/application.ts";
 
 // The tables belong to a role that has no rights on the outbox, and the outbox's owner watches them.
 

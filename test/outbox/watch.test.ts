@@ -1,6 +1,12 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { type Application, begin, createApplication, noticesOf, untilRetryingLock } from "./application.ts";
+import {
+  type Application,
+  begin,
+  createApplication,
+  noticesOf,
+  untilRetryingLock,
+} from "../support/outbox/application.ts";
 
 let shop: Application;
 beforeAll(async () => void (shop = await createApplication()));

@@ -9,13 +9,13 @@ import { transaction } from "#postgres/db/tx.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { findPgDump } from "../deploy/programs.ts";
-import { consume } from "../event-log/consuming.ts";
-import { publishAll, textRecord, uniqueName } from "../event-log/harness.ts";
-import { startProxy } from "../kafka/proxy.ts";
+import { findPgDump } from "../support/programs/find.ts";
+import { consume } from "../support/event-log/consuming.ts";
+import { publishAll, textRecord, uniqueName } from "../support/event-log/harness.ts";
+import { startProxy } from "../support/kafka/proxy.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { readLog } from "../support/event-log.ts";
-import { openHarness, openLogAt } from "./harness.ts";
+import { openHarness, openLogAt } from "../support/event-log/postgres-harness.ts";
 
 const pgDump = findPgDump();
 const database = await createTestDatabase();

@@ -2,9 +2,9 @@ import { randomBytes } from "node:crypto";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 
 import { createTestDatabase } from "../support/database.ts";
-import { decompressLog, openHarness } from "./harness.ts";
+import { decompressLog, openHarness } from "../support/event-log/postgres-harness.ts";
 
-// test/upgrade/rolling.ts has the version gate, and what the previous release does with a compressed batch.
+// test/upgrade/rolling.suite.ts has the version gate, and what the previous release does with a compressed batch.
 
 const database = await createTestDatabase();
 const harness = openHarness(database.url);

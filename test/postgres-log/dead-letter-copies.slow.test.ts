@@ -8,12 +8,12 @@ import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { eraseDeadLetters } from "#postgres/erasures/dead-letters.ts";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
-import { runWithEnv } from "../cli/command.ts";
-import { untilCompleted } from "../erasures/fixture.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { publish, publishRejected, sql, usePoisoned } from "../server/dead-letters/poison.ts";
+import { runWithEnv } from "../support/cli/command.ts";
+import { untilCompleted } from "../support/erasures/fixture.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { publish, publishRejected, sql, usePoisoned } from "../support/server/poison.ts";
 import { startWeir } from "../support/weir.ts";
-import { openLogAt } from "./harness.ts";
+import { openLogAt } from "../support/event-log/postgres-harness.ts";
 
 const DAY_MS = 86_400_000;
 const suite = usePoisoned(() => ({ eventLog: "postgres" }));

@@ -4,7 +4,7 @@ import { LOG_CHANNEL } from "#event-log/postgres/connections.ts";
 import { openMember } from "#event-log/postgres/member.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { useDatabase } from "../postgres/fixture.ts";
+import { useDatabase } from "../support/postgres/fixture.ts";
 import { openOneProcess } from "./one-process.ts";
 
 const suite = useDatabase();

@@ -1,6 +1,6 @@
 import { test } from "vitest";
 
-import { expectJourney } from "../event-log/journey.ts";
+import { expectJourney } from "../support/event-log/journey.ts";
 
 test("without brokers, an event goes from ingest to a webhook, and is accounted for", async () => {
   // Empty counts as unset, so the delivery topics have their defaults.

@@ -1,8 +1,8 @@
 import { afterAll } from "vitest";
 
-import { describeEventLog } from "../event-log/suite.ts";
+import { describeEventLog } from "../event-log/conformance.suite.ts";
 import { createTestDatabase } from "../support/database.ts";
-import { openHarness } from "./harness.ts";
+import { openHarness } from "../support/event-log/postgres-harness.ts";
 
 const database = await createTestDatabase();
 const harness = openHarness(database.url);

@@ -8,8 +8,8 @@ import { createQueuedProducer } from "#event-log/producer/producer.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { publishAll, textRecord } from "../event-log/harness.ts";
-import { openHarness } from "./harness.ts";
+import { publishAll, textRecord } from "../support/event-log/harness.ts";
+import { openHarness } from "../support/event-log/postgres-harness.ts";
 
 /** A producer, and a reader of the first of two partitions, which fetches only when it is told to. */
 export interface OneProcess extends AsyncDisposable {

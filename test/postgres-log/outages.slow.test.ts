@@ -9,15 +9,15 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { CommitUnknownError, transaction } from "#postgres/db/tx.ts";
 
 import { holdRestored } from "../../server/restores/restore.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { auditClean } from "../server/consumers/cluster.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { openTail } from "../server/tail/tailing.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { auditClean } from "../support/server/cluster.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { openTail } from "../support/server/tailing.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
 import { startWeir } from "../support/weir.ts";
-import { eventRecords, openBench } from "../workers/bench.ts";
+import { eventRecords, openBench } from "../support/workers/fixture.ts";
 import { openOneProcess } from "./one-process.ts";
 
 const { folder, remove } = createServiceFolder("weir-log-outages-");

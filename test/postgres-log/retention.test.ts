@@ -7,9 +7,9 @@ import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
-import { publishAll, textRecord, uniqueName } from "../event-log/harness.ts";
+import { publishAll, textRecord, uniqueName } from "../support/event-log/harness.ts";
 import { createTestDatabase } from "../support/database.ts";
-import { openHarness, openLogAt } from "./harness.ts";
+import { openHarness, openLogAt } from "../support/event-log/postgres-harness.ts";
 
 const DAY_MS = 86_400_000;
 const database = await createTestDatabase();

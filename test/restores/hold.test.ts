@@ -15,7 +15,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { readErasedList } from "../../server/restores/erased-list.ts";
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
 import { createMaintain } from "../../workers/maintain/role.ts";
-import { openDatabase, useDatabase } from "../postgres/fixture.ts";
+import { openDatabase, useDatabase } from "../support/postgres/fixture.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
 import { storeMaintenance } from "../support/persist.ts";

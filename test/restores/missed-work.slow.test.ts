@@ -4,10 +4,14 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
-import { runInProcess } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import {
+  type DeliveryFixture,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 
 // An event that never got a delivery is in no backlog and fails no attempt, so these commands must point it out.
 

@@ -18,18 +18,18 @@ import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { toResendToken } from "../../server/outbox/resend-request.ts";
 import { resendEntries } from "../../server/outbox/resend.ts";
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
-import { runInProcess, startCommand } from "../cli/command.ts";
-import { erase } from "../erasures/fixture.ts";
+import { runInProcess, startCommand } from "../support/cli/command.ts";
+import { erase } from "../support/erasures/fixture.ts";
 import {
   type Application,
   begin,
   createApplication,
   markAsPublished,
   record,
-} from "../outbox/application.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { createClients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+} from "../support/outbox/application.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 

@@ -15,7 +15,7 @@ import { encodeData, parseData } from "../../sdk/schemas/data.ts";
 import { type EventSchema } from "../../sdk/schemas/schema.ts";
 import { SEED } from "../support/seed.ts";
 import { BUF, compileMessages } from "./messages.ts";
-import { projectWith } from "./order.ts";
+import { projectWith } from "../support/event-types/order.ts";
 
 const textOf = (schema: DescMessage | z.ZodType): string =>
   JSON.stringify(

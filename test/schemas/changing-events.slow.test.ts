@@ -5,12 +5,12 @@ import { expect, test } from "vitest";
 
 import { PullSchema, WebhookFormat, WebhookSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import { createWeirClient, type EventSchemas, Stage } from "../../sdk/index.ts";
-import { type Run, runInProcess } from "../cli/command.ts";
-import { blocksOf } from "../docs/markdown.ts";
-import { store, useFixture } from "../event-types/fixture.ts";
-import { folderWith } from "../event-types/tools.ts";
+import { type Run, runInProcess } from "../support/cli/command.ts";
+import { blocksOf } from "../support/markdown.ts";
+import { store, useFixture } from "../support/event-types/fixture.ts";
+import { folderWith } from "../support/event-types/tools.ts";
 import { compileMessages } from "./messages.ts";
-import { generateOrder, projectWith } from "./order.ts";
+import { generateOrder, projectWith } from "../support/event-types/order.ts";
 
 const suite = useFixture({
   WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),

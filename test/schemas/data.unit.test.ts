@@ -11,7 +11,7 @@ import { cloudEvent, type CloudEventInit, createWeirClient, type EventSchemas } 
 import { recordEvent } from "../../sdk/outbox.ts";
 import { createTestClient, signWebhook } from "../../sdk/testing.ts";
 import { verifyWebhook } from "../../sdk/webhook.ts";
-import { compileOrder } from "./order.ts";
+import { compileOrder } from "../support/event-types/order.ts";
 import { captureWarnings } from "./warnings.ts";
 
 const Order = compileOrder();

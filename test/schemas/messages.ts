@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { createFileRegistry, type DescMessage, fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 
-import { folderWith } from "../event-types/tools.ts";
+import { folderWith } from "../support/event-types/tools.ts";
 
 export const BUF: string = join(import.meta.dirname, "../../node_modules/.bin/buf");
 

@@ -8,7 +8,7 @@ import { cloudEvent } from "../../sdk/index.ts";
 import type { EventSchema, SchemaOptions } from "../../sdk/schemas/schema.ts";
 import { createTestClient, signWebhook } from "../../sdk/testing.ts";
 import { verifyWebhook } from "../../sdk/webhook.ts";
-import { compileProtos } from "./order.ts";
+import { compileProtos } from "../support/event-types/order.ts";
 import { captureWarnings } from "./warnings.ts";
 
 const registry = compileProtos({

@@ -7,7 +7,7 @@ import { messageToJsonSchema } from "#json-schema/protobuf.ts";
 
 import { readProtoJson } from "../../sdk/schemas/protobuf.ts";
 import { compileMessages } from "./messages.ts";
-import { compileOrder } from "./order.ts";
+import { compileOrder } from "../support/event-types/order.ts";
 
 const textOf = (message: DescMessage): string => JSON.stringify(messageToJsonSchema(message));
 const proto2 = (body: string): string => `syntax = "proto2"; message M { ${body} }`;

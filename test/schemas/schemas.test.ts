@@ -3,10 +3,10 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 
 import { createWeirClient, type EventSchemas, Stage } from "../../sdk/index.ts";
-import { runInProcess } from "../cli/command.ts";
-import { blocksOf } from "../docs/markdown.ts";
-import { store, useFixture } from "../event-types/fixture.ts";
-import { compileOrder, generateOrder, projectWith } from "./order.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { blocksOf } from "../support/markdown.ts";
+import { store, useFixture } from "../support/event-types/fixture.ts";
+import { compileOrder, generateOrder, projectWith } from "../support/event-types/order.ts";
 
 const suite = useFixture();
 

@@ -2,9 +2,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-import { blocksOf } from "../docs/markdown.ts";
-import { compileErrors } from "../event-types/tools.ts";
-import { generateOrder, projectWith } from "./order.ts";
+import { blocksOf } from "../support/markdown.ts";
+import { compileErrors } from "../support/event-types/tools.ts";
+import { generateOrder, projectWith } from "../support/event-types/order.ts";
 
 const PROGRAM = `import { cloudEvent, createWeirClient, type EventSchemas, type WeirClient } from "@weir/sdk";
 import { createWeirDeliveryClient } from "@weir/sdk/deliveries";

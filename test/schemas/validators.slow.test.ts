@@ -10,7 +10,7 @@ import { compileSchema } from "#json-schema/compile.ts";
 import { readModule } from "../../cli/event-types/module.ts";
 import { parseData } from "../../sdk/schemas/data.ts";
 import { type EventSchemas } from "../../sdk/schemas/schema.ts";
-import { createProject, type ScratchProject } from "../sdk/installed.ts";
+import { createProject, type ScratchProject } from "../support/sdk/installed.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { LIBRARIES, type Library, VALUES } from "./validator-cases.ts";
 

@@ -10,7 +10,7 @@ import { build } from "vite";
 import { afterAll, beforeAll, expect, test, type TestContext } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
-import { blocksOf, ROOT } from "../docs/markdown.ts";
+import { blocksOf, ROOT } from "../support/markdown.ts";
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import type * as page from "./page.ts";

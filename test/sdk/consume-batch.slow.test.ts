@@ -20,9 +20,9 @@ import {
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { queryOnce } from "../faults/query.ts";
-import { createApplication } from "../outbox/application.ts";
+} from "../support/deliveries/fixture.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { createApplication } from "../support/outbox/application.ts";
 
 const HOUR_MS = 3_600_000;
 const retry = { delays: [millis(HOUR_MS)] };

@@ -19,9 +19,9 @@ import {
   type WeirClient,
   weirErrorOf,
 } from "../../sdk/index.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { createCaller, trackContext, within } from "../telemetry/caller.ts";
-import { startConsuming } from "./consuming.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { createCaller, trackContext, within } from "../support/traced-caller.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
 
 let fixture: DeliveryFixture;
 let weir: WeirClient;

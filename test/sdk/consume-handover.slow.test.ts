@@ -13,8 +13,8 @@ import {
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { type Clients, createClients } from "../server/clients.ts";
+} from "../support/deliveries/fixture.ts";
+import { type Clients, createClients } from "../support/server/clients.ts";
 import { startWeir } from "../support/weir.ts";
 
 const resources = new AsyncDisposableStack();

@@ -7,8 +7,8 @@ import {
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { startConsuming } from "./consuming.ts";
+} from "../support/deliveries/fixture.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
 
 // No handler begins on a lease that its consumer could know has ended. sdk/python/tests/test_leases.py tests that for Python.
 

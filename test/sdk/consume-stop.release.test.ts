@@ -5,10 +5,10 @@ import { expect, test } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
 import { createInbox } from "../../sdk/outbox.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { createApplication } from "../outbox/application.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { createApplication } from "../support/outbox/application.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
-import { createProject } from "./installed.ts";
+import { createProject } from "../support/sdk/installed.ts";
 
 test(
   "Kysely on postgres.js can be destroyed as soon as a stop has interrupted its handler",

@@ -16,8 +16,8 @@ import {
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { type Application, createApplication } from "../outbox/application.ts";
+} from "../support/deliveries/fixture.ts";
+import { type Application, createApplication } from "../support/outbox/application.ts";
 
 // What Weir records when a handler does not do its work: because a stop interrupts it, or because the inbox skips its event.
 

@@ -9,8 +9,8 @@ import {
   RejectDelivery,
   type WeirClient,
 } from "../../sdk/index.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startConsuming } from "./consuming.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
 
 let fixture: DeliveryFixture;
 let weir: WeirClient;

@@ -1,14 +1,14 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { runInProcess } from "../cli/command.ts";
-import { blocksOf } from "../docs/markdown.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { blocksOf } from "../support/markdown.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { hasHistory } from "../support/repository.ts";
 import { startWeir } from "../support/weir.ts";
-import { checkOutReleased, RELEASES } from "../upgrade/released.ts";
-import { createProject, nodePackage, packSdk, type ScratchProject } from "./installed.ts";
-import { untilConsuming } from "./running-consumer.ts";
+import { checkOutReleased, RELEASES } from "../support/programs/released.ts";
+import { createProject, nodePackage, packSdk, type ScratchProject } from "../support/sdk/installed.ts";
+import { untilConsuming } from "../support/sdk/running-consumer.ts";
 
 const CONNECT = ["connect", "connect-web", "connect-node"].map((name) => `@connectrpc/${name}`);
 const README_PEERS = /^npm install \S+ (.+)$/m.exec(blocksOf("sdk/README.md")[0]!.text)![1]!.split(" ");

@@ -5,7 +5,7 @@ import { cloudEvent, createWeirClient } from "../../sdk/index.ts";
 import { createOutbox, recordEventStatement } from "../../sdk/outbox.ts";
 import { createTestClient, createTestOutbox, signWebhook } from "../../sdk/testing.ts";
 import { verifyWebhook } from "../../sdk/webhook.ts";
-import { compileProtos } from "../schemas/order.ts";
+import { compileProtos } from "../support/event-types/order.ts";
 
 const EVENT = { id: "1", source: "/shop", type: "t", time: new Date() };
 const LOSSY = { ...EVENT, data: { tags: new Set() } };

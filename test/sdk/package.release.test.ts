@@ -8,8 +8,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createWeirClient } from "../../sdk/index.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { installPackedSdk, JEST, nodePackage, type ScratchProject } from "./installed.ts";
-import { untilConsuming } from "./running-consumer.ts";
+import { installPackedSdk, JEST, nodePackage, type ScratchProject } from "../support/sdk/installed.ts";
+import { untilConsuming } from "../support/sdk/running-consumer.ts";
 import { startWorker, type Worker } from "./workerd.ts";
 
 const RUNTIMES = [

@@ -7,13 +7,19 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
-import { blocksOf, ROOT } from "../docs/markdown.ts";
-import { queryOnce } from "../faults/query.ts";
+import { blocksOf, ROOT } from "../support/markdown.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { installPackedSdk, JEST, nodePackage, type PackedSdk, type ScratchProject } from "./installed.ts";
-import { untilConsuming } from "./running-consumer.ts";
+import {
+  installPackedSdk,
+  JEST,
+  nodePackage,
+  type PackedSdk,
+  type ScratchProject,
+} from "../support/sdk/installed.ts";
+import { untilConsuming } from "../support/sdk/running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
 const BROWSER_BUDGET = 69_000;

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { createWeirClient } from "../../sdk/index.ts";
 import { numbers } from "../../sdk/testing/publisher.ts";
 import { startWeir } from "../support/weir.ts";
-import { startFaultProxy } from "./fault-proxy.ts";
+import { startFaultProxy } from "../support/sdk/fault-proxy.ts";
 import { event, logged, run } from "./published-events.ts";
 
 test("loses nothing and keeps the order per key across broken connections, lost responses and a server kill", async () => {

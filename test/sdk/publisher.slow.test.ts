@@ -8,7 +8,7 @@ import { cloudEvent, createWeirClient, PublishError, type WeirClient } from "../
 import { startWeir, type Weir } from "../support/weir.ts";
 import { numbers } from "../../sdk/testing/publisher.ts";
 import { event, logged, run } from "./published-events.ts";
-import { type FaultProxy, startFaultProxy } from "./fault-proxy.ts";
+import { type FaultProxy, startFaultProxy } from "../support/sdk/fault-proxy.ts";
 
 let weir: Weir;
 let proxy: FaultProxy;

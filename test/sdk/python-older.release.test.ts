@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { beforeAll, describe } from "vitest";
 
 import { bash, installPackage, project, python, TIMEOUT_MS } from "./python.ts";
-import { testPythonScenarios } from "./scenarios/python.ts";
+import { testPythonScenarios } from "./scenarios/python.suite.ts";
 
 /** Releases that are about a year old. sdk/python/README.md lists them. */
 const LIBRARIES = "asyncpg==0.30.0 psycopg==3.2.13 psycopg-binary==3.2.13 psycopg-pool==3.2.8";

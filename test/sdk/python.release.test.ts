@@ -3,8 +3,8 @@ import { globSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 
-import { read } from "../docs/markdown.ts";
-import { createApplication, type Application } from "../outbox/application.ts";
+import { read } from "../support/markdown.ts";
+import { createApplication, type Application } from "../support/outbox/application.ts";
 import { startWeir } from "../support/weir.ts";
 import {
   bash,
@@ -16,7 +16,7 @@ import {
   TIMEOUT_MS,
   withoutNode,
 } from "./python.ts";
-import { testPythonScenarios } from "./scenarios/python.ts";
+import { testPythonScenarios } from "./scenarios/python.suite.ts";
 
 /** Prints the id and the data of each event that matches the filter in its argument. */
 const SEARCH = `

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { createApplication, type Application } from "../outbox/application.ts";
+import { createApplication, type Application } from "../support/outbox/application.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import {
   bash,
@@ -20,7 +20,7 @@ import {
   sources,
   TIMEOUT_MS,
 } from "./python.ts";
-import { testPythonScenarios } from "./scenarios/python.ts";
+import { testPythonScenarios } from "./scenarios/python.suite.ts";
 
 let weir: Weir;
 let shop: Application;

@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 
-import { copyRepository } from "../dev/package.ts";
-import { blocksOf, ROOT } from "../docs/markdown.ts";
-import { need, type Offer, offer, run } from "../interop/program.ts";
+import { copyRepository } from "../support/programs/package.ts";
+import { blocksOf, ROOT } from "../support/markdown.ts";
+import { need, type Offer, offer, run } from "../support/programs/toolchains.ts";
 
 // Installs sdk/python as its README says, in a new virtual environment.
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { activeTraceContext, type TraceContext } from "../../sdk/index.ts";
 import { accept, createTestPublisher, event, UNAVAILABLE } from "../../sdk/testing/publisher.ts";
-import { createCaller, trackContext, within } from "../telemetry/caller.ts";
+import { createCaller, trackContext, within } from "../support/traced-caller.ts";
 
 const [first, second] = [createCaller(), createCaller()];
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { build } from "vite";
 
-import type { ScratchProject } from "./installed.ts";
+import type { ScratchProject } from "../support/sdk/installed.ts";
 
 /** A running workerd. */
 export interface Worker extends AsyncDisposable {

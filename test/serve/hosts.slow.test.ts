@@ -3,14 +3,14 @@ import { tmpdir } from "node:os";
 import { expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { type Running, startCommand } from "../cli/command.ts";
-import { startLauncher } from "../dev/launcher.ts";
-import { queryOnce } from "../faults/query.ts";
-import { createClients, rejectionOf } from "../server/clients.ts";
+import { type Running, startCommand } from "../support/cli/command.ts";
+import { startLauncher } from "../support/programs/launcher.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { startWeir } from "../support/weir.ts";
-import { expectWebhook, WEBHOOK_SETTINGS } from "./webhook.ts";
+import { expectWebhook, WEBHOOK_SETTINGS } from "../support/deliveries/webhook.ts";
 
 const start = (line: string, env: Readonly<Record<string, string>>): Running =>
   startCommand(line.split(" "), { cwd: tmpdir(), env: { PORT: "0", ...env } });

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { createEmptyDatabase } from "../support/database.ts";
 import { startWeir } from "../support/weir.ts";
-import { expectWebhook, WEBHOOK_SETTINGS } from "./webhook.ts";
+import { expectWebhook, WEBHOOK_SETTINGS } from "../support/deliveries/webhook.ts";
 
 test.each(["platformatic", "kafkajs"])(
   "with %s, it goes from an empty database to a webhook",

@@ -8,12 +8,12 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { loadConfig } from "#runtime/config.ts";
 import { SCOPES } from "../../server/auth/scopes.ts";
 import { checkApiKeys } from "../../server/doctor/api-keys.ts";
-import { type Run, runWithEnv } from "../cli/command.ts";
-import { queryOnce } from "../faults/query.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
+import { type Run, runWithEnv } from "../support/cli/command.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
 import { WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { expectWebhook, WEBHOOK_SETTINGS } from "./webhook.ts";
+import { expectWebhook, WEBHOOK_SETTINGS } from "../support/deliveries/webhook.ts";
 
 const RANDOM = randomBytes(16).toString("hex");
 const KEY = `${RANDOM}"\\+/=`;

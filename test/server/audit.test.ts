@@ -5,8 +5,8 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient } from "../../sdk/node.ts";
 import { startWeir } from "../support/weir.ts";
-import { createClients, rejectionOf } from "./clients.ts";
-import { publish, sql, usePoisoned } from "./dead-letters/poison.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
+import { publish, sql, usePoisoned } from "../support/server/poison.ts";
 
 const suite = usePoisoned();
 const METHOD = "weir.admin.v1.DeadLetterAdminService/ReplayDeadLetters";

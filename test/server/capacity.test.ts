@@ -6,7 +6,7 @@ import { loadConfig } from "#runtime/config.ts";
 
 import { checkCapacity } from "../../server/accounting/capacity.ts";
 import { checkDisk } from "../../server/doctor/disk.ts";
-import { useDatabase } from "../postgres/fixture.ts";
+import { useDatabase } from "../support/postgres/fixture.ts";
 
 const GIB = 1024 ** 3;
 const suite = useDatabase();

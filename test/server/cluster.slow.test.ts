@@ -9,8 +9,8 @@ import { afterEach, expect, it, vi } from "vitest";
 import { freePort } from "../../dev/process/ports.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
-import { createClients, type Protocol } from "./clients.ts";
-import { sketch, toMessage, toStructured } from "./events.ts";
+import { createClients, type Protocol } from "../support/server/clients.ts";
+import { sketch, toMessage, toStructured } from "../support/server/events.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 

@@ -5,12 +5,12 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { type Finding } from "#runtime/finding.ts";
 
-import { startCommand } from "../cli/command.ts";
-import { openBroker } from "../kafka/broker.ts";
+import { startCommand } from "../support/cli/command.ts";
+import { openBroker } from "../support/kafka/broker.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
 import { startDurablePostgres } from "../support/local-services.ts";
-import { sql } from "./dead-letters/poison.ts";
+import { sql } from "../support/server/poison.ts";
 
 let issuer: Issuer;
 let databaseUrl: string;

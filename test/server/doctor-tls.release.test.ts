@@ -11,8 +11,8 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { postgresOwner } from "../../dev/database/owner.ts";
 import { prepare } from "../../workers/prepare.ts";
-import { startCommand } from "../cli/command.ts";
-import { openBroker } from "../kafka/broker.ts";
+import { startCommand } from "../support/cli/command.ts";
+import { openBroker } from "../support/kafka/broker.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";

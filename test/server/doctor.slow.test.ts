@@ -8,9 +8,9 @@ import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { checkTokens } from "../../server/doctor/tokens.ts";
-import { startCommand } from "../cli/command.ts";
-import { queryOnce } from "../faults/query.ts";
-import { createApplication } from "../outbox/application.ts";
+import { startCommand } from "../support/cli/command.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { createApplication } from "../support/outbox/application.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
 import { startDurablePostgres } from "../support/local-services.ts";

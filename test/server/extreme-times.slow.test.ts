@@ -4,14 +4,18 @@ import { encodeRecord } from "#event-log/record.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
-import { runCli } from "../cli/status.ts";
-import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { EXTREME_TIMES } from "../event-store/times.ts";
+import { runCli } from "../support/cli/status.ts";
+import {
+  type DeliveryFixture,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { EXTREME_TIMES } from "../event-store/times.suite.ts";
 import { silentLogger } from "../support/logger.ts";
 import { openLogOf } from "../support/event-log.ts";
-import { sketchEvent } from "../postgres/fixture.ts";
-import { type Clients, createClients } from "./clients.ts";
+import { sketchEvent } from "../support/postgres/fixture.ts";
+import { type Clients, createClients } from "../support/server/clients.ts";
 
 // Ingest rejects these times, but other producers can write them to Kafka.
 

@@ -2,11 +2,11 @@ import { tmpdir } from "node:os";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
-import { startCommand } from "../cli/command.ts";
+import { startCommand } from "../support/cli/command.ts";
 import { type Issuer, longestToken, startIssuer } from "../support/issuer.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { createClients, PROTOCOLS, rejectionOf } from "./clients.ts";
-import { openTail } from "./tail/tailing.ts";
+import { createClients, PROTOCOLS, rejectionOf } from "../support/server/clients.ts";
+import { openTail } from "../support/server/tailing.ts";
 
 let issuer: Issuer;
 let weir: Weir;

@@ -8,8 +8,8 @@ import { startKafka } from "../../dev/broker/kafka.ts";
 import { untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { createClients } from "./clients.ts";
-import { sketch, toMessage } from "./events.ts";
+import { createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 
 async function readyz(weir: Weir): Promise<Record<string, unknown>> {
   const response = await fetch(`${weir.baseUrl}/readyz`);

@@ -11,8 +11,8 @@ import { untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
-import { createClients } from "./clients.ts";
-import { sketch, toStructured } from "./events.ts";
+import { createClients } from "../support/server/clients.ts";
+import { sketch, toStructured } from "../support/server/events.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 

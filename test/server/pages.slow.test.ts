@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
 // Runs the SearchService commands in docs/guides/search.md and the command in docs/guides/tail.md, changing only the port.

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { createProxy } from "../postgres/fixture.ts";
+import { createProxy } from "../support/postgres/fixture.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { startWeir } from "../support/weir.ts";
 

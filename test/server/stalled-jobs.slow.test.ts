@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 
-import { runInProcess } from "../cli/command.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { sql } from "./dead-letters/poison.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { sql } from "../support/server/poison.ts";
 
 test("an erasure, a redrive and a recovery say why they make no progress", async () => {
   await using fixture = await startDeliveryFixture({ workers: false });

@@ -22,14 +22,14 @@ import { distance } from "../../server/tail/offsets.ts";
 import { createTailReader } from "../../server/tail/reader.ts";
 import { findStart } from "../../server/tail/start.ts";
 import { readingReplicas } from "../../server/tail/stored.ts";
-import { openDatabase } from "../postgres/fixture.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
 import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../support/local-services.ts";
 import { silentLogger } from "../support/logger.ts";
 import { startWeir } from "../support/weir.ts";
-import { type Clients, createClients, rejectionOf } from "./clients.ts";
-import { sketch, toMessage } from "./events.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { tailParts, tailQuery } from "./tail/parts.ts";
-import { openTail } from "./tail/tailing.ts";
+import { openTail } from "../support/server/tailing.ts";
 
 const HEARTBEAT = { heartbeatInterval: { seconds: 1n } };
 const PATIENT = { timeout: 30_000 };

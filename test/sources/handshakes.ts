@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
-import { type Clients, httpRejectionOf } from "../server/clients.ts";
+import { type Clients, httpRejectionOf } from "../support/server/clients.ts";
 import {
   createSource,
   fromGitHub,
@@ -13,7 +13,7 @@ import {
   type Sent,
   statusOf,
   storedEvent,
-} from "./inbound.ts";
+} from "../support/server/inbound.ts";
 
 const hmac = (text: string, secret = SECRET): string =>
   createHmac("sha256", secret).update(text).digest("hex");

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
 import { Provider, SignatureEncoding, SignatureHash } from "#gen/weir/v1/signature_pb.ts";
-import { type Clients, createClients, httpRejectionOf } from "../server/clients.ts";
+import { type Clients, createClients, httpRejectionOf } from "../support/server/clients.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { describeHandshakes } from "./handshakes.ts";
 import {
@@ -25,7 +25,7 @@ import {
   statusOf,
   storedEvent,
   WITH_KEY,
-} from "./inbound.ts";
+} from "../support/server/inbound.ts";
 
 let weir: Weir;
 let operator: Clients;

@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { need } from "../interop/program.ts";
+import { need } from "../support/programs/toolchains.ts";
 
 type Headers = Readonly<Record<string, string>>;
 

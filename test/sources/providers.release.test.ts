@@ -2,11 +2,11 @@ import { createHmac, generateKeyPairSync, hash } from "node:crypto";
 import { tmpdir } from "node:os";
 import { describe, expect, onTestFinished, test } from "vitest";
 
-import { runWithEnv, startCommand } from "../cli/command.ts";
-import { useSources } from "../cli/sources.ts";
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { offer } from "../interop/program.ts";
-import { rejectionsOf } from "./inbound.ts";
+import { runWithEnv, startCommand } from "../support/cli/command.ts";
+import { useSources } from "../support/cli/sources.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { offer } from "../support/programs/toolchains.ts";
+import { rejectionsOf } from "../support/server/inbound.ts";
 import { installLibraries, type Library, publicKeyOf, type Request } from "./libraries.ts";
 
 // Both ends of the providers whose libraries the root package does not have.

@@ -6,10 +6,10 @@ import hooks from "@octokit/webhooks-examples" with { type: "json" };
 import { expect, test, vi } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
-import { startCommand } from "../cli/command.ts";
-import { createProxy } from "../postgres/fixture.ts";
-import { createClients, httpRejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
+import { startCommand } from "../support/cli/command.ts";
+import { createProxy } from "../support/postgres/fixture.ts";
+import { createClients, httpRejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
@@ -22,7 +22,7 @@ import {
   SECRET,
   statusOf,
   WITH_KEY,
-} from "./inbound.ts";
+} from "../support/server/inbound.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 

@@ -3,10 +3,18 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { checkWebhooks } from "../../server/doctor/webhooks.ts";
-import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
+import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { createSource, fromGitHub, PATIENT, post, SECRET, statusOf, WITH_KEY } from "./inbound.ts";
+import {
+  createSource,
+  fromGitHub,
+  PATIENT,
+  post,
+  SECRET,
+  statusOf,
+  WITH_KEY,
+} from "../support/server/inbound.ts";
 
 let weir: Weir;
 let operator: Clients;

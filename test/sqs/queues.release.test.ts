@@ -9,11 +9,11 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { AttemptOutcome } from "#gen/weir/v1/delivery_pb.ts";
 
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { queueAt } from "../destinations/sqs-stand-in.ts";
-import { offer } from "../interop/program.ts";
-import { createSubscriber } from "../tenants/subscriber.ts";
-import { type Moto, prepareMoto, REGION } from "./moto.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { queueAt } from "../support/deliveries/sqs-stand-in.ts";
+import { offer } from "../support/programs/toolchains.ts";
+import { createSubscriber } from "../support/deliveries/subscriber.ts";
+import { type Moto, prepareMoto, REGION } from "../support/moto/moto.ts";
 
 const offered = await offer("moto", prepareMoto);
 const LATER = { retry: { delays: [millis(3_600_000)] } };

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { API_KEY_PREFIX } from "#core/api-keys.ts";
 import { SCOPES } from "../../server/auth/scopes.ts";
 import { createSecret } from "../../server/auth/secrets.ts";
-import { sql } from "../server/dead-letters/poison.ts";
+import { sql } from "./server/poison.ts";
 import { type Weir } from "./weir.ts";
 
 /** The settings of a server that accepts only API keys. Pass them to `startWeir` as `env`. */

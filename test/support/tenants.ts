@@ -1,5 +1,5 @@
 import { formatTenantName } from "../../sdk/tenants.ts";
-import { type Clients, createClients } from "../server/clients.ts";
+import { type Clients, createClients } from "./server/clients.ts";
 import { type Weir } from "./weir.ts";
 
 /** The clients of a tenant, and the token that they send. */

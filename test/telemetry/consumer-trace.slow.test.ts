@@ -9,9 +9,9 @@ import {
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 
 import { createWeirClient, PostponeDelivery, RejectDelivery, type WeirClient } from "../../sdk/index.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startConsuming } from "../sdk/consuming.ts";
-import { createCaller, trackContext } from "./caller.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
+import { createCaller, trackContext } from "../support/traced-caller.ts";
 import { type OtlpSink, startOtlpSink } from "./otlp-sink.ts";
 
 const ONE_RETRY = { retry: { delays: [millis(10)] } };

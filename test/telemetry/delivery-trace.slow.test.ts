@@ -2,12 +2,12 @@ import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, expect, it } from "vitest";
 
 import { createWeirClient } from "../../sdk/node.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { type Receiver, type Respond, startReceiver } from "../deliveries/receiver.ts";
-import { messageOf, queueAt, startStandIn } from "../destinations/sqs-stand-in.ts";
-import { type Application, createApplication, record } from "../outbox/application.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { type Caller, createCaller, trackContext, within } from "./caller.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { type Receiver, type Respond, startReceiver } from "../support/deliveries/receiver.ts";
+import { messageOf, queueAt, startStandIn } from "../support/deliveries/sqs-stand-in.ts";
+import { type Application, createApplication, record } from "../support/outbox/application.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { type Caller, createCaller, trackContext, within } from "../support/traced-caller.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
 
 const stack = new AsyncDisposableStack();

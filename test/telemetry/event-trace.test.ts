@@ -8,11 +8,11 @@ import { type Receipt } from "#gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
 
-import { createClients, rejectionOf } from "../server/clients.ts";
-import { sketch, toMessage, toStructured } from "../server/events.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
+import { sketch, toMessage, toStructured } from "../support/server/events.ts";
 import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Caller, createCaller } from "./caller.ts";
+import { type Caller, createCaller } from "../support/traced-caller.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
 
 const PROTOCOLS = ["Connect JSON", "Connect binary", "gRPC", "gRPC-Web", "HTTP"] as const;

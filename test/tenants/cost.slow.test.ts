@@ -3,12 +3,12 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { openPool } from "../faults/query.ts";
-import { createClients, PROTOCOLS, rejectionOf } from "../server/clients.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { openPool } from "../support/postgres/query.ts";
+import { createClients, PROTOCOLS, rejectionOf } from "../support/server/clients.ts";
 import { createCertificate, tlv } from "../support/certificate.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
-import { createSubscriber, type Init, PULL } from "./subscriber.ts";
+import { createSubscriber, type Init, PULL } from "../support/deliveries/subscriber.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {

@@ -7,12 +7,17 @@ import { type Event, Stage } from "#gen/weir/v1/event_pb.ts";
 import { type TailBatch } from "#gen/weir/v1/tail_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { runWithEnv } from "../cli/command.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { type Sketch, sketch, toMessage, toStructured } from "../server/events.ts";
+import { runWithEnv } from "../support/cli/command.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { type Sketch, sketch, toMessage, toStructured } from "../support/server/events.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { type Installation, openTail, startInstallation, type Tail } from "./events.ts";
+import {
+  type Installation,
+  openTail,
+  startInstallation,
+  type Tail,
+} from "../support/server/tenant-installation.ts";
 
 const PUBLIC_TYPES = ["paid", "sent"];
 

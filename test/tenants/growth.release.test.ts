@@ -8,10 +8,10 @@ import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 
 import { createWeirClient } from "../../sdk/index.ts";
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { openPool } from "../faults/query.ts";
-import { createSubscriber, PULL, type Subscriber } from "./subscriber.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { openPool } from "../support/postgres/query.ts";
+import { createSubscriber, PULL, type Subscriber } from "../support/deliveries/subscriber.ts";
 
 const TYPE = "com.example.public";
 const EVENTS = 2_000;

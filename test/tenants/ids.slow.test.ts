@@ -4,13 +4,13 @@ import { printFilter } from "#core/filter/print.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { runInProcess } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { type Clients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { openTail } from "./events.ts";
-import { createSubscriber, type Subscriber } from "./subscriber.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { type Clients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { openTail } from "../support/server/tenant-installation.ts";
+import { createSubscriber, type Subscriber } from "../support/deliveries/subscriber.ts";
 
 const TYPE = "com.example.public";
 const SLOWLY = { timeout: 60_000 };

@@ -5,11 +5,11 @@ import pg from "pg";
 import { describe, expect, onTestFinished, test } from "vitest";
 
 import { Summary } from "../../sdk/index.ts";
-import { createClients, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch } from "../server/events.ts";
+import { createClients, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch } from "../support/server/events.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { type Installation, openTail } from "./events.ts";
+import { type Installation, openTail } from "../support/server/tenant-installation.ts";
 
 /** Gives a filter 5 tails, 6 streams and 2 MiB for bodies. */
 export const SMALL_SERVER: Readonly<Record<string, string>> = {

@@ -6,11 +6,11 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { cloudEvent } from "../../sdk/index.ts";
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { openPool } from "../faults/query.ts";
-import { type Clients, rejectionOf } from "../server/clients.ts";
-import { createSubscriber, PULL, type Subscriber } from "./subscriber.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { openPool } from "../support/postgres/query.ts";
+import { type Clients, rejectionOf } from "../support/server/clients.ts";
+import { createSubscriber, PULL, type Subscriber } from "../support/deliveries/subscriber.ts";
 
 const TYPE = "com.example.public";
 const SINCE = timestampFromMs(Date.now() - 3_600_000);

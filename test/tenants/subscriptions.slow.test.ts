@@ -7,14 +7,14 @@ import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/deliver
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
-import { runInProcess, startCommand } from "../cli/command.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { openPool } from "../faults/query.ts";
-import { type Clients, createClients } from "../server/clients.ts";
-import { startTokenEndpoint } from "../webhooks/servers.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { createSubscriber, type Init, PULL } from "./subscriber.ts";
+import { runInProcess, startCommand } from "../support/cli/command.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { openPool } from "../support/postgres/query.ts";
+import { type Clients, createClients } from "../support/server/clients.ts";
+import { startTokenEndpoint } from "../support/deliveries/servers.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
+import { createSubscriber, type Init, PULL } from "../support/deliveries/subscriber.ts";
 
 const [PUBLIC, PRIVATE] = ["com.example.public", "com.example.private"];
 const SINCE = timestampFromMs(Date.now() - 3_600_000);

@@ -5,9 +5,9 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { describeTenants } from "../../cli/tenants/format.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
 let weir: Weir;

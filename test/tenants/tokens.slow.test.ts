@@ -4,8 +4,8 @@ import { Code } from "@connectrpc/connect";
 import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
+import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
 import { createApiKey } from "../support/keys.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { startWeir, type Weir } from "../support/weir.ts";

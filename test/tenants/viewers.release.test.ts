@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
-import { createClients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { startWeir } from "../support/weir.ts";
-import { openTail } from "./events.ts";
+import { openTail } from "../support/server/tenant-installation.ts";
 
 test("with the default limits, a thousand viewers of one tenant follow their own events at once", async () => {
   const env = Object.fromEntries(Object.keys(RELAXED_LIMITS).map((name) => [name, ""]));

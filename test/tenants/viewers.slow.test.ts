@@ -4,12 +4,12 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { hideIssuedTokens } from "#runtime/log.ts";
 import { createWeirClient, quoteFilterValue, Summary } from "../../sdk/index.ts";
-import { runWithEnv } from "../cli/command.ts";
-import { erase } from "../erasures/fixture.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch } from "../server/events.ts";
-import { type Installation, openTail, startInstallation } from "./events.ts";
+import { runWithEnv } from "../support/cli/command.ts";
+import { erase } from "../support/erasures/fixture.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch } from "../support/server/events.ts";
+import { type Installation, openTail, startInstallation } from "../support/server/tenant-installation.ts";
 import { describeSharing, SMALL_SERVER } from "./sharing.ts";
 
 const parent = "tenants/acme";

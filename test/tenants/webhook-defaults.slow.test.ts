@@ -11,12 +11,12 @@ import { loadConfig } from "#runtime/config.ts";
 
 import { createWeirClient } from "../../sdk/index.ts";
 import { loadWebhookDefaults } from "../../server/subscriptions/webhook-defaults.ts";
-import { runInProcess, startCommand } from "../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { type Received, startReceiver } from "../deliveries/receiver.ts";
+import { runInProcess, startCommand } from "../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { type Received, startReceiver } from "../support/deliveries/receiver.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { startTokenEndpoint } from "../webhooks/servers.ts";
+import { startTokenEndpoint } from "../support/deliveries/servers.ts";
 
 type WebhookInit = MessageInitShape<typeof WebhookSchema>;
 

@@ -4,7 +4,7 @@ import { track } from "#core/alerts/tracking.ts";
 import { MINIMUM } from "#postgres/db/version-gate.ts";
 
 import { hasHistory } from "../support/repository.ts";
-import { checkOutReleased, RELEASES, libraryFile } from "./released.ts";
+import { checkOutReleased, RELEASES, libraryFile } from "../support/programs/released.ts";
 
 const trackers: Record<string, typeof track> = { new: track };
 beforeAll(async () => {

@@ -5,11 +5,11 @@ import { createConnectTransport } from "@connectrpc/connect-web";
 import { expect, test } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
-import { runWithEnv, startCommand } from "../cli/command.ts";
-import { runCli } from "../cli/status.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../import/svix-server.ts";
-import { startConsuming } from "../sdk/consuming.ts";
+import { runWithEnv, startCommand } from "../support/cli/command.ts";
+import { runCli } from "../support/cli/status.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../support/deliveries/svix-server.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
 import { hasHistory } from "../support/repository.ts";
 import { install } from "./installation.ts";
 

@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
 import { createInbox } from "../../sdk/outbox.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { createApplication } from "../outbox/application.ts";
-import { startConsuming } from "../sdk/consuming.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { createApplication } from "../support/outbox/application.ts";
+import { startConsuming } from "../support/sdk/consuming.ts";
 import { hasHistory } from "../support/repository.ts";
 import { install } from "./installation.ts";
 

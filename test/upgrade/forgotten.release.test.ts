@@ -9,16 +9,16 @@ import { migrate } from "#event-store/setup.ts";
 import { MINIMUM } from "#postgres/db/version-gate.ts";
 
 import { type Child } from "../../dev/process/child.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { untilCompleted } from "../deliveries/recovery.ts";
-import { queryOnce } from "../faults/query.ts";
-import { diagnose } from "../postgres/compatibility/diagnose.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { untilCompleted } from "../support/deliveries/recovery.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { diagnose } from "../support/postgres/diagnose.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { hasHistory } from "../support/repository.ts";
 import { install } from "./installation.ts";
-import { CURRENT, isAtLeast, VERSIONS } from "./released.ts";
+import { CURRENT, isAtLeast, VERSIONS } from "../support/programs/released.ts";
 
 const REJECTION = "Stop this process, and start the current version";
 const UNSUPPORTED = VERSIONS.filter((version) => !isAtLeast(version, MINIMUM.version));

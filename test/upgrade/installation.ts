@@ -5,7 +5,7 @@ import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { defaultEventLog, kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
-import { checkOutReleased, type Release, type Released, RELEASES } from "./released.ts";
+import { checkOutReleased, type Release, type Released, RELEASES } from "../support/programs/released.ts";
 
 /** A database and topics that a released version has set up. */
 export interface Installation extends AsyncDisposable {

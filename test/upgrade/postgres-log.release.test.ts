@@ -1,6 +1,6 @@
-import { isAtLeast, LATEST_RELEASE, VERSIONS } from "./released.ts";
-import { describeRollingUpgrades, SUPPORTED } from "./rolling.ts";
-import { describeUpgrades } from "./upgrade.ts";
+import { isAtLeast, LATEST_RELEASE, VERSIONS } from "../support/programs/released.ts";
+import { describeRollingUpgrades, SUPPORTED } from "./rolling.suite.ts";
+import { describeUpgrades } from "./upgrade.suite.ts";
 
 // Releases before 0.4.0 need Kafka, and the slow tier has the latest one.
 const versions = VERSIONS.filter((version) => isAtLeast(version, "0.4.0") && version !== LATEST_RELEASE);

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-import { CURRENT, VERSIONS } from "./released.ts";
+import { CURRENT, VERSIONS } from "../support/programs/released.ts";
 
 test("dev/releases.ts lists every release in the changelog", () => {
   const changelog = readFileSync(join(CURRENT, "CHANGELOG.md"), "utf8");

@@ -1,4 +1,4 @@
 /** @module-tag kafka */
-import { describeRollingUpgrades, SUPPORTED } from "./rolling.ts";
+import { describeRollingUpgrades, SUPPORTED } from "./rolling.suite.ts";
 
 describeRollingUpgrades(SUPPORTED);

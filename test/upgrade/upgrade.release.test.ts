@@ -1,5 +1,5 @@
 /** @module-tag kafka */
-import { VERSIONS } from "./released.ts";
-import { describeUpgrades } from "./upgrade.ts";
+import { VERSIONS } from "../support/programs/released.ts";
+import { describeUpgrades } from "./upgrade.suite.ts";
 
 describeUpgrades(VERSIONS);

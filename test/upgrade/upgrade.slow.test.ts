@@ -1,4 +1,4 @@
-import { LATEST_RELEASE } from "./released.ts";
-import { describeUpgrades } from "./upgrade.ts";
+import { LATEST_RELEASE } from "../support/programs/released.ts";
+import { describeUpgrades } from "./upgrade.suite.ts";
 
 describeUpgrades([LATEST_RELEASE]);

@@ -12,12 +12,12 @@ import {
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { openDatabase } from "../postgres/fixture.ts";
+} from "../support/deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
-import { listen, startTokenEndpoint } from "./servers.ts";
+import { listen, startTokenEndpoint } from "../support/deliveries/servers.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {

@@ -11,11 +11,11 @@ import {
   millis,
   startDeliveryFixture,
   type TestSubscription,
-} from "../deliveries/fixture.ts";
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { queryOnce } from "../faults/query.ts";
-import { createSubscriber } from "../tenants/subscriber.ts";
-import { LIBRARIES } from "./provider-libraries.ts";
+} from "../support/deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { createSubscriber } from "../support/deliveries/subscriber.ts";
+import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
 
 type Init = Exclude<MessageInitShape<typeof WebhookSchema>, { $typeName: string }>;
 

@@ -6,7 +6,7 @@ import { type Scheme } from "#core/signatures/scheme.ts";
 import { type WebhookSecrets } from "#destinations/webhook/secrets.ts";
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
-import { LIBRARIES } from "./provider-libraries.ts";
+import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
 
 const BODY = '{"type": "paid", "data": {"note": "grün $& ${timestamp}"}}\n';
 const newSecret = (): string => generateSigningKey("hmac").secret;

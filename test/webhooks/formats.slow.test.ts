@@ -4,9 +4,13 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
-import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { createClients } from "../server/clients.ts";
+import {
+  type DeliveryFixture,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { createClients } from "../support/server/clients.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 
 let fixture: DeliveryFixture;

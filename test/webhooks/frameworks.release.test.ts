@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { installPython, offer } from "../interop/program.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { installPython, offer } from "../support/programs/toolchains.ts";
 
 // Each receiver uses its framework's own JSON parsing, and answers with the payload that its handler saw.
 

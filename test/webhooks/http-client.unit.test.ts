@@ -8,9 +8,9 @@ import { describe, expect, it, vi } from "vitest";
 import { createAddressPolicy } from "#destinations/address-policy.ts";
 import { createHttpClient, type HttpClient, type HttpClientOptions } from "#destinations/http-client.ts";
 
-import { startReceiver } from "../deliveries/receiver.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
 import { createCertificate, type TestCertificate } from "../support/certificate.ts";
-import { listen } from "./servers.ts";
+import { listen } from "../support/deliveries/servers.ts";
 
 const clientFor = (allowed: string[], options: Partial<HttpClientOptions> = {}) =>
   createHttpClient({ policy: createAddressPolicy(allowed), ...options });

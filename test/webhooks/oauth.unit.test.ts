@@ -4,8 +4,8 @@ import { createAddressPolicy } from "#destinations/address-policy.ts";
 import { createHttpClient } from "#destinations/http-client.ts";
 import { withOAuth } from "#destinations/webhook/oauth.ts";
 
-import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { startTokenEndpoint } from "./servers.ts";
+import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
+import { startTokenEndpoint } from "../support/deliveries/servers.ts";
 
 const client = createHttpClient({ policy: createAddressPolicy(["127.0.0.1/32"]) });
 afterAll(() => client[Symbol.asyncDispose]());

@@ -1,3 +1,3 @@
-import { describeSamples } from "./samples.ts";
+import { describeSamples } from "./samples.suite.ts";
 
 describeSamples("release");

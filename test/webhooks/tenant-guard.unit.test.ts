@@ -13,8 +13,8 @@ import { createDestinations } from "#destinations/index.ts";
 import { requesterFor } from "#destinations/webhook/requester.ts";
 import { createDnsResolver } from "#destinations/resolvers.ts";
 
-import { startReceiver } from "../deliveries/receiver.ts";
-import { listen, startTokenEndpoint } from "./servers.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { listen, startTokenEndpoint } from "../support/deliveries/servers.ts";
 
 const post = (client: HttpClient, url: string) =>
   client.request({ method: "POST", url, headers: [], timeoutMs: 30_000 }).result;

@@ -6,7 +6,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createReconcile } from "../../workers/dead-letters/reconcile.ts";
 import { createBacklog } from "../../workers/persist/backlog.ts";
-import { eventRecords, openBench } from "./bench.ts";
+import { eventRecords, openBench } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 50_000 };
 

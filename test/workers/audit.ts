@@ -1,7 +1,7 @@
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 
-import { type Bench } from "./bench.ts";
+import { type Bench } from "../support/workers/fixture.ts";
 
 /** The number of unaccounted offsets below high_water, over all partitions. */
 export async function unaccounted(bench: Bench): Promise<bigint> {

@@ -5,7 +5,7 @@ import { type GroupCommand } from "#core/consumers/state.ts";
 import { commandGroup, listMembers } from "#postgres/consumers/control.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { eventRecords, openBench } from "./bench.ts";
+import { eventRecords, openBench } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 30_000, interval: 20 };
 

@@ -4,8 +4,8 @@ import pg from "pg";
 import { test, vi } from "vitest";
 
 import { unaccounted } from "./audit.ts";
-import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
-import { startWorkerProcess } from "./process.ts";
+import { accepted, type Bench, eventRecord, eventRecords, openBench } from "../support/workers/fixture.ts";
+import { startWorkerProcess } from "../support/workers/process.ts";
 
 const soon = { timeout: 40_000, interval: 100 };
 

@@ -13,12 +13,12 @@ import { lastRestart } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { holdBack } from "../postgres/hold-back.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { type Cluster, openCluster } from "../server/consumers/cluster.ts";
+import { holdBack } from "../support/postgres/hold-back.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { type Cluster, openCluster } from "../support/server/cluster.ts";
 import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../support/local-services.ts";
-import { type Bench, eventRecords } from "./bench.ts";
-import { startWorkerProcess, type WorkerProcess } from "./process.ts";
+import { type Bench, eventRecords } from "../support/workers/fixture.ts";
+import { startWorkerProcess, type WorkerProcess } from "../support/workers/process.ts";
 
 const soon = { timeout: 40_000, interval: 50 };
 const wait = { seconds: 25n, nanos: 0 };

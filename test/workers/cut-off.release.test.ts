@@ -3,10 +3,10 @@ import { randomUUID } from "node:crypto";
 import { test } from "vitest";
 
 import { type Child } from "../../dev/process/child.ts";
-import { queryOnce } from "../faults/query.ts";
-import { createProxy, type Proxy } from "../postgres/fixture.ts";
-import { createClients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { queryOnce } from "../support/postgres/query.ts";
+import { createProxy, type Proxy } from "../support/postgres/fixture.ts";
+import { createClients } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { logOf, startWeir } from "../support/weir.ts";
 
 const soon = { timeout: 30_000, interval: 250 };

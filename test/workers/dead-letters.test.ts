@@ -7,7 +7,7 @@ import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { asReceived } from "#core/testing/record-message.ts";
 import { type OutgoingRecord, type RecordHeader } from "#event-log/log.ts";
 
-import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
+import { accepted, type Bench, eventRecord, eventRecords, openBench } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 

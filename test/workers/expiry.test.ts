@@ -4,12 +4,12 @@ import { expect, test } from "vitest";
 
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { runInProcess } from "../cli/command.ts";
-import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { startReceiver } from "../deliveries/receiver.ts";
-import { rejectionOf } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { createTenantClients } from "../support/tenants.ts";
 
 const soon = { timeout: 90_000, interval: 100 };

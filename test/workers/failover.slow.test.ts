@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
-import { eventRecords, openBench } from "./bench.ts";
+import { eventRecords, openBench } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 45_000 };
 

@@ -2,9 +2,16 @@ import { test } from "vitest";
 
 import { type OutgoingRecord } from "#event-log/log.ts";
 
-import { uniqueName } from "../event-log/harness.ts";
-import { type RecordingLogger } from "../kafka/broker.ts";
-import { accepted, type Bench, eventRecord, eventRecords, openBench, type Worker } from "./bench.ts";
+import { uniqueName } from "../support/event-log/harness.ts";
+import { type RecordingLogger } from "../support/kafka/broker.ts";
+import {
+  accepted,
+  type Bench,
+  eventRecord,
+  eventRecords,
+  openBench,
+  type Worker,
+} from "../support/workers/fixture.ts";
 import { POISON, poison, raiseFor } from "./rejections.ts";
 
 const soon = { timeout: 30_000 };

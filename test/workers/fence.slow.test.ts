@@ -10,8 +10,8 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createPersist, type Persist } from "../../workers/persist/persist.ts";
 import { readTopic } from "../support/topic.ts";
-import { createProxy } from "../postgres/fixture.ts";
-import { type Bench, eventRecords, openBench } from "./bench.ts";
+import { createProxy } from "../support/postgres/fixture.ts";
+import { type Bench, eventRecords, openBench } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 30_000 };
 

@@ -6,7 +6,7 @@ import { decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 import { type RecordHeader } from "#event-log/log.ts";
 
-import { eventRecords, openBench } from "./bench.ts";
+import { eventRecords, openBench } from "../support/workers/fixture.ts";
 import {
   createProducer,
   currentRedrive,

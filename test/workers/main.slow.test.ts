@@ -1,11 +1,11 @@
 /** @module-tag kafka */
 import { expect, test } from "vitest";
 
-import { createProxy } from "../postgres/fixture.ts";
+import { createProxy } from "../support/postgres/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createEmptyDatabase } from "../support/database.ts";
-import { eventRecords, openBench } from "./bench.ts";
-import { startWorkerProcess } from "./process.ts";
+import { eventRecords, openBench } from "../support/workers/fixture.ts";
+import { startWorkerProcess } from "../support/workers/process.ts";
 
 const soon = { timeout: 30_000 };
 

@@ -6,9 +6,9 @@ import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { checkCapacity } from "../../server/accounting/capacity.ts";
-import { sketchEvent } from "../postgres/fixture.ts";
-import { openBench } from "./bench.ts";
-import { startWorkerProcess } from "./process.ts";
+import { sketchEvent } from "../support/postgres/fixture.ts";
+import { openBench } from "../support/workers/fixture.ts";
+import { startWorkerProcess } from "../support/workers/process.ts";
 import { letters } from "./redrive-fixture.ts";
 
 const soon = { timeout: 30_000 };

@@ -5,8 +5,8 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createMaintain } from "../../workers/maintain/role.ts";
-import { createProxy, openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
+import { createProxy, openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { createRecordingLogger, type RecordingLogger } from "../support/kafka/broker.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { type Role } from "../../workers/role.ts";
 import { persistBatch, storeMaintenance } from "../support/persist.ts";

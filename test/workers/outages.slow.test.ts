@@ -1,8 +1,8 @@
 /** @module-tag kafka */
 import { test } from "vitest";
 
-import { createProxy } from "../postgres/fixture.ts";
-import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
+import { createProxy } from "../support/postgres/fixture.ts";
+import { type Bench, eventRecords, openBench, type Worker } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 30_000 };
 /** Also allows for the backoff of a partition that has failed several times. */

@@ -13,7 +13,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { addItems, createListCheck } from "#postgres/erasures/list.ts";
 
 import { createConflictCheck } from "../../workers/persist/conflicts.ts";
-import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
+import { accepted, type Bench, eventRecord, eventRecords, openBench } from "../support/workers/fixture.ts";
 
 /** Long enough for a member to join and a batch to be stored on a busy machine. */
 const soon = { timeout: 30_000, interval: 50 };

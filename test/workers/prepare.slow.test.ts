@@ -10,11 +10,11 @@ import { loadConfig } from "#runtime/config.ts";
 import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { prepare } from "../../workers/prepare.ts";
-import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
-import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
+import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../support/kafka/broker.ts";
+import { createProxy, openDatabase, withoutProbeTimeout } from "../support/postgres/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
-import { openBench } from "./bench.ts";
+import { openBench } from "../support/workers/fixture.ts";
 
 let broker: Broker;
 beforeAll(async () => {

@@ -10,7 +10,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { createReconcile, type Reconcile } from "../../workers/dead-letters/reconcile.ts";
 import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
-import { accepted, type Bench, eventRecord, openBench } from "./bench.ts";
+import { accepted, type Bench, eventRecord, openBench } from "../support/workers/fixture.ts";
 
 const NOW = new Date();
 const NEVER = new AbortController().signal;

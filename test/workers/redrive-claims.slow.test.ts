@@ -1,8 +1,8 @@
 /** @module-tag both-logs */
 import { expect, test } from "vitest";
 
-import { begin } from "../outbox/application.ts";
-import { type Bench, openBench } from "./bench.ts";
+import { begin } from "../support/outbox/application.ts";
+import { type Bench, openBench } from "../support/workers/fixture.ts";
 import {
   createProducer,
   letters,

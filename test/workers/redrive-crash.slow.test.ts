@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
-import { openBench } from "./bench.ts";
-import { startWorkerProcess } from "./process.ts";
+import { openBench } from "../support/workers/fixture.ts";
+import { startWorkerProcess } from "../support/workers/process.ts";
 import { letters, replayedIds, currentRedrive, soon, start, unreplayed, upTo } from "./redrive-fixture.ts";
 
 test("another worker resumes a redrive after a kill, and every event is stored once", async () => {

@@ -9,9 +9,9 @@ import { silentLogger } from "#runtime/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
-import { createRecordingLogger } from "../kafka/broker.ts";
+import { createRecordingLogger } from "../support/kafka/broker.ts";
 import { createDeadLetters } from "../support/dead-letters.ts";
-import { accepted, type Bench, eventRecord } from "./bench.ts";
+import { accepted, type Bench, eventRecord } from "../support/workers/fixture.ts";
 
 /** Polling options for a redrive's progress. */
 export const soon = { timeout: 40_000, interval: 25 };

@@ -3,7 +3,7 @@ import { test } from "vitest";
 
 import { controlRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 
-import { openBench } from "./bench.ts";
+import { openBench } from "../support/workers/fixture.ts";
 import {
   createProducer,
   idOf,

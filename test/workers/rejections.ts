@@ -1,6 +1,6 @@
 import { type OutgoingRecord } from "#event-log/log.ts";
 
-import { accepted, type Bench, eventRecord } from "./bench.ts";
+import { accepted, type Bench, eventRecord } from "../support/workers/fixture.ts";
 
 /** The id of the events that a test makes PostgreSQL reject. */
 export const POISON = "poison";

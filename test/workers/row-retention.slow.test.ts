@@ -8,10 +8,10 @@ import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { createAccountingService } from "../../server/accounting/service.ts";
 import { createReconcile } from "../../workers/dead-letters/reconcile.ts";
 import { rowRetentionTasks } from "../../workers/maintain/row-retention.ts";
-import { runInProcess } from "../cli/command.ts";
-import { openBroker } from "../kafka/broker.ts";
-import { openDatabase } from "../postgres/fixture.ts";
-import { publish, sql, usePoisoned } from "../server/dead-letters/poison.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { openBroker } from "../support/kafka/broker.ts";
+import { openDatabase } from "../support/postgres/fixture.ts";
+import { publish, sql, usePoisoned } from "../support/server/poison.ts";
 import { storeMaintenance } from "../support/persist.ts";
 
 const suite = usePoisoned(() => ({ env: { WEIR_WORKER_ROLES: "persist" } }));

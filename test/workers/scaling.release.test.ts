@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 
 import { unaccounted } from "./audit.ts";
-import { eventRecords, openBench } from "./bench.ts";
-import { startWorkerProcess } from "./process.ts";
+import { eventRecords, openBench } from "../support/workers/fixture.ts";
+import { startWorkerProcess } from "../support/workers/process.ts";
 
 const soon = { timeout: 40_000, interval: 100 };
 

@@ -1,8 +1,8 @@
 import { expect, test, vi } from "vitest";
 
 import { createSchemaGate } from "../../workers/schema-gate.ts";
-import { createRecordingLogger } from "../kafka/broker.ts";
-import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
+import { createRecordingLogger } from "../support/kafka/broker.ts";
+import { createProxy, openDatabase, withoutProbeTimeout } from "../support/postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
 const soon = { timeout: 30_000, interval: 50 };

@@ -2,7 +2,7 @@
 import pg from "pg";
 import { test } from "vitest";
 
-import { type Bench, eventRecords, openBench } from "./bench.ts";
+import { type Bench, eventRecords, openBench } from "../support/workers/fixture.ts";
 
 // Stalls are reported after about ten seconds, before the 30 s statement timeout of these tests.
 const soon = { timeout: 25_000, interval: 100 };

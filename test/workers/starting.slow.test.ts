@@ -8,13 +8,13 @@ import { takeOver } from "#postgres/consumers/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { runInProcess } from "../cli/command.ts";
-import { openBroker } from "../kafka/broker.ts";
-import { publish, sql } from "../server/dead-letters/poison.ts";
+import { runInProcess } from "../support/cli/command.ts";
+import { openBroker } from "../support/kafka/broker.ts";
+import { publish, sql } from "../support/server/poison.ts";
 import { startWeir } from "../support/weir.ts";
-import { holdBack } from "../postgres/hold-back.ts";
+import { holdBack } from "../support/postgres/hold-back.ts";
 import { persistBatch } from "../support/persist.ts";
-import { accepted, type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
+import { accepted, type Bench, eventRecords, openBench, type Worker } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 30_000 };
 

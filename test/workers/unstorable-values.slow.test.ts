@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 import { type OutgoingRecord } from "#event-log/log.ts";
 
-import { accepted, eventRecord, eventRecords, openBench } from "./bench.ts";
+import { accepted, eventRecord, eventRecords, openBench } from "../support/workers/fixture.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 const soon = { timeout: 30_000 };

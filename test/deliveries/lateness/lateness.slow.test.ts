@@ -11,10 +11,10 @@ import { getSubscription } from "#postgres/subscriptions/read.ts";
 
 import { createAlertWatch } from "../../../server/alerts/watch.ts";
 import { checkSubscriptions } from "../../../server/status/subscriptions.ts";
-import { openDatabase } from "../../postgres/fixture.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { SEED } from "../../support/seed.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../reference/clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { anyHistory, anySettings, publish, type Settings, type Step, wait, work } from "./history.ts";
 import { type Simulation, startSimulation } from "./simulation.ts";
 

@@ -5,8 +5,8 @@ import { expireConsumers, saveConsumers } from "#postgres/subscriptions/consumer
 import { withQueue } from "#postgres/subscriptions/queue.ts";
 import { updateSubscription } from "#postgres/subscriptions/store.ts";
 
-import { MINUTE, PULL } from "../../postgres/deliveries/queue.ts";
-import { type Clock } from "../reference/clock.ts";
+import { MINUTE, PULL } from "../../support/deliveries/queue.ts";
+import { type Clock } from "../../support/deliveries/clock.ts";
 import { type Event, type Job } from "../reference/commands.ts";
 import { createRealSubscription } from "../reference/real.ts";
 import { MAX_ROUNDS } from "../reference/receivers.ts";

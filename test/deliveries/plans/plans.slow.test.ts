@@ -3,9 +3,9 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Database } from "#postgres/db/pool.ts";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 
-import { openDatabase } from "../../postgres/fixture.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../fixture.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { type ExplainingPostgres, type Scan, startExplainingPostgres } from "./scans.ts";
 import { runWorkload } from "./workload.ts";
 

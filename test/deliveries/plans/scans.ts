@@ -2,7 +2,7 @@ import { createReadStream, statSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
-import { type PlanNode } from "../../postgres/plans.ts";
+import { type PlanNode } from "../../support/postgres/plans.ts";
 import { createServiceFolder, NOT_DURABLE, startLocalPostgres } from "../../support/local-services.ts";
 
 /** One place where a statement's plan reads the table of deliveries, whether or not it was reached. */

@@ -8,9 +8,9 @@ import { moveStarts } from "#postgres/deliveries/starts.ts";
 import { readOverview } from "#postgres/deliveries/statistics.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
-import { type DeliveryFixture, millis, type TestSubscription } from "../fixture.ts";
-import { startReceiver } from "../receiver.ts";
-import { untilCompleted } from "../recovery.ts";
+import { type DeliveryFixture, millis, type TestSubscription } from "../../support/deliveries/fixture.ts";
+import { startReceiver } from "../../support/deliveries/receiver.ts";
+import { untilCompleted } from "../../support/deliveries/recovery.ts";
 import { SET_UP } from "./scans.ts";
 
 const KEYS = 50;

@@ -4,10 +4,10 @@ import { beforeAll, describe, expect, it } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
 
-import { openDatabase } from "../../postgres/fixture.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { SEED } from "../../support/seed.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "./clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { type Event, type Job } from "./commands.ts";
 import { createRealSubscription, HOUR, type RealSubscription } from "./real.ts";
 import { User } from "./user.ts";

@@ -31,8 +31,8 @@ import {
 import { planRecovery } from "../../../server/recoveries/dry-run.ts";
 import { warnOfRetry } from "../../../server/recoveries/warnings.ts";
 import { checkCreation, checkUpdate } from "../../../server/subscriptions/conflicts.ts";
-import { sketchEvent } from "../../postgres/fixture.ts";
-import { type Clock } from "./clock.ts";
+import { sketchEvent } from "../../support/postgres/fixture.ts";
+import { type Clock } from "../../support/deliveries/clock.ts";
 import { type Event, type Job, KEYS, LEASE, type Settings, type Sharing } from "./commands.ts";
 import { type Status } from "./model-state.ts";
 import { createPullClient, createWebhook, type Receiver } from "./receivers.ts";

@@ -35,7 +35,7 @@ import { createOriginLimiter } from "../../../workers/deliveries/origins.ts";
 import { createSender, type SenderOptions } from "../../../workers/deliveries/sender.ts";
 import { createSlotPool } from "../../../workers/deliveries/slots.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { type Clock } from "./clock.ts";
+import { type Clock } from "../../support/deliveries/clock.ts";
 import { type Outcome, type PullOptions } from "./commands.ts";
 
 /** The way in which a subscription's deliveries are attempted. */

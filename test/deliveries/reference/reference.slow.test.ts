@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 
 import { SEED } from "../../support/seed.ts";
 import { type Command, type Job } from "./commands.ts";
-import { testAgainstModel } from "./compare.ts";
+import { testAgainstModel } from "./compare.suite.ts";
 
 const run = testAgainstModel(SEED, 5);
 

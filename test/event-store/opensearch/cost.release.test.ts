@@ -7,8 +7,8 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { sketchEvent } from "../../postgres/fixture.ts";
-import { offsetsOf } from "../fixture.ts";
+import { sketchEvent } from "../../support/postgres/fixture.ts";
+import { offsetsOf } from "../../support/event-store/fixture.ts";
 import { useOpenSearch } from "./fixture.ts";
 
 // What reads cost, by the node's own statistics. Each index has one day, and is named here by how many days ago that was.

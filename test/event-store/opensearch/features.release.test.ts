@@ -15,22 +15,22 @@ import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { computeStats } from "../../../sdk/stats/stats.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
-import { untilCompleted } from "../../deliveries/recovery.ts";
-import { startReceiver } from "../../deliveries/receiver.ts";
-import { expectSpellingsErased } from "../../erasures/containing-cases.ts";
-import { erase, rewind, textOf } from "../../erasures/fixture.ts";
-import { type Clients, rejectionOf } from "../../server/clients.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
+import { untilCompleted } from "../../support/deliveries/recovery.ts";
+import { startReceiver } from "../../support/deliveries/receiver.ts";
+import { expectSpellingsErased } from "../../support/erasures/containing-cases.ts";
+import { erase, rewind, textOf } from "../../support/erasures/fixture.ts";
+import { type Clients, rejectionOf } from "../../support/server/clients.ts";
 import {
   expectConflictReplayed,
   expectConflictsErased,
   expectKeysKept,
-} from "../../server/dead-letters/conflict-cases.ts";
-import { publish } from "../../server/dead-letters/poison.ts";
+} from "../../support/server/conflict-cases.ts";
+import { publish } from "../../support/server/poison.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createTenantClients } from "../../support/tenants.ts";
-import { openTail, type Tail } from "../../tenants/events.ts";
-import { createSubscriber, PULL } from "../../tenants/subscriber.ts";
+import { openTail, type Tail } from "../../support/server/tenant-installation.ts";
+import { createSubscriber, PULL } from "../../support/deliveries/subscriber.ts";
 import { useOpenSearch } from "./fixture.ts";
 
 // Tenants, erasure and retention through a real server and worker. Their own suites run on PostgreSQL.

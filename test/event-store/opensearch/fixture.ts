@@ -3,7 +3,7 @@ import { beforeAll } from "vitest";
 import { type Database } from "#postgres/db/pool.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
-import { useDatabase } from "../../postgres/fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 import { createTestCluster, type TestCluster } from "../../support/opensearch.ts";
 
 /** Gives the suite its own migrated database, and its own index prefix in the run's OpenSearch. */

@@ -10,7 +10,7 @@ import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { sketchEvent } from "../../postgres/fixture.ts";
+import { sketchEvent } from "../../support/postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { expire } from "../../support/persist.ts";
 import { useOpenSearch } from "./fixture.ts";

@@ -14,7 +14,7 @@ import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createTestCluster, type TestCluster } from "../../support/opensearch.ts";

@@ -8,13 +8,13 @@ import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { openBroker } from "../../kafka/broker.ts";
-import { sketchEvent } from "../../postgres/fixture.ts";
-import { createClients } from "../../server/clients.ts";
+import { openBroker } from "../../support/kafka/broker.ts";
+import { sketchEvent } from "../../support/postgres/fixture.ts";
+import { createClients } from "../../support/server/clients.ts";
 import { persistBatch } from "../../support/persist.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { useOpenSearch } from "./fixture.ts";
-import { runStoreCommand } from "./store-command.ts";
+import { runStoreCommand } from "../../support/cli/store-command.ts";
 
 const suite = useOpenSearch();
 const clientsOf = async (weir: Weir) => createClients(weir.baseUrl, await weir.token());

@@ -16,11 +16,11 @@ import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { expire, persistBatch } from "../../support/persist.ts";
 import { useOpenSearch } from "./fixture.ts";
-import { runStoreCommand } from "./store-command.ts";
+import { runStoreCommand } from "../../support/cli/store-command.ts";
 
 // test/upgrade/opensearch-move.release.test.ts moves a running Weir. The tests here run in order.
 

@@ -12,10 +12,10 @@ import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { listEntries } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
-import { rewind } from "../../erasures/fixture.ts";
-import { openDatabase } from "../../postgres/fixture.ts";
-import { rejectionOf } from "../../server/clients.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
+import { rewind } from "../../support/erasures/fixture.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { createServiceFolder, startLocalOpenSearch } from "../../support/local-services.ts";
 import { silentLogger } from "../../support/logger.ts";

@@ -6,12 +6,12 @@ import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
 
-import { readStatus } from "../../cli/status.ts";
-import { erase, rewind, textOf } from "../../erasures/fixture.ts";
-import { rejectionOf } from "../../server/clients.ts";
+import { readStatus } from "../../support/cli/status.ts";
+import { erase, rewind, textOf } from "../../support/erasures/fixture.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { hasHistory } from "../../support/repository.ts";
-import { checkOutReleased, RELEASES } from "../../upgrade/released.ts";
+import { checkOutReleased, RELEASES } from "../../support/programs/released.ts";
 import { useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
 

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { checkStore } from "#event-store/diagnose.ts";
-import { rejectionOf } from "../../server/clients.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
 import { useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
 

@@ -9,10 +9,10 @@ import {
   type DeliveryFixture,
   startDeliveryFixture,
   type TestSubscription,
-} from "../../deliveries/fixture.ts";
-import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
-import { createProxy, openDatabase, type Proxy } from "../../postgres/fixture.ts";
-import { sketch, toMessage } from "../../server/events.ts";
+} from "../../support/deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../../support/deliveries/receiver.ts";
+import { createProxy, openDatabase, type Proxy } from "../../support/postgres/fixture.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { type useOpenSearch } from "./fixture.ts";
 

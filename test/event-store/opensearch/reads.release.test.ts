@@ -14,9 +14,9 @@ import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { addIndex } from "#event-store/opensearch/catalog/indices.ts";
 
-import { type EventSketch, sketchEvent } from "../../postgres/fixture.ts";
-import { NOW } from "../filter-values.ts";
-import { createOracle, offsetsOf, type Oracle } from "../fixture.ts";
+import { type EventSketch, sketchEvent } from "../../support/postgres/fixture.ts";
+import { NOW } from "../../support/event-store/filter-values.ts";
+import { createOracle, offsetsOf, type Oracle } from "../../support/event-store/fixture.ts";
 import { useOpenSearch } from "./fixture.ts";
 
 // What the conformance suite cannot show: the limits of the index, large results, and a cluster that fails.

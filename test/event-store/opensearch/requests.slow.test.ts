@@ -13,7 +13,7 @@ import { createOpenSearchReader } from "#event-store/opensearch/reader.ts";
 import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { type EventSketch, sketchEvent } from "../../postgres/fixture.ts";
+import { type EventSketch, sketchEvent } from "../../support/postgres/fixture.ts";
 import { useOpenSearch } from "./fixture.ts";
 
 // What a network, a proxy or an overloaded node can do to a request.

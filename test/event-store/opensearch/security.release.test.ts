@@ -13,7 +13,7 @@ import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { makeDistinct, useOpenSearch } from "./fixture.ts";
 import { LOGIN, startSecuredNode } from "./secured/node.ts";

@@ -15,8 +15,8 @@ import { loadConfig } from "#runtime/config.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { prepare } from "../../../workers/prepare.ts";
-import { createRecordingLogger, openBroker } from "../../kafka/broker.ts";
-import { createProxy, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { createRecordingLogger, openBroker } from "../../support/kafka/broker.ts";
+import { createProxy, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";

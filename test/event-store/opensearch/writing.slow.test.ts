@@ -14,7 +14,7 @@ import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 import { createSubscription } from "#postgres/subscriptions/store.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { type EventSketch, sketchEvent } from "../../postgres/fixture.ts";
+import { type EventSketch, sketchEvent } from "../../support/postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { useOpenSearch } from "./fixture.ts";
 

@@ -8,7 +8,7 @@ import { cacheFolder, fetchKafkaJars } from "../../../dev/broker/jars.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { runTool } from "../../../dev/process/tool.ts";
 import { createCertificate, type TestCertificate } from "../../support/certificate.ts";
-import { startAddedBroker, startOwnBroker } from "../own-broker.ts";
+import { startAddedBroker, startOwnBroker } from "../../support/kafka/own-broker.ts";
 
 /** Settings as environment variables. */
 export type Env = Readonly<Record<string, string>>;

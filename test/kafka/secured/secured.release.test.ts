@@ -4,12 +4,12 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { loadKafkaClient } from "#event-log/kafka/client.ts";
 import { loadConfig } from "#runtime/config.ts";
 
-import { CLIENTS, createRecordingLogger } from "../broker.ts";
+import { CLIENTS, createRecordingLogger } from "../../support/kafka/broker.ts";
 import { type User } from "./broker.ts";
-import { describeLeastRights } from "./least-rights.ts";
-import { describeLogins } from "./logins.ts";
-import { describeRestrictions } from "./restrictions.ts";
-import { useClient, useSecuredBroker } from "./suite.ts";
+import { describeLeastRights } from "./least-rights.suite.ts";
+import { describeLogins } from "./logins.suite.ts";
+import { describeRestrictions } from "./restrictions.suite.ts";
+import { useClient, useSecuredBroker } from "./fixture.ts";
 
 const shared = useSecuredBroker();
 

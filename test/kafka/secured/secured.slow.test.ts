@@ -1,8 +1,8 @@
 /** @module-tag kafka */
 import { describe } from "vitest";
 
-import { describeLogins } from "./logins.ts";
-import { useClient, useSecuredBroker } from "./suite.ts";
+import { describeLogins } from "./logins.suite.ts";
+import { useClient, useSecuredBroker } from "./fixture.ts";
 
 const shared = useSecuredBroker();
 

@@ -5,7 +5,7 @@ import { takeOver } from "#postgres/consumers/claims.ts";
 import { outcomesOf } from "#postgres/accounting/outcomes.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { endEntry, listEntries, startEntry } from "#postgres/audit/entries.ts";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 import { findFoldingErrors } from "./case-folding.ts";
 
 const suite = useDatabase();

@@ -5,9 +5,14 @@ import { migrate } from "#event-store/setup.ts";
 import { createEmptyDatabase, createTestDatabase } from "../../support/database.ts";
 import { startDurablePostgres } from "../../support/local-services.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { createProxy } from "../fixture.ts";
-import { diagnose } from "./diagnose.ts";
-import { createOwnedDatabase, listSchemas, type OwnedDatabase, queryOnce } from "./owned-database.ts";
+import { createProxy } from "../../support/postgres/fixture.ts";
+import { diagnose } from "../../support/postgres/diagnose.ts";
+import {
+  createOwnedDatabase,
+  listSchemas,
+  type OwnedDatabase,
+  queryOnce,
+} from "../../support/postgres/owned-database.ts";
 
 const finding = (status: string, message: string, remedy = ""): unknown =>
   expect.objectContaining({

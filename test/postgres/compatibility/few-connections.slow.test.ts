@@ -6,16 +6,16 @@ import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { migrate } from "#event-store/setup.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { startCommand } from "../../cli/command.ts";
-import { readStatus } from "../../cli/status.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
-import { rejectionOf } from "../../server/clients.ts";
-import { sketch, toMessage } from "../../server/events.ts";
+import { startCommand } from "../../support/cli/command.ts";
+import { readStatus } from "../../support/cli/status.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { logOf } from "../../support/weir.ts";
-import { diagnose } from "./diagnose.ts";
+import { diagnose } from "../../support/postgres/diagnose.ts";
 import { runMixedLoad } from "./mixed-load.ts";
-import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "./owned-database.ts";
+import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
 
 /** A plan with 20 connections, less 3 for superusers, 2 for a migration and 1 for psql. */
 const LIMIT = 14;

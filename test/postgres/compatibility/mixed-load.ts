@@ -2,10 +2,10 @@ import { expect } from "vitest";
 
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { type DeliveryFixture, millis } from "../../deliveries/fixture.ts";
-import { startReceiver } from "../../deliveries/receiver.ts";
-import { sketch, toMessage } from "../../server/events.ts";
-import { queryOnce } from "./owned-database.ts";
+import { type DeliveryFixture, millis } from "../../support/deliveries/fixture.ts";
+import { startReceiver } from "../../support/deliveries/receiver.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
+import { queryOnce } from "../../support/postgres/owned-database.ts";
 
 /**
  * Uses every pool at once, including the calls that hold a connection while they wait for the log. Rejects if a call fails

@@ -4,12 +4,12 @@ import { migrate } from "#event-store/setup.ts";
 import { Client } from "#postgres-client/client.ts";
 import { isOutOfSlots } from "#postgres/db/errors.ts";
 
-import { startDeliveryFixture } from "../../deliveries/fixture.ts";
-import { startReceiver } from "../../deliveries/receiver.ts";
+import { startDeliveryFixture } from "../../support/deliveries/fixture.ts";
+import { startReceiver } from "../../support/deliveries/receiver.ts";
 import { createServiceFolder, NOT_DURABLE, startLocalPostgres } from "../../support/local-services.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { startLossyLink } from "../lossy-link.ts";
-import { createOwnedDatabase, queryOnce } from "./owned-database.ts";
+import { startLossyLink } from "../../support/postgres/lossy-link.ts";
+import { createOwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
 
 /** What docs/reference/database.md promises. Weir's timers decide it, not the machine's speed. */
 const RECOVERY = { timeout: 90_000, interval: 500 };

@@ -5,10 +5,10 @@ import { Client } from "#postgres-client/client.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase } from "../fixture.ts";
-import { startLossyLink } from "../lossy-link.ts";
-import { describeNetworkCut, IMPATIENT, LIMIT_MS } from "./network-cut.ts";
-import { createOwnedDatabase } from "./owned-database.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { startLossyLink } from "../../support/postgres/lossy-link.ts";
+import { describeNetworkCut, IMPATIENT, LIMIT_MS } from "./network-cut.suite.ts";
+import { createOwnedDatabase } from "../../support/postgres/owned-database.ts";
 import { isSkipped } from "./pgbouncer.ts";
 
 describeNetworkCut({});

@@ -1,9 +1,9 @@
 /** @module-tag kafka */
 import { describe, expect, it, vi } from "vitest";
 
-import { openBroker } from "../../kafka/broker.ts";
-import { createApplication, record } from "../../outbox/application.ts";
-import { PARTITIONS, startRelay } from "../../outbox/relays.ts";
+import { openBroker } from "../../support/kafka/broker.ts";
+import { createApplication, record } from "../../support/outbox/application.ts";
+import { PARTITIONS, startRelay } from "../../support/outbox/relays.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { isSkipped, leftoversIn, startPgBouncer } from "./pgbouncer.ts";
 

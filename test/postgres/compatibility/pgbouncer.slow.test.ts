@@ -7,9 +7,14 @@ import { read } from "#postgres/db/read.ts";
 import { SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase } from "../fixture.ts";
-import { diagnose } from "./diagnose.ts";
-import { createOwnedDatabase, listSchemas, type OwnedDatabase, queryOnce } from "./owned-database.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { diagnose } from "../../support/postgres/diagnose.ts";
+import {
+  createOwnedDatabase,
+  listSchemas,
+  type OwnedDatabase,
+  queryOnce,
+} from "../../support/postgres/owned-database.ts";
 import { isSkipped, leftoversIn, type PgBouncer, startPgBouncer } from "./pgbouncer.ts";
 import { EXPECTED_ROUND_TRIP, runRoundTrip } from "./round-trip.ts";
 

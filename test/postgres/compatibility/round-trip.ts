@@ -2,7 +2,7 @@ import { expect } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
-import { millis, startDeliveryFixture } from "../../deliveries/fixture.ts";
+import { millis, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 
 /** What {@link runRoundTrip} returns if everything works. */
 export const EXPECTED_ROUND_TRIP = {

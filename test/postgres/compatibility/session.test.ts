@@ -5,8 +5,13 @@ import { type Database } from "#postgres/db/pool.ts";
 import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts";
 
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase } from "../fixture.ts";
-import { createOwnedDatabase, type OwnedDatabase, queryOnce, UNUSUAL_DEFAULTS } from "./owned-database.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import {
+  createOwnedDatabase,
+  type OwnedDatabase,
+  queryOnce,
+  UNUSUAL_DEFAULTS,
+} from "../../support/postgres/owned-database.ts";
 
 let database: OwnedDatabase;
 beforeAll(async () => {

@@ -10,14 +10,14 @@ import { migrate } from "#event-store/setup.ts";
 
 import { postgresOwner } from "../../../dev/database/owner.ts";
 import { createWeirClient } from "../../../sdk/index.ts";
-import { readStatus } from "../../cli/status.ts";
-import { millis, startDeliveryFixture } from "../../deliveries/fixture.ts";
+import { readStatus } from "../../support/cli/status.ts";
+import { millis, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import { createServiceFolder, NOT_DURABLE, startLocalPostgres } from "../../support/local-services.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { RELAXED_LIMITS } from "../../support/relaxed-limits.ts";
-import { type LossyLink, startLossyLink } from "../lossy-link.ts";
-import { createOwnedDatabase, queryOnce } from "./owned-database.ts";
+import { type LossyLink, startLossyLink } from "../../support/postgres/lossy-link.ts";
+import { createOwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
 import { EXPECTED_ROUND_TRIP, runRoundTrip } from "./round-trip.ts";
 
 vi.setConfig({ testTimeout: 280_000 });

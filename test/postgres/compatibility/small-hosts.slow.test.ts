@@ -3,14 +3,14 @@ import { describe, expect, test } from "vitest";
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { migrate } from "#event-store/setup.ts";
 
-import { readStatus } from "../../cli/status.ts";
-import { SECRET_KEY } from "../../deliveries/customers.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
+import { readStatus } from "../../support/cli/status.ts";
+import { SECRET_KEY } from "../../support/deliveries/customers.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { createServiceFolder, startLocalPostgres } from "../../support/local-services.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { diagnose } from "./diagnose.ts";
+import { diagnose } from "../../support/postgres/diagnose.ts";
 import { runMixedLoad } from "./mixed-load.ts";
-import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "./owned-database.ts";
+import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
 import { isSkipped, startPgBouncer } from "./pgbouncer.ts";
 
 const POOLER = { pool_mode: "session", max_client_conn: 15 };

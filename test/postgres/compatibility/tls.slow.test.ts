@@ -12,11 +12,11 @@ import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { postgresOwner } from "../../../dev/database/owner.ts";
-import { startCommand } from "../../cli/command.ts";
+import { startCommand } from "../../support/cli/command.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import { createServiceFolder, NOT_DURABLE, startLocalPostgres } from "../../support/local-services.ts";
-import { openDatabase } from "../fixture.ts";
-import { queryOnce } from "./owned-database.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { queryOnce } from "../../support/postgres/owned-database.ts";
 
 const stack = new AsyncDisposableStack();
 const { certificate: RIGHT, key } = createCertificate();

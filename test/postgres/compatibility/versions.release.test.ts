@@ -5,15 +5,15 @@ import { outboxUninstallSql } from "#core/outbox/install-sql.ts";
 import { migrate } from "#event-store/setup.ts";
 import { probe } from "#postgres/db/probe.ts";
 
-import { openBroker } from "../../kafka/broker.ts";
-import { createApplication, record } from "../../outbox/application.ts";
-import { PARTITIONS, readEvents, startRelay } from "../../outbox/relays.ts";
+import { openBroker } from "../../support/kafka/broker.ts";
+import { createApplication, record } from "../../support/outbox/application.ts";
+import { PARTITIONS, readEvents, startRelay } from "../../support/outbox/relays.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase } from "../fixture.ts";
-import { diagnose } from "./diagnose.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { diagnose } from "../../support/postgres/diagnose.ts";
 import { startOtherServer } from "./other-server.ts";
-import { listSchemas, queryOnce, unusualDefaultsOf } from "./owned-database.ts";
-import { describeVersion, SLOW_MS } from "./supported-version.ts";
+import { listSchemas, queryOnce, unusualDefaultsOf } from "../../support/postgres/owned-database.ts";
+import { describeVersion, SLOW_MS } from "./supported-version.suite.ts";
 
 describeVersion(17);
 describeVersion(19);

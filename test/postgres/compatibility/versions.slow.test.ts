@@ -1,3 +1,3 @@
-import { describeVersion } from "./supported-version.ts";
+import { describeVersion } from "./supported-version.suite.ts";
 
 describeVersion(16);

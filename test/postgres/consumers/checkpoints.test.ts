@@ -14,7 +14,7 @@ import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();

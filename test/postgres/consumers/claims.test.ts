@@ -9,7 +9,7 @@ import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { CommitUnknownError, transaction } from "#postgres/db/tx.ts";
 
-import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { createProxy, openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { beginRestart, claimRestart, renewRestart } from "#postgres/consumers/restarts.ts";
 
-import { openDatabase, useDatabase } from "../fixture.ts";
+import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

@@ -10,9 +10,9 @@ import { findRunningProcesses } from "#postgres/db/version-gate.ts";
 import { type Environment, loadConfig } from "#runtime/config.ts";
 
 import { silentLogger } from "../../support/logger.ts";
-import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "../compatibility/owned-database.ts";
-import { createProxy } from "../fixture.ts";
-import { startLossyLink } from "../lossy-link.ts";
+import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
+import { createProxy } from "../../support/postgres/fixture.ts";
+import { startLossyLink } from "../../support/postgres/lossy-link.ts";
 
 const POOLS = { server: serverPools, workers: workerPools, serve: servePools };
 

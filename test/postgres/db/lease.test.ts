@@ -6,7 +6,7 @@ import { type ClaimOptions, createLeases, fromNow, type Lease, leaseColumns } fr
 import { orm } from "#postgres/db/orm.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

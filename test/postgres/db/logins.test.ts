@@ -8,10 +8,10 @@ import { loadConfig } from "#runtime/config.ts";
 
 import { PREPARE_SETTINGS, prepare } from "../../../workers/prepare.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { diagnose } from "../compatibility/diagnose.ts";
-import { createOwnedDatabase, queryOnce } from "../compatibility/owned-database.ts";
-import { openDatabase } from "../fixture.ts";
-import { startLossyLink } from "../lossy-link.ts";
+import { diagnose } from "../../support/postgres/diagnose.ts";
+import { createOwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { startLossyLink } from "../../support/postgres/lossy-link.ts";
 
 afterEach(() => void vi.useRealTimers());
 

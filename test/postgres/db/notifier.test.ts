@@ -5,7 +5,7 @@ import { DELIVERIES_CHANNEL, wakePulls, wakeQueues } from "#postgres/subscriptio
 
 import { createDeliverRole } from "../../../workers/deliveries/role.ts";
 import { type Scheduler } from "../../../workers/deliveries/scheduler.ts";
-import { openDatabase, useDatabase } from "../fixture.ts";
+import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

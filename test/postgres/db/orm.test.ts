@@ -10,7 +10,7 @@ import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { orm, ormRead } from "#postgres/db/orm.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { openDatabase, useDatabase } from "../fixture.ts";
+import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

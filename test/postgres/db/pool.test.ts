@@ -12,7 +12,7 @@ import { probe, probeWrites } from "#postgres/db/probe.ts";
 import { onOneConnection, read } from "#postgres/db/read.ts";
 
 import { silentLogger } from "../../support/logger.ts";
-import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
+import { createProxy, openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const BACKEND = "select pg_backend_pid() as pid";

@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import { classify } from "#postgres/db/errors.ts";
 import { CommitUnknownError, pipelinedTransaction, transaction, type Tx } from "#postgres/db/tx.ts";
 
-import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
+import { createProxy, openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const write = (tx: Tx, n: number): Promise<unknown> =>

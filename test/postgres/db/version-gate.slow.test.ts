@@ -7,11 +7,11 @@ import { findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
 
 import { type Caller, callerKey } from "../../../server/auth/auth.ts";
 import { requireFeature } from "../../../server/rpc/version-gate.ts";
-import { rejectionOf } from "../../server/clients.ts";
-import { createOwnedDatabase, queryOnce } from "../compatibility/owned-database.ts";
-import { openDatabase, useDatabase } from "../fixture.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
+import { createOwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
+import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 
-// test/upgrade/rolling.ts has the same with real processes of earlier releases.
+// test/upgrade/rolling.suite.ts has the same with real processes of earlier releases.
 
 const suite = useDatabase();
 const other = useDatabase();

@@ -14,7 +14,7 @@ import {
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

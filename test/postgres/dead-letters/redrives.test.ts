@@ -15,7 +15,7 @@ import {
   startRedrive,
 } from "#postgres/dead-letters/redrives.ts";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

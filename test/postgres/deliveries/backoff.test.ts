@@ -11,10 +11,10 @@ import { getSubscription } from "#postgres/subscriptions/read.ts";
 import { deleteSubscription } from "#postgres/subscriptions/store.ts";
 
 import { describeCondition } from "../../../server/subscriptions/condition.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../deliveries/reference/clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "../../support/deliveries/queue.ts";
 
 const BACKOFF_MS = 5 * MINUTE;
 const restriction = { tenant: undefined };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { useDatabase } from "../fixture.ts";
-import { createQueue, PULL } from "./queue.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, PULL } from "../../support/deliveries/queue.ts";
 
 const suite = useDatabase();
 

@@ -8,8 +8,8 @@ import { readDue } from "#postgres/deliveries/due.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { PULL_SETTINGS } from "#postgres/deliveries/pull/queue.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
-import { createQueue } from "./queue.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue } from "../../support/deliveries/queue.ts";
 
 const suite = useDatabase();
 

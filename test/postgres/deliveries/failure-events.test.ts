@@ -14,8 +14,8 @@ import { updateSubscription } from "#postgres/subscriptions/store.ts";
 import { prepareFailureEvents } from "../../../workers/notices/failure-events.ts";
 import { createPublisher } from "../../../workers/notices/publisher.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE } from "../../support/deliveries/queue.ts";
 
 let db: Database;
 let queue: Awaited<ReturnType<typeof createQueue>>;

@@ -33,7 +33,7 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { type ErasureOptions } from "../../../workers/erasures/options.ts";
 import { takeStep } from "../../../workers/erasures/steps.ts";
-import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { createProxy, openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
 const restriction = { tenant: undefined };

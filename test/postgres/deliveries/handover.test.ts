@@ -16,8 +16,8 @@ import { abandonWait, createLostWaitsTask } from "../../../server/deliveries/los
 import { createSharedPulls } from "../../../server/deliveries/shared-pulls.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "../../support/deliveries/queue.ts";
 
 // No wake-up reaches the server's memory of the queues here, so the storing transaction has to notice every change itself.
 

@@ -4,10 +4,10 @@ import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { extend, release } from "#postgres/deliveries/pull/leases.ts";
 
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../deliveries/reference/clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE } from "../../support/deliveries/queue.ts";
 
 let db: Database;
 let clock: Clock;

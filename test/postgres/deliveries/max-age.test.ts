@@ -13,8 +13,8 @@ import { FRONT } from "#postgres/deliveries/position.ts";
 import { applyUpdates } from "#postgres/deliveries/transitions.ts";
 import { pauseSubscription, resumeSubscription } from "#postgres/subscriptions/store.ts";
 
-import { useDatabase } from "../fixture.ts";
-import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "../../support/deliveries/queue.ts";
 
 const suite = useDatabase();
 const MAX_AGE = 15 * MINUTE;

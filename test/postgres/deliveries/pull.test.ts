@@ -6,10 +6,10 @@ import { extend, release } from "#postgres/deliveries/pull/leases.ts";
 import { type LeasedDelivery } from "#postgres/deliveries/pull/pull.ts";
 import { PULL_SETTINGS } from "#postgres/deliveries/pull/queue.ts";
 
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../deliveries/reference/clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "../../support/deliveries/queue.ts";
 
 let db: Database;
 let clock: Clock;

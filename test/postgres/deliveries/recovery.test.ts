@@ -7,8 +7,8 @@ import { takeStep } from "#postgres/recoveries/steps.ts";
 import { startRecovery } from "#postgres/recoveries/store.ts";
 import { changeSubscription, createSubscription } from "#postgres/subscriptions/store.ts";
 
-import { openDatabase, useDatabase } from "../fixture.ts";
-import { PULL } from "./queue.ts";
+import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
+import { PULL } from "../../support/deliveries/queue.ts";
 
 const suite = useDatabase();
 

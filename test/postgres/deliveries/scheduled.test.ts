@@ -9,10 +9,10 @@ import { retryAllNow } from "#postgres/subscriptions/queue.ts";
 import { getSubscription } from "#postgres/subscriptions/read.ts";
 import { deleteSubscription, updateSubscription } from "#postgres/subscriptions/store.ts";
 
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../deliveries/reference/clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE } from "../../support/deliveries/queue.ts";
 
 // The reference model has the rules of when a scheduled delivery is due. These are about health and the 30 days.
 

@@ -15,10 +15,10 @@ import { groupKey } from "#postgres/schema/keys.ts";
 import { findObstacle } from "#postgres/subscriptions/obstacle.ts";
 import { updateSubscription } from "#postgres/subscriptions/store.ts";
 
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../deliveries/reference/clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE, PULL } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE, PULL } from "../../support/deliveries/queue.ts";
 
 let db: Database;
 let clock: Clock;

@@ -15,10 +15,10 @@ import { readOverview } from "#postgres/deliveries/statistics.ts";
 import { retryAllNow } from "#postgres/subscriptions/queue.ts";
 
 import { checkVacuum } from "../../../server/status/vacuum.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../deliveries/reference/clock.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
 import { createTestDatabase } from "../../support/database.ts";
-import { openDatabase } from "../fixture.ts";
-import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "../../support/deliveries/queue.ts";
 
 let db: Database;
 let clock: Clock;

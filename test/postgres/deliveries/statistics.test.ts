@@ -3,8 +3,8 @@ import { afterEach, expect, it } from "vitest";
 import { readOverview } from "#postgres/deliveries/statistics.ts";
 import { pauseSubscription } from "#postgres/subscriptions/store.ts";
 
-import { useDatabase } from "../fixture.ts";
-import { createQueue, MINUTE } from "./queue.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
+import { createQueue, MINUTE } from "../../support/deliveries/queue.ts";
 
 const suite = useDatabase();
 const { signal } = new AbortController();

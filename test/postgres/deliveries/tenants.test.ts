@@ -14,7 +14,7 @@ import { findKeptEvent, keepEvents } from "#postgres/retention/kept-events.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { persistBatch } from "../../support/persist.ts";
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const NEVER = new AbortController().signal;

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 
 import { createPublicTypes } from "#postgres/event-types/public-types.ts";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

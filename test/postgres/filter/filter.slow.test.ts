@@ -15,9 +15,9 @@ import {
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { filters, storedEvents } from "../../event-store/filter-cases.ts";
-import { NOW } from "../../event-store/filter-values.ts";
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { filters, storedEvents } from "../../support/event-store/filter-cases.ts";
+import { NOW } from "../../support/event-store/filter-values.ts";
+import { sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const EVENTS = 300;

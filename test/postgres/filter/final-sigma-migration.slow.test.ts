@@ -7,7 +7,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { createDatabaseBefore } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase, sketchEvent } from "../fixture.ts";
+import { openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 
 test("the migration marks exactly the rows indexed with a final sigma as incomplete", async () => {
   await using database = await createDatabaseBefore("0028");

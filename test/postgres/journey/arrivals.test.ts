@@ -7,8 +7,8 @@ import { SEARCH_SETTINGS } from "#event-store/postgres/search/search.ts";
 import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
-import { plansOf } from "../plans.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
+import { plansOf } from "../../support/postgres/plans.ts";
 import { recordStatements } from "../../support/recorded-statements.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 

@@ -18,8 +18,8 @@ import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
-import { plansOf } from "../plans.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
+import { plansOf } from "../../support/postgres/plans.ts";
 import { recordStatements } from "../../support/recorded-statements.ts";
 
 // Checks which indexes the journey queries use, on tables large enough to matter. One name has 5,000 duplicates.

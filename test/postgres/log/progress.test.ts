@@ -9,7 +9,12 @@ import { createProgressHints, listenForActivity, PROGRESS_CHANNEL } from "#postg
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { silentLogger } from "../../support/logger.ts";
-import { createProxy, openDatabase, useDatabase, withoutProbeTimeout } from "../fixture.ts";
+import {
+  createProxy,
+  openDatabase,
+  useDatabase,
+  withoutProbeTimeout,
+} from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const cleanUp: (() => PromiseLike<void>)[] = [];

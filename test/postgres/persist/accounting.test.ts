@@ -9,7 +9,7 @@ import { createSource, listSources } from "#postgres/sources/sources.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();

@@ -10,7 +10,7 @@ import { cancelErasure, startErasure } from "#postgres/erasures/erasures.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { createSubscription } from "#postgres/subscriptions/store.ts";
 
-import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { createProxy, openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const ERASURE = { reason: "", outboxes: [], startedBy: "alice", startedAt: 0n, endOffsets: { 0: "99" } };

@@ -8,7 +8,7 @@ import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 /** Recent, because an event that may have expired takes a slower path. */

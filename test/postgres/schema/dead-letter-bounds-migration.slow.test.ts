@@ -4,7 +4,7 @@ import { migrate } from "#event-store/setup.ts";
 
 import { createDatabaseBefore } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase } from "../fixture.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
 
 test("the migration truncates oversized fields of existing dead letters and leaves the others unchanged", async () => {
   await using database = await createDatabaseBefore("0014");

@@ -10,8 +10,8 @@ import { MigrationError, pendingMigrations } from "#postgres/schema/migrate.ts";
 
 import { createEmptyDatabase, createTestDatabase, type TestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase, withoutProbeTimeout } from "../fixture.ts";
-import { startLossyLink } from "../lossy-link.ts";
+import { openDatabase, withoutProbeTimeout } from "../../support/postgres/fixture.ts";
+import { startLossyLink } from "../../support/postgres/lossy-link.ts";
 
 let database: TestDatabase;
 let client: pg.Client;

@@ -22,7 +22,7 @@ import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const insert = (events: readonly StoredEvent[]): Promise<unknown> =>

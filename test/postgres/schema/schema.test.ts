@@ -2,8 +2,8 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 
-import { findPgDump, run } from "../../deploy/programs.ts";
-import { useDatabase } from "../fixture.ts";
+import { findPgDump, run } from "../../support/programs/find.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const pgDump = findPgDump();

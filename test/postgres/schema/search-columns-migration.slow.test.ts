@@ -14,7 +14,7 @@ import { migrate } from "#event-store/setup.ts";
 
 import { createEmptyDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase, sketchEvent } from "../fixture.ts";
+import { openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 
 const MIGRATIONS = join(import.meta.dirname, "../../../migrations");
 const nested = (depth: number): string => "[".repeat(depth) + "]".repeat(depth);

@@ -8,7 +8,7 @@ import { advanceSequences, listSequences } from "#postgres/schema/sequences.ts";
 
 import { RESTORE_CHECKS } from "../../../server/restores/diagnose.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 let client: pg.Client;

@@ -4,7 +4,7 @@ import { is } from "drizzle-orm";
 import { getTableConfig, PgTable } from "drizzle-orm/pg-core";
 import { expect, test } from "vitest";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

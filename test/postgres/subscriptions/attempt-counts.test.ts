@@ -9,8 +9,8 @@ import {
 } from "#postgres/subscriptions/attempt-counts.ts";
 import { deleteSubscription } from "#postgres/subscriptions/store.ts";
 
-import { createQueue } from "../deliveries/queue.ts";
-import { useDatabase } from "../fixture.ts";
+import { createQueue } from "../../support/deliveries/queue.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

@@ -6,8 +6,8 @@ import { listSubscriptions } from "#postgres/subscriptions/read.ts";
 import { pauseSubscription, resumeSubscription } from "#postgres/subscriptions/store.ts";
 
 import { checkSubscriptions, checkTenants } from "../../../server/status/subscriptions.ts";
-import { createQueue } from "../deliveries/queue.ts";
-import { useDatabase } from "../fixture.ts";
+import { createQueue } from "../../support/deliveries/queue.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const { signal } = new AbortController();

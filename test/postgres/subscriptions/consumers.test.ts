@@ -11,8 +11,8 @@ import { getSubscription } from "#postgres/subscriptions/read.ts";
 import { deleteSubscription, pauseSubscription, resumeSubscription } from "#postgres/subscriptions/store.ts";
 
 import { checkSubscriptions } from "../../../server/status/subscriptions.ts";
-import { createQueue, MINUTE, type QueueOptions } from "../deliveries/queue.ts";
-import { useDatabase } from "../fixture.ts";
+import { createQueue, MINUTE, type QueueOptions } from "../../support/deliveries/queue.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const run = (text: string) => suite.db.pool.query(text);

@@ -9,8 +9,8 @@ import { updateSubscription } from "#postgres/subscriptions/store.ts";
 
 import { isBrokenChannel } from "../../../server/alerts/watch.ts";
 import { checkSubscriptions, checkTenants } from "../../../server/status/subscriptions.ts";
-import { createQueue, MINUTE, PULL, type QueueOptions } from "../deliveries/queue.ts";
-import { useDatabase } from "../fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "../../support/deliveries/queue.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 // The cases that the random histories in test/deliveries/lateness/ do not reach.
 

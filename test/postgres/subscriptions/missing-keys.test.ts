@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 import { listSubscriptions } from "#postgres/subscriptions/read.ts";
 
-import { useDatabase } from "../fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 

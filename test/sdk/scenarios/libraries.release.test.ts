@@ -1,5 +1,5 @@
-import { INSTALLED_LIBRARIES } from "../../outbox/inbox-libraries.ts";
-import { testScenarios } from "./runner.ts";
+import { INSTALLED_LIBRARIES } from "../../support/outbox/inbox-libraries.ts";
+import { testScenarios } from "./runner.suite.ts";
 import { conformanceOf, installForSuite } from "./typescript.ts";
 
 // docs/guides/inbox.md lists the versions of this file and of older-libraries.release.test.ts.

@@ -1,5 +1,5 @@
-import { LIBRARY_NAMES } from "../../outbox/inbox-libraries.ts";
-import { testScenarios } from "./runner.ts";
+import { LIBRARY_NAMES } from "../../support/outbox/inbox-libraries.ts";
+import { testScenarios } from "./runner.suite.ts";
 import { conformanceOf, installForSuite } from "./typescript.ts";
 
 // Versions that are about a year old. docs/guides/inbox.md lists them.

@@ -1,7 +1,7 @@
 import { createInterface } from "node:readline";
 
 import { createWeirClient, type PlainEvent } from "../../../sdk/index.ts";
-import { connectLibrary, type LibraryName } from "../../outbox/inbox-libraries.ts";
+import { connectLibrary, type LibraryName } from "../../support/outbox/inbox-libraries.ts";
 import { type Line, type Request, type Start } from "./driver.ts";
 import { createHandlers, type Handler, type Item, type One } from "./handlers.ts";
 import { type Database, Work } from "./work.ts";

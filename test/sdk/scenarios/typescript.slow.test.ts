@@ -1,6 +1,6 @@
-import { INSTALLED_LIBRARIES } from "../../outbox/inbox-libraries.ts";
+import { INSTALLED_LIBRARIES } from "../../support/outbox/inbox-libraries.ts";
 import { INBOX_SCENARIOS } from "./inbox-table.ts";
-import { testScenarios } from "./runner.ts";
+import { testScenarios } from "./runner.suite.ts";
 import { SCENARIOS } from "./table.ts";
 import { variantOf } from "./typescript.ts";
 

@@ -1,9 +1,9 @@
 import { join } from "node:path";
 import { afterAll, beforeAll } from "vitest";
 
-import { type LibraryName } from "../../outbox/inbox-libraries.ts";
+import { type LibraryName } from "../../support/outbox/inbox-libraries.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
-import { createProject } from "../installed.ts";
+import { createProject } from "../../support/sdk/installed.ts";
 import { INBOX_SCENARIOS } from "./inbox-table.ts";
 import {
   LIBRARY_SCENARIOS,
@@ -12,7 +12,7 @@ import {
   SHUTDOWN_SCENARIOS,
   UNRUN_QUERY_SCENARIOS,
 } from "./library-table.ts";
-import { type Variant } from "./runner.ts";
+import { type Variant } from "./runner.suite.ts";
 import { type Scenario, type Step } from "./scenario.ts";
 
 /** The TypeScript SDK with a library from `folder`. It runs the library's own scenarios, and these others. */

@@ -1,7 +1,7 @@
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 
 import { type PlainEvent, PostponeDelivery, RejectDelivery, RetryDelivery } from "../../../sdk/index.ts";
-import { type InboxLibrary } from "../../outbox/inbox-libraries.ts";
+import { type InboxLibrary } from "../../support/outbox/inbox-libraries.ts";
 import { type Entry } from "./ledger.ts";
 import { type Consumer, type Fault, HOUR_MS } from "./scenario.ts";
 

@@ -11,11 +11,11 @@ import {
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 
 import { type RestartTarget } from "../../../sdk/admin.ts";
-import { consume } from "../../event-log/consuming.ts";
-import { startWorkerProcess, type WorkerProcess } from "../../workers/process.ts";
-import { type Clients, createClients, rejectionOf } from "../clients.ts";
-import { auditClean, type Cluster, newestEntry, openCluster } from "./cluster.ts";
-import { openTail, type OpenTail, positionOf, untilOffset } from "../tail/tailing.ts";
+import { consume } from "../../support/event-log/consuming.ts";
+import { startWorkerProcess, type WorkerProcess } from "../../support/workers/process.ts";
+import { type Clients, createClients, rejectionOf } from "../../support/server/clients.ts";
+import { auditClean, type Cluster, newestEntry, openCluster } from "../../support/server/cluster.ts";
+import { openTail, type OpenTail, positionOf, untilOffset } from "../../support/server/tailing.ts";
 
 const soon = { timeout: 30_000 };
 const wait = { seconds: 25n, nanos: 0 };

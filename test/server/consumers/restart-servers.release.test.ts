@@ -5,13 +5,13 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { ConsumerState, DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
-import { createRecordingLogger } from "../../kafka/broker.ts";
-import { holdBack } from "../../postgres/hold-back.ts";
+import { createRecordingLogger } from "../../support/kafka/broker.ts";
+import { holdBack } from "../../support/postgres/hold-back.ts";
 import { createRestartRunner } from "../../../server/consumers/restart-runner.ts";
-import { consume } from "../../event-log/consuming.ts";
+import { consume } from "../../support/event-log/consuming.ts";
 import { CLOSED_ADDRESS } from "../../support/closed-address.ts";
-import { openCluster, auditClean, type Cluster } from "./cluster.ts";
-import { type Clients, rejectionOf } from "../clients.ts";
+import { openCluster, auditClean, type Cluster } from "../../support/server/cluster.ts";
+import { type Clients, rejectionOf } from "../../support/server/clients.ts";
 import { beginRestart, lastRestart } from "#postgres/consumers/restarts.ts";
 import { type RestartStep } from "#postgres/consumers/restarts.ts";
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { takeSnapshot } from "../../../server/consumers/snapshot.ts";
-import { openCluster } from "./cluster.ts";
+import { openCluster } from "../../support/server/cluster.ts";
 
 test("a batch that is stored during a snapshot does not put the committed offset ahead of the checkpoint", async () => {
   await using cluster = await openCluster(1);

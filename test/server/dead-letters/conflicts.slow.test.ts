@@ -4,12 +4,24 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
-import { runInProcess } from "../../cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
-import { erase, rewind } from "../../erasures/fixture.ts";
-import { createSource, PATIENT, SECRET, statusOf, storedEvent, WITH_KEY } from "../../sources/inbound.ts";
-import { queryOnce } from "../../faults/query.ts";
-import { expectConflictReplayed, expectConflictsErased, expectKeysKept, send } from "./conflict-cases.ts";
+import { runInProcess } from "../../support/cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
+import { erase, rewind } from "../../support/erasures/fixture.ts";
+import {
+  createSource,
+  PATIENT,
+  SECRET,
+  statusOf,
+  storedEvent,
+  WITH_KEY,
+} from "../../support/server/inbound.ts";
+import { queryOnce } from "../../support/postgres/query.ts";
+import {
+  expectConflictReplayed,
+  expectConflictsErased,
+  expectKeysKept,
+  send,
+} from "../../support/server/conflict-cases.ts";
 
 const PUBLIC_URL = "https://weir.example";
 

@@ -5,8 +5,8 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { ReplayAction } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { createClients, rejectionOf } from "../clients.ts";
-import { POISON, publish, publishPoison, sql, usePoisoned } from "./poison.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
+import { POISON, publish, publishPoison, sql, usePoisoned } from "../../support/server/poison.ts";
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 

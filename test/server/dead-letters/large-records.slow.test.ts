@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type RecordHeader } from "#event-log/log.ts";
 import { ReplayAction, ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { publish, usePoisoned } from "./poison.ts";
+import { publish, usePoisoned } from "../../support/server/poison.ts";
 
 const suite = usePoisoned();
 

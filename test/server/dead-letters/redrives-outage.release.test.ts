@@ -4,10 +4,10 @@ import { expect, test, vi } from "vitest";
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { openDatabase } from "../../postgres/fixture.ts";
-import { holdBack } from "../../postgres/hold-back.ts";
+import { openDatabase } from "../../support/postgres/fixture.ts";
+import { holdBack } from "../../support/postgres/hold-back.ts";
 import { readTopic } from "../../support/topic.ts";
-import { publishRejected, sql, usePoisonedBroker } from "./poison.ts";
+import { publishRejected, sql, usePoisonedBroker } from "../../support/server/poison.ts";
 
 const LETTERS = 2_000;
 

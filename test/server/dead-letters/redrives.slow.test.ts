@@ -6,8 +6,8 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { createClients, rejectionOf } from "../clients.ts";
-import { publish, sql, usePoisoned } from "./poison.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
+import { publish, sql, usePoisoned } from "../../support/server/poison.ts";
 
 const soon = { timeout: 30_000 };
 const suite = usePoisoned();

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { readSelection } from "../../../server/dead-letters/selection.ts";
 import { planSelected } from "../../../server/dead-letters/replay-plan.ts";
-import { useDatabase } from "../../postgres/fixture.ts";
+import { useDatabase } from "../../support/postgres/fixture.ts";
 import { openLogOf } from "../../support/event-log.ts";
 
 const suite = useDatabase();

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { ReplayAction } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { sql, usePoisoned } from "./poison.ts";
+import { sql, usePoisoned } from "../../support/server/poison.ts";
 
 const suite = usePoisoned(() => ({ env: { WEIR_DEAD_LETTER_SCAN_TIME: "10ms" } }));
 

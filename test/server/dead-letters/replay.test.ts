@@ -10,8 +10,8 @@ import { type RecordHeader } from "#event-log/log.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { readLog } from "../../support/event-log.ts";
-import { rejectionOf } from "../clients.ts";
-import { POISON, publish, publishPoison, sql, usePoisoned } from "./poison.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
+import { POISON, publish, publishPoison, sql, usePoisoned } from "../../support/server/poison.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 const bytes = (text: string): Buffer => Buffer.from(text);

@@ -4,8 +4,8 @@ import { describe, expect, test } from "vitest";
 
 import { DeadLetterState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { createClients, rejectionOf } from "../clients.ts";
-import { publish, publishRejected, sql, usePoisoned } from "./poison.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
+import { publish, publishRejected, sql, usePoisoned } from "../../support/server/poison.ts";
 
 const suite = usePoisoned();
 const soon = { timeout: 30_000 };

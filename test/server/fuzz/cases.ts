@@ -17,8 +17,8 @@ import {
   toProtobufBatch,
   toStructured,
   toStructuredProtobuf,
-} from "../events.ts";
-import { createRandom, type Random } from "./random.ts";
+} from "../../support/server/events.ts";
+import { createRandom, type Random } from "../../support/random.ts";
 
 /** A request to send exactly as given. */
 export interface Case {

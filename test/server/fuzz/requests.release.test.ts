@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 
-import { describeFuzzedRequests } from "./requests.ts";
+import { describeFuzzedRequests } from "./requests.suite.ts";
 
 // `npm run fuzz` sends a million.
 const server = describeFuzzedRequests(Number(process.env["WEIR_FUZZ_CASES"] ?? 20_000));

@@ -1,3 +1,3 @@
-import { describeFuzzedRequests } from "./requests.ts";
+import { describeFuzzedRequests } from "./requests.suite.ts";
 
 describeFuzzedRequests(2_000);

@@ -15,7 +15,7 @@ import {
 
 import { readLog } from "../../support/event-log.ts";
 import { type Weir } from "../../support/weir.ts";
-import { sketch, toMessage } from "../events.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
 
 type Request = MessageInitShape<typeof StreamEventsRequestSchema>;
 

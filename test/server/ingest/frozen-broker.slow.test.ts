@@ -11,8 +11,13 @@ import { startKafka } from "../../../dev/broker/kafka.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, httpRejectionOf, rejectionOf, statusRejectionOf } from "../clients.ts";
-import { sketch, toMessage } from "../events.ts";
+import {
+  createClients,
+  httpRejectionOf,
+  rejectionOf,
+  statusRejectionOf,
+} from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
 import { post } from "./post.ts";
 
 describe("with a broker that stops responding", () => {

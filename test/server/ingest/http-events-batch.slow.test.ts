@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { httpRejectionOf } from "../clients.ts";
+import { httpRejectionOf } from "../../support/server/clients.ts";
 import {
   type HttpEvent,
   sketch,
@@ -13,7 +13,7 @@ import {
   toJsonBatch,
   toProtobufBatch,
   toStructured,
-} from "../events.ts";
+} from "../../support/server/events.ts";
 
 let weir: Weir;
 let token: string;

@@ -10,7 +10,7 @@ import { type ReceivedRecord } from "#event-log/log.ts";
 
 import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { httpRejectionOf } from "../clients.ts";
+import { httpRejectionOf } from "../../support/server/clients.ts";
 import {
   sketch,
   type Sketch,
@@ -18,7 +18,7 @@ import {
   toJsonBatch,
   toStructured,
   toStructuredProtobuf,
-} from "../events.ts";
+} from "../../support/server/events.ts";
 
 let weir: Weir;
 let token: string;

@@ -8,8 +8,8 @@ import { type BatchCreateEventsResponse, type EventResult } from "#gen/weir/v1/i
 import { type WeirError } from "../../../sdk/rpc/error.ts";
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, PROTOCOLS, rejectionOf, statusRejectionOf } from "../clients.ts";
-import { sketch, type Sketch, toMessage } from "../events.ts";
+import { createClients, PROTOCOLS, rejectionOf, statusRejectionOf } from "../../support/server/clients.ts";
+import { sketch, type Sketch, toMessage } from "../../support/server/events.ts";
 
 let weir: Weir;
 let token: string;

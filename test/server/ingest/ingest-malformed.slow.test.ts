@@ -7,8 +7,8 @@ import { CreateEventRequestSchema, IngestService } from "#gen/weir/v1/ingest_pb.
 import { type CloudEvent_CloudEventAttributeValue as AttributeValue } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../clients.ts";
-import { sketch, toBinaryMode, toMessage, toStructured } from "../events.ts";
+import { createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toBinaryMode, toMessage, toStructured } from "../../support/server/events.ts";
 
 let weir: Weir;
 let token: string;

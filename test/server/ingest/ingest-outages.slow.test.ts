@@ -8,14 +8,14 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { untilReady } from "../../../dev/process/child.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
-import { openBroker } from "../../kafka/broker.ts";
-import { createProxy } from "../../postgres/fixture.ts";
+import { openBroker } from "../../support/kafka/broker.ts";
+import { createProxy } from "../../support/postgres/fixture.ts";
 import { createEmptyDatabase, createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { deleteTopics } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, httpRejectionOf, rejectionOf } from "../clients.ts";
-import { sketch, toMessage } from "../events.ts";
+import { createClients, httpRejectionOf, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
 import { post } from "./post.ts";
 
 vi.setConfig({ testTimeout: 120_000 });

@@ -15,7 +15,7 @@ import {
   PROTOCOLS,
   rejectionOf,
   statusRejectionOf,
-} from "../clients.ts";
+} from "../../support/server/clients.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { readLog } from "../../support/event-log.ts";
 import {
@@ -27,7 +27,7 @@ import {
   toProtobufBatch,
   toStructured,
   toStructuredProtobuf,
-} from "../events.ts";
+} from "../../support/server/events.ts";
 
 let weir: Weir;
 let token: string;

@@ -7,11 +7,11 @@ import { expect, test } from "vitest";
 
 import { IngestService, StreamEventsRequestSchema } from "#gen/weir/v1/ingest_pb.ts";
 
-import { startFaultProxy } from "../../sdk/fault-proxy.ts";
+import { startFaultProxy } from "../../support/sdk/fault-proxy.ts";
 import { startWeir } from "../../support/weir.ts";
-import { rejectionOf } from "../clients.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
 import { idsOnLog, measure, open, sendAll, WINDOW } from "./event-stream.ts";
-import { sketch, toMessage } from "../events.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
 
 test("a client that disconnects during the responses causes no server error", async () => {
   await using weir = await startWeir();

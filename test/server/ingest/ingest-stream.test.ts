@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { IngestService, type StreamEventsResponse } from "#gen/weir/v1/ingest_pb.ts";
 
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, rejectionOf, statusRejectionOf } from "../clients.ts";
+import { createClients, rejectionOf, statusRejectionOf } from "../../support/server/clients.ts";
 import { idsOnLog, measure, open, openStream, PROTOCOLS, sendAll, WINDOW } from "./event-stream.ts";
-import { sketch, toMessage } from "../events.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
 
 function sequences(results: readonly StreamEventsResponse[]): number[] {
   return results.map(({ sequence }) => Number(sequence)).toSorted((a, b) => a - b);

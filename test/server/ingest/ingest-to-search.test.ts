@@ -10,8 +10,8 @@ import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { untilReady } from "../../../dev/process/child.ts";
 import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS } from "../clients.ts";
-import { sketch, toBinaryMode, toMessage, toStructured } from "../events.ts";
+import { type Clients, createClients, PROTOCOLS } from "../../support/server/clients.ts";
+import { sketch, toBinaryMode, toMessage, toStructured } from "../../support/server/events.ts";
 
 let weir: Weir;
 let token: string;

@@ -13,8 +13,8 @@ import { decodeRecord } from "#event-log/record.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
-import { sketch, toBinaryMode, toJsonBatch, toMessage, toStructured } from "../events.ts";
+import { createClients, PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toBinaryMode, toJsonBatch, toMessage, toStructured } from "../../support/server/events.ts";
 
 let weir: Weir;
 let token: string;

@@ -3,8 +3,8 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { freePort } from "../../../dev/process/ports.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../clients.ts";
-import { sketch, toJsonBatch, toMessage } from "../events.ts";
+import { createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toJsonBatch, toMessage } from "../../support/server/events.ts";
 import { post } from "./post.ts";
 
 let weir: Weir;

@@ -1,5 +1,5 @@
 import { type Weir } from "../../support/weir.ts";
-import { sketch, type Sketch, toStructured } from "../events.ts";
+import { sketch, type Sketch, toStructured } from "../../support/server/events.ts";
 
 /** Sends an event over HTTP in structured mode. */
 export async function post(weir: Weir, token: string, event: Sketch = sketch()): Promise<Response> {

@@ -5,10 +5,10 @@ import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";
 import { describeJourney } from "../../../cli/journey/format.ts";
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, type Protocol, PROTOCOLS } from "../clients.ts";
-import { sketch, toMessage } from "../events.ts";
-import { journeyOf, positionOf } from "../journey/journey.ts";
-import { sql } from "../dead-letters/poison.ts";
+import { type Clients, createClients, type Protocol, PROTOCOLS } from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
+import { journeyOf, positionOf } from "../../support/server/journey.ts";
+import { sql } from "../../support/server/poison.ts";
 
 let weir: Weir;
 let token: string;

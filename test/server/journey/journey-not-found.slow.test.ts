@@ -1,9 +1,9 @@
 import { Code } from "@connectrpc/connect";
 import { describe, expect, test } from "vitest";
 
-import { createClients, rejectionOf } from "../clients.ts";
-import { sketch, toMessage } from "../events.ts";
-import { sql, usePoisoned } from "../dead-letters/poison.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
+import { sql, usePoisoned } from "../../support/server/poison.ts";
 
 const soon = { timeout: 30_000 };
 const suite = usePoisoned();

@@ -3,10 +3,10 @@ import { Code } from "@connectrpc/connect";
 import { expect, test } from "vitest";
 
 import { CLOSED_ADDRESS } from "../../support/closed-address.ts";
-import { createClients, rejectionOf } from "../clients.ts";
-import { sketch, toMessage } from "../events.ts";
-import { journeyOf, positionOf } from "./journey.ts";
-import { publish, sql, usePoisonedBroker } from "../dead-letters/poison.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
+import { journeyOf, positionOf } from "../../support/server/journey.ts";
+import { publish, sql, usePoisonedBroker } from "../../support/server/poison.ts";
 import { startWeir } from "../../support/weir.ts";
 
 const soon = { timeout: 30_000, interval: 50 };

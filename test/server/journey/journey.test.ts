@@ -4,10 +4,16 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { type LogPosition } from "#gen/weir/v1/event_pb.ts";
 
-import { createClients, rejectionOf } from "../clients.ts";
-import { sketch, toMessage } from "../events.ts";
-import { deleteRecords, headersOf, journeyOf, positionOf, whileBlocked } from "./journey.ts";
-import { publish, sql, usePoisoned } from "../dead-letters/poison.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
+import {
+  deleteRecords,
+  headersOf,
+  journeyOf,
+  positionOf,
+  whileBlocked,
+} from "../../support/server/journey.ts";
+import { publish, sql, usePoisoned } from "../../support/server/poison.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 const suite = usePoisoned(() => ({ env: { WEIR_WORKER_ROLES: "persist,redrive" } }));

@@ -1,4 +1,4 @@
-import { type Application, createApplication, record } from "../../outbox/application.ts";
+import { type Application, createApplication, record } from "../../support/outbox/application.ts";
 import { type MethodCase } from "./delivery-methods.ts";
 
 const SERVICE = "weir.admin.v1.OutboxAdminService";

@@ -12,10 +12,10 @@ import { type ExportEventsResponse } from "#gen/weir/v1/search_pb.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
-import { describeStats } from "./stats-cases.ts";
+import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
+import { describeStats } from "./stats.suite.ts";
 
 const COUNT = 1_500;
 const BIG = 300;

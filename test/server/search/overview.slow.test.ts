@@ -10,10 +10,10 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { MAX_TAIL } from "#event-store/postgres/rollups/counts.ts";
 
-import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
-import { erase } from "../../event-store/fixture.ts";
+import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
+import { erase } from "../../support/event-store/fixture.ts";
 import { expire, persistBatch } from "../../support/persist.ts";
 
 const HOUR_MS = 3_600_000;

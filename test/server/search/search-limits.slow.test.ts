@@ -6,7 +6,7 @@ import { Summary } from "#gen/weir/v1/search_pb.ts";
 
 import { untilReady } from "../../../dev/process/child.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, rejectionOf } from "../clients.ts";
+import { createClients, rejectionOf } from "../../support/server/clients.ts";
 
 /** A search that takes a single statement. */
 const PAGE = { summaries: [Summary.NONE] };

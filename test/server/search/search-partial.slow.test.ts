@@ -6,10 +6,10 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { SearchService, Summary } from "#gen/weir/v1/search_pb.ts";
 
 import { createWeirClient, type Event, type WeirClient } from "../../../sdk/index.ts";
-import { startCommand } from "../../cli/command.ts";
+import { startCommand } from "../../support/cli/command.ts";
 import { createToken, startRpcServer } from "../../support/rpc-server.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { NEEDLE_FILTER, NEEDLES, SLICE_ENV, storeHaystack, timeOf } from "./haystack.ts";
+import { NEEDLE_FILTER, NEEDLES, SLICE_ENV, storeHaystack, timeOf } from "../../support/server/haystack.ts";
 
 let weir: Weir;
 let token: string;

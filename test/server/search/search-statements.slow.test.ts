@@ -16,12 +16,12 @@ import { createSearchService } from "../../../server/search/service.ts";
 import { OPERATOR } from "../../../server/tenants/viewer.ts";
 import { type SemaphoreOptions } from "#runtime/semaphore.ts";
 import { createSharedSemaphore } from "../../../server/tenants/shares.ts";
-import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { createTestDatabase, type TestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { isStatisticsQuery } from "../../support/recorded-statements.ts";
 import { createToken, startRpcServer } from "../../support/rpc-server.ts";
-import { rejectionOf } from "../clients.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
 
 // Runs the real SearchService and records the statements that it sends to PostgreSQL.
 

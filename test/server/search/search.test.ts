@@ -10,9 +10,9 @@ import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
+import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
 
 let weir: Weir;
 let token: string;

@@ -1,7 +1,7 @@
 /** @module-tag both-logs */
 import { expect, test } from "vitest";
 
-import { openTail, positionOf, useTails } from "./tailing.ts";
+import { openTail, positionOf, useTails } from "../../support/server/tailing.ts";
 
 const suite = useTails();
 

@@ -6,9 +6,9 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 
-import { rejectionOf } from "../clients.ts";
+import { rejectionOf } from "../../support/server/clients.ts";
 import { subtractAge } from "#core/store/age.ts";
-import { openTail, positionOf, storedPosition, untilOffset, useTails } from "./tailing.ts";
+import { openTail, positionOf, storedPosition, untilOffset, useTails } from "../../support/server/tailing.ts";
 import { expire } from "../../support/persist.ts";
 
 /** Uses the smallest allowed ring, which holds 256 events without data. */

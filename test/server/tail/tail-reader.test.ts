@@ -4,7 +4,7 @@ import { type Follower } from "#postgres/log/progress.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createTailReader } from "../../../server/tail/reader.ts";
-import { createProxy, openDatabase, useDatabase } from "../../postgres/fixture.ts";
+import { createProxy, openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
 
 const suite = useDatabase();

@@ -6,12 +6,19 @@ import { expect, test } from "vitest";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { createProxy, openDatabase } from "../../postgres/fixture.ts";
+import { createProxy, openDatabase } from "../../support/postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, rejectionOf } from "../clients.ts";
-import { sketch, toMessage } from "../events.ts";
-import { createStore, groupOf, openTail, positionOf, storedPosition, type TailRequest } from "./tailing.ts";
+import { type Clients, createClients, rejectionOf } from "../../support/server/clients.ts";
+import { sketch, toMessage } from "../../support/server/events.ts";
+import {
+  createStore,
+  groupOf,
+  openTail,
+  positionOf,
+  storedPosition,
+  type TailRequest,
+} from "../../support/server/tailing.ts";
 
 /** Sends events in batches, with times up to an hour off, and waits until they are stored. */
 async function send({ ingest }: Clients, source: string, count: number): Promise<void> {

@@ -15,7 +15,7 @@ import {
   storeSeen,
   type TailRequest,
   useTails,
-} from "./tailing.ts";
+} from "../../support/server/tailing.ts";
 import { subtractAge } from "#core/store/age.ts";
 import { expire } from "../../support/persist.ts";
 

@@ -9,8 +9,8 @@ import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
-import { sketchEvent } from "../../postgres/fixture.ts";
-import { PROTOCOLS, rejectionOf } from "../clients.ts";
+import { sketchEvent } from "../../support/postgres/fixture.ts";
+import { PROTOCOLS, rejectionOf } from "../../support/server/clients.ts";
 import {
   groupOf,
   openTail,
@@ -20,7 +20,7 @@ import {
   type TailRequest,
   untilOffset,
   useTails,
-} from "./tailing.ts";
+} from "../../support/server/tailing.ts";
 
 const suite = useTails();
 const seconds = (count: number) => ({ heartbeatInterval: { seconds: BigInt(count) } });

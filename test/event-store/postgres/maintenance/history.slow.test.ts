@@ -7,8 +7,8 @@ import { PARTITIONS } from "#event-store/postgres/partitions/catalog.ts";
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
 
 import { createHistoryPartitions, type HistoryOptions } from "#event-store/postgres/maintenance/history.ts";
-import { createRecordingLogger } from "../../../kafka/broker.ts";
-import { sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { createRecordingLogger } from "../../../support/kafka/broker.ts";
+import { sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const NOW = Date.parse("2021-06-15T12:00:00Z");

@@ -8,8 +8,8 @@ import { wordTerms } from "#core/search/terms.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.ts";
-import { createRecordingLogger } from "../../../kafka/broker.ts";
-import { openDatabase, sketchEvent } from "../../../postgres/fixture.ts";
+import { createRecordingLogger } from "../../../support/kafka/broker.ts";
+import { openDatabase, sketchEvent } from "../../../support/postgres/fixture.ts";
 import { createTestDatabase } from "../../../support/database.ts";
 
 const soon = { timeout: 30_000, interval: 25 };

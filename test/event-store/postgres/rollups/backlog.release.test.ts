@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type Database } from "#postgres/db/pool.ts";
 import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 
-import { openDatabase } from "../../../postgres/fixture.ts";
+import { openDatabase } from "../../../support/postgres/fixture.ts";
 import {
   claim,
   countRolledUp,

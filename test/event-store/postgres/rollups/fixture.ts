@@ -9,7 +9,7 @@ import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { createTestDatabase } from "../../../support/database.ts";
-import { type EventSketch, openDatabase, sketchEvent } from "../../../postgres/fixture.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../../../support/postgres/fixture.ts";
 import { persistBatch } from "../../../support/persist.ts";
 
 /** A database for one test. */

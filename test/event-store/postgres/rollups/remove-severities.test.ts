@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { erase } from "../../fixture.ts";
+import { erase } from "../../../support/event-store/fixture.ts";
 import { claim, differences, openRollupDatabase, rollUpAll, sketches, store } from "./fixture.ts";
 
 test("erased events are counted without their severity, whether or not they were rolled up", async () => {

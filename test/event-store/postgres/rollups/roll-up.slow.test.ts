@@ -12,7 +12,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { createDatabaseBefore } from "../../../support/database.ts";
 import { silentLogger } from "../../../support/logger.ts";
-import { createProxy, openDatabase } from "../../../postgres/fixture.ts";
+import { createProxy, openDatabase } from "../../../support/postgres/fixture.ts";
 import {
   claim,
   countRolledUp,

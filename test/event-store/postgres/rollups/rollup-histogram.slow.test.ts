@@ -13,7 +13,7 @@ import {
   type IntervalScale,
 } from "#event-store/postgres/rollups/histogram.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 import { persistBatch } from "../../../support/persist.ts";
 
 const suite = useDatabase();

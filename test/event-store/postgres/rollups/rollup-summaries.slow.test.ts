@@ -14,7 +14,7 @@ import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { countEvents } from "#event-store/postgres/search/summaries.ts";
 
-import { sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 import { persistBatch } from "../../../support/persist.ts";
 
 // Facets and totals over several days with many events come from the hourly rollups.

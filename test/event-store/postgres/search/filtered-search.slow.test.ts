@@ -17,10 +17,17 @@ import { requiredTerms } from "#event-store/postgres/search/planner/required-ter
 import { blockKinds } from "#event-store/postgres/search/planner/time-blocks.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { filters, storedEvents } from "../../filter-cases.ts";
-import { MOMENTS, NOW } from "../../filter-values.ts";
-import { openDatabase, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
-import { createOracle, FACET_FIELDS, facetOf, fieldOf, offsetsOf, type Oracle } from "../../fixture.ts";
+import { filters, storedEvents } from "../../../support/event-store/filter-cases.ts";
+import { MOMENTS, NOW } from "../../../support/event-store/filter-values.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
+import {
+  createOracle,
+  FACET_FIELDS,
+  facetOf,
+  fieldOf,
+  offsetsOf,
+  type Oracle,
+} from "../../../support/event-store/fixture.ts";
 
 const suite = useDatabase();
 

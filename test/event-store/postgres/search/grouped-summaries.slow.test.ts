@@ -14,7 +14,7 @@ import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { openDatabase, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 import { claim, store } from "../rollups/fixture.ts";
 
 // For many events in a short range, facets, histogram and total come from row groups, which count every event without

@@ -15,9 +15,9 @@ import { findSliceEnd, readSlices, type Slice } from "#event-store/postgres/sear
 import { countEvents } from "#event-store/postgres/search/summaries.ts";
 import { type Budget } from "#runtime/budget.ts";
 
-import { NOW } from "../../filter-values.ts";
-import { openDatabase, useDatabase } from "../../../postgres/fixture.ts";
-import { createOracle, offsetsOf, type Oracle } from "../../fixture.ts";
+import { NOW } from "../../../support/event-store/filter-values.ts";
+import { openDatabase, useDatabase } from "../../../support/postgres/fixture.ts";
+import { createOracle, offsetsOf, type Oracle } from "../../../support/event-store/fixture.ts";
 import { haystack, haystackFilters, TIE } from "../../haystack.ts";
 
 const ALL = { filter: undefined, now: NOW, order: "time desc", after: undefined } as const;

@@ -18,8 +18,8 @@ import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { openDatabase, sketchEvent } from "../../../postgres/fixture.ts";
-import { plansOf, rowsRead, useDatabaseWithFullStatistics } from "../../../postgres/plans.ts";
+import { openDatabase, sketchEvent } from "../../../support/postgres/fixture.ts";
+import { plansOf, rowsRead, useDatabaseWithFullStatistics } from "../../../support/postgres/plans.ts";
 
 // Conditions that the term index cannot serve, on enough events to trigger prefilters: 60,000 over six days that span a
 // month boundary.

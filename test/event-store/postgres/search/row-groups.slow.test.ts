@@ -18,10 +18,10 @@ import { countMatches, tally } from "#event-store/postgres/search/row-groups/tal
 import { type ColumnName } from "#event-store/postgres/search/row-groups/filter.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { filters, storedEvents } from "../../filter-cases.ts";
-import { NOW } from "../../filter-values.ts";
-import { erase } from "../../fixture.ts";
-import { openDatabase, useDatabase } from "../../../postgres/fixture.ts";
+import { filters, storedEvents } from "../../../support/event-store/filter-cases.ts";
+import { NOW } from "../../../support/event-store/filter-values.ts";
+import { erase } from "../../../support/event-store/fixture.ts";
+import { openDatabase, useDatabase } from "../../../support/postgres/fixture.ts";
 import { claim, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 import { expire } from "../../../support/persist.ts";
 

@@ -15,8 +15,13 @@ import { transaction } from "#postgres/db/tx.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { openDatabase, sketchEvent } from "../../../postgres/fixture.ts";
-import { type PlanNode, plansOf, rowsRead, useDatabaseWithFullStatistics } from "../../../postgres/plans.ts";
+import { openDatabase, sketchEvent } from "../../../support/postgres/fixture.ts";
+import {
+  type PlanNode,
+  plansOf,
+  rowsRead,
+  useDatabaseWithFullStatistics,
+} from "../../../support/postgres/plans.ts";
 
 // Checks which indexes serve typical searches, on a table large enough for it to matter: 60,000 events over 90 days.
 // The plans come from the exact statements that the search functions send.

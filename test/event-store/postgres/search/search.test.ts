@@ -7,7 +7,7 @@ import { searchEvents } from "#event-store/postgres/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 const suite = useDatabase();

@@ -11,8 +11,8 @@ import { MAX_TERMS_BYTES } from "#core/search/terms.ts";
 import { shapeOf, UNKNOWN_SHAPE } from "#event-store/postgres/search/planner/shape.ts";
 import { prefiltersOf } from "#event-store/postgres/search/planner/prefilter.ts";
 
-import { filters, storedEvents } from "../../filter-cases.ts";
-import { NOW } from "../../filter-values.ts";
+import { filters, storedEvents } from "../../../support/event-store/filter-cases.ts";
+import { NOW } from "../../../support/event-store/filter-values.ts";
 
 const shape = ({ event }: StoredEvent): bigint => shapeOf(event, readPayload(event));
 

@@ -9,9 +9,9 @@ import { ensurePartitions } from "#event-store/postgres/partitions/partitions.ts
 import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 
-import { createOracle, offsetsOf } from "../../fixture.ts";
+import { createOracle, offsetsOf } from "../../../support/event-store/fixture.ts";
 import { expire } from "../../../support/persist.ts";
-import { openDatabase } from "../../../postgres/fixture.ts";
+import { openDatabase } from "../../../support/postgres/fixture.ts";
 import { claim, differences, openRollupDatabase, rollUpAll, sketches, store } from "../rollups/fixture.ts";
 
 const HOUR_MS = 3_600_000;

@@ -15,8 +15,8 @@ import { countEvents } from "#event-store/postgres/search/summaries.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { openDatabase, sketchEvent } from "../../../postgres/fixture.ts";
-import { plansOf, rowsRead, useDatabaseWithFullStatistics } from "../../../postgres/plans.ts";
+import { openDatabase, sketchEvent } from "../../../support/postgres/fixture.ts";
+import { plansOf, rowsRead, useDatabaseWithFullStatistics } from "../../../support/postgres/plans.ts";
 
 const suite = useDatabaseWithFullStatistics();
 

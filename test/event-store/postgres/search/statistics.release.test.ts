@@ -10,8 +10,8 @@ import { type Database } from "#postgres/db/pool.ts";
 import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { sketchEvent } from "../../../postgres/fixture.ts";
-import { useDatabaseWithFullStatistics } from "../../../postgres/plans.ts";
+import { sketchEvent } from "../../../support/postgres/fixture.ts";
+import { useDatabaseWithFullStatistics } from "../../../support/postgres/plans.ts";
 import { openRollupDatabase, sketches } from "../rollups/fixture.ts";
 
 const suite = useDatabaseWithFullStatistics();

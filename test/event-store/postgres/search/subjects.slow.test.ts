@@ -19,10 +19,10 @@ import { createParameters } from "#postgres/db/encoding/parameters.ts";
 
 import { expire } from "../../../support/persist.ts";
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { openDatabase, useDatabase } from "../../../postgres/fixture.ts";
-import { filters, globRuns, storedEvents } from "../../filter-cases.ts";
-import { NOW } from "../../filter-values.ts";
-import { createOracle, erase, offsetsOf, type Oracle } from "../../fixture.ts";
+import { openDatabase, useDatabase } from "../../../support/postgres/fixture.ts";
+import { filters, globRuns, storedEvents } from "../../../support/event-store/filter-cases.ts";
+import { NOW } from "../../../support/event-store/filter-values.ts";
+import { createOracle, erase, offsetsOf, type Oracle } from "../../../support/event-store/fixture.ts";
 import { claim, openRollupDatabase, sketches, store } from "../rollups/fixture.ts";
 
 const suite = useDatabase();

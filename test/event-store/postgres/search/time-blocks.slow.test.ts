@@ -8,8 +8,8 @@ import { requiredTerms } from "#event-store/postgres/search/planner/required-ter
 import { blockKinds } from "#event-store/postgres/search/planner/time-blocks.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
-import { plansOf } from "../../../postgres/plans.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
+import { plansOf } from "../../../support/postgres/plans.ts";
 
 // Block keys are computed in two places that must agree: by PostgreSQL for each event, and by the planner for a time
 // range.

@@ -10,7 +10,7 @@ import { classify } from "#postgres/db/errors.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 
-import { sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const offer = (...events: StoredEvent[]): Promise<Written> =>

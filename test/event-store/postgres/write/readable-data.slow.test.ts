@@ -12,11 +12,11 @@ import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { migrate } from "#event-store/setup.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { openDatabase, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
 import { createEmptyDatabase } from "../../../support/database.ts";
 import { silentLogger } from "../../../support/logger.ts";
-import { erase } from "../../fixture.ts";
-import { FILTERS, PAYLOADS } from "../../payload-cases.ts";
+import { erase } from "../../../support/event-store/fixture.ts";
+import { FILTERS, PAYLOADS } from "../../../support/event-store/payload-cases.ts";
 
 const MIGRATIONS = join(import.meta.dirname, "../../../../migrations");
 

@@ -12,8 +12,8 @@ import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partiti
 import { deleteTimelessKeys, removePartition } from "#event-store/postgres/partitions/retention.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 
-import { type EventSketch, sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
-import { holdBack } from "../../../postgres/hold-back.ts";
+import { type EventSketch, sketchEvent, useDatabase } from "../../../support/postgres/fixture.ts";
+import { holdBack } from "../../../support/postgres/hold-back.ts";
 import { persistBatch } from "../../../support/persist.ts";
 
 const suite = useDatabase();

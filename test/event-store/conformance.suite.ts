@@ -1,0 +1,41 @@
+import { describe } from "vitest";
+
+import { testChains } from "./chains.suite.ts";
+import { testErasedVisibility, testErasing } from "./erasing.suite.ts";
+import { type StoreUnderTest } from "../support/event-store/fixture.ts";
+import { testFollowUps } from "./follow-ups.suite.ts";
+import { testIdempotency } from "./idempotency.suite.ts";
+import { testLog } from "./log.suite.ts";
+import { testLookups } from "./lookups.suite.ts";
+import { testPages } from "./pages.suite.ts";
+import { testPayloads } from "./payloads.suite.ts";
+import { testRetention } from "./retention.suite.ts";
+import { testSearches } from "./searches.suite.ts";
+import { testTenants } from "./tenants.suite.ts";
+import { testTimes } from "./times.suite.ts";
+import { testTypes } from "./types.suite.ts";
+import { testWriting } from "./writing.suite.ts";
+
+/** Defines the tests that every event store must pass. They run in order, and read `subject` only once they start. */
+export function testEventStore(subject: StoreUnderTest): void {
+  const parts = {
+    writing: testWriting,
+    lookups: testLookups,
+    pages: testPages,
+    searches: testSearches,
+    payloads: testPayloads,
+    log: testLog,
+    types: testTypes,
+    erasing: testErasing,
+    "who sees an erased event": testErasedVisibility,
+    tenants: testTenants,
+    chains: testChains,
+    "follow-ups": testFollowUps,
+    retention: testRetention,
+    times: testTimes,
+    idempotency: testIdempotency,
+  };
+  describe.each(Object.entries(parts))("%s", (_, defineTests) => {
+    defineTests(subject);
+  });
+}

@@ -1,0 +1,246 @@
+import { beforeAll, describe, expect, test } from "vitest";
+
+import { toErased } from "#core/erasures/erased.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { createWeirClient, type StatsQuery, type WeirClient } from "../../../sdk/index.ts";
+import { erasedFilterOf } from "../../../sdk/stats/gaps.ts";
+import { runWithEnv } from "../../support/cli/command.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
+import { startFaultProxy } from "../../support/sdk/fault-proxy.ts";
+import { type Weir } from "../../support/weir.ts";
+
+const SINCE = "2026-11-22T00:00:00Z";
+const RANGE = `time >= "${SINCE}"`;
+const HOSTILE = "=1+1,\u001b[2J\u009b\u202e";
+
+const NUMBERS = ["7", '"7"', "7.50", '"-2e1"', "12345678901234567891"];
+const NOT_NUMBERS = [
+  '"007"',
+  '"+5"',
+  '"1,000"',
+  '" 1"',
+  '""',
+  '"1e1000"',
+  `"1.${"0".repeat(99)}"`,
+  '"a*"',
+  '"ab"',
+];
+const OTHER_VALUES = ["null", '"null"', "true", '"true"', "[1]", '{"v": 1}', '"{…}"'];
+
+let offset = 0n;
+const event = (source: string, data: string, rest: Partial<EventSketch> = {}) =>
+  sketchEvent({
+    source,
+    type: "refund",
+    time: "2026-11-22T23:30:00Z",
+    data: new TextEncoder().encode(data),
+    partition: 2,
+    offset: (offset += 1n),
+    ...rest,
+  });
+
+const EVENTS = [
+  ...[...NUMBERS, ...NOT_NUMBERS, ...OTHER_VALUES].map((value) => event("/values", `{"v": ${value}}`)),
+  event("/values", "v=0.25", { datacontenttype: "application/x-www-form-urlencoded" }),
+  event("/values", '\ufeff{"v": 1, "v": 2}', {
+    subject: "s",
+    extensions: new Map([["severitytext", "WARN2"]]),
+  }),
+  event("/values", '{"v": 100}', { datacontenttype: "text/plain", time: undefined }),
+  event("/values", '{"v": 100, "w": 1e401}', { extensions: new Map([["n", "1.5"]]) }),
+  event("/values", '{"v": 100'),
+
+  event("/refunds", '{"amount": 1200.5, "currency": "EUR"}'),
+  event("/refunds", '{"amount": "0.25", "currency": "EUR"}'),
+  event("/refunds", JSON.stringify({ amount: -3, currency: HOSTILE })),
+  event("/refunds", '{"amount": "n/a"}', { type: "other" }),
+
+  event("/erased", '{"amount": 1, "currency": "EUR"}'),
+  toErased(event("/erased", '{"amount": 2, "currency": "EUR"}'), Date.now()),
+];
+
+/**
+ * The tests of `weir.stats` and `weir stats`, for a Weir that allows one export at a time. It has 300 large events from
+ * /big, and none from before 20 November 2026.
+ */
+export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>): void {
+  let token: string;
+  let client: WeirClient;
+  const run = (...args: string[]) =>
+    runWithEnv({ WEIR_URL: weirOf().baseUrl, WEIR_TOKEN: token }, ["stats", ...args]);
+  const idsOf = async (filter: string): Promise<string[]> =>
+    (await Array.fromAsync(client.list({ filter }))).map(({ id }) => id);
+
+  describe("stats", () => {
+    beforeAll(async () => {
+      await using database = openDatabase(weirOf().databaseUrl);
+      await transaction(database, (tx) => insertEvents(tx, EVENTS));
+      token = await weirOf().token({ scope: "events.read" });
+      client = createWeirClient({ baseUrl: weirOf().baseUrl, token });
+    });
+
+    test("sums the values that number() reads, and counts the others", async () => {
+      const filter = `source = /values ${RANGE}`;
+      const stats = await client.stats({ filter, sum: "data.v" });
+      expect(stats).toMatchObject({ count: 26, sum: "12345678901234567894.75", complete: false });
+      const isNumber = "(number(data.v) >= 0 OR number(data.v) < 0)";
+      expect(stats.missing).toBe((await idsOf(`${filter} NOT data.v:*`)).length);
+      expect(stats.notNumbers).toBe((await idsOf(`${filter} data.v:* NOT ${isNumber}`)).length);
+      expect(await client.stats({ filter: `${filter} ${isNumber}`, sum: "data.v" })).toMatchObject({
+        sum: stats.sum,
+        complete: true,
+      });
+      expect(await client.stats({ filter, sum: "ext.n" })).toMatchObject({ sum: "1.5", missing: 25 });
+    });
+
+    test.each([[["data.v"]], [["day", "severity", "subject"]], [["ext.subject", "ext.n", "principal"]]])(
+      "each group by %j has a filter that finds exactly its events",
+      async (by) => {
+        const { groups, count } = await client.stats({ filter: "source = /values", by });
+        const found = [];
+        for (const group of groups) found.push(await idsOf(`source = /values AND ${group.filter!}`));
+        expect(found.map((ids) => ids.length)).toEqual(groups.map((group) => group.count));
+        expect(new Set(found.flat()).size).toBe(count);
+      },
+    );
+
+    test.each([
+      ["source = /erased", { erased: 1, possiblyErased: 0, missing: 0, complete: false }],
+      ["source = /erased data.currency = EUR", { erased: 0, possiblyErased: 1, complete: false }],
+      ["source = /erased data.currency != USD", { erased: 1, possiblyErased: 0, complete: false }],
+      ["source = /erased (type = other OR EUR)", { erased: 0, possiblyErased: 1, complete: false }],
+      ["NOT (source != /erased OR NOT data.amount > 0)", { possiblyErased: 1, complete: false }],
+      ["source = /erased NOT (type = refund NOT data.amount > 0)", { possiblyErased: 1, complete: false }],
+      ["source = /refunds data.currency = EUR", { sum: "1200.75", possiblyErased: 0, complete: true }],
+    ])("says what erasure may have taken from %s", async (filter, expected) => {
+      const stats = await client.stats({ filter: `${filter} ${RANGE}`, sum: "data.amount" });
+      expect(stats).toMatchObject({ sum: "1", ...expected });
+    });
+
+    test.each([
+      [["type", "day"], true],
+      [["subject"], false],
+    ])("a count by %j with an erased event is complete: %s", async (by, complete) => {
+      const stats = await client.stats({ filter: `source = /erased ${RANGE}`, by });
+      expect(stats).toMatchObject({ count: 2, erased: 1, complete });
+    });
+
+    test.each(["time >= now-1h", "NOT time < now-1h"])(
+      "the search for erased events begins where %s did when a long export began",
+      async (range) => {
+        const erasedAgoMs = Date.now() - Date.parse("2026-11-22T23:30:00Z");
+        const filter = erasedFilterOf(`source = /erased data.currency = EUR ${range}`, erasedAgoMs);
+        expect(await idsOf(filter!)).toHaveLength(1);
+      },
+    );
+
+    test("the command warns of a field to group by that no event has", async () => {
+      const { stderr } = await run("source = /refunds", "--since", SINCE, "--by", "data.curency");
+      expect(stderr).toContain("No matching event has a value in data.curency.");
+    });
+
+    test("says if the filter reaches back beyond the oldest day that is stored", async () => {
+      const keptSince = new Date("2026-11-20T00:00:00Z");
+      const since = (bound: string) => client.stats({ filter: `source = /refunds ${bound}` });
+      expect(await since("")).toMatchObject({ count: 4, keptSince, complete: false });
+      expect(await since('time >= "2026-11-19T23:59:59Z"')).toMatchObject({ keptSince, complete: false });
+      expect(await since('time >= "2026-11-20T00:00:00Z"')).toMatchObject({
+        keptSince: undefined,
+        complete: true,
+      });
+    });
+
+    test("adds up only what a narrow token may read", async () => {
+      const narrow = await weirOf().token({ scope: "events.read:other" });
+      const weir = createWeirClient({ baseUrl: weirOf().baseUrl, token: narrow });
+      expect(await weir.stats({ filter: "data.amount:*", by: ["type"] })).toMatchObject({
+        groups: [{ key: ["other"], count: 1 }],
+        possiblyErased: 0,
+      });
+    });
+
+    test("counts each event once although the connection breaks", async () => {
+      await using proxy = await startFaultProxy(weirOf().baseUrl);
+      // The export is larger than the buffers on its way, so it is still running.
+      const filter = 'source = /big time >= "2026-11-20T00:04:21Z"';
+      const counts: number[] = [];
+      const stats = await createWeirClient({ baseUrl: proxy.baseUrl, token }).stats({
+        filter,
+        by: ["id"],
+        onProgress: ({ count }) => counts.push(count) === 1 && proxy.cut(),
+      });
+      expect([stats.count, stats.groups.length, counts.at(-1)]).toEqual([40, 40, 40]);
+    });
+
+    test("gives no result if it is stopped or its callback fails, and ends the export", async () => {
+      const stop = new AbortController();
+      const reason = new Error("Enough.");
+      const query = { filter: "source = /big", onProgress: () => stop.abort(reason) };
+      await expect(client.stats(query, { signal: stop.signal })).rejects.toBe(reason);
+      await untilFree();
+      await expect(client.stats({ ...query, onProgress: () => stop.signal.throwIfAborted() })).rejects.toBe(
+        reason,
+      );
+      await untilFree();
+    });
+
+    test.each([{ group: ["type"] }, { by: "type" }, { sum: ["data.a"] }])("rejects %j", async (query) => {
+      await expect(client.stats(query as StatsQuery)).rejects.toThrow(TypeError);
+    });
+
+    test("the command prints a table, JSON or CSV, in which users' text stays text", async () => {
+      const args = ["source = /refunds", "--since", SINCE, "--sum", "data.amount", "--by", "data.currency"];
+      const gap = "1 event has a value in data.amount that is not a number.";
+      expect(await run(...args)).toEqual({
+        code: 0,
+        stderr: "",
+        stdout: [
+          "data.currency       EVENTS       SUM  NOT NUMBERS",
+          "EUR                      2  1,200.75            0",
+          "(none)                   1      0.00            1",
+          '"=1+1,\\u001b[2J\ufffd\ufffd"       1     -3.00            0',
+          "",
+          "4 events in 3 groups.",
+          "",
+          "This may be incomplete:",
+          `  ${gap}\n`,
+        ].join("\n"),
+      });
+      expect(await run(...args, "--format", "csv")).toEqual({
+        code: 0,
+        stderr: `Warning: ${gap}\n`,
+        stdout: [
+          "\ufeffdata.currency,count,sum,missing,not_numbers,erased,complete",
+          "EUR,2,1200.75,0,0,0,false",
+          ",1,0,0,1,0,false",
+          `"'=1+1,\ufffd[2J\ufffd\ufffd",1,-3,0,0,0,false\r\n`,
+        ].join("\r\n"),
+      });
+      const { stdout } = await run(...args, "--json");
+      expect(stdout.trimEnd()).not.toMatch(/\p{Cc}/u);
+      expect(JSON.parse(stdout)).toMatchObject({
+        complete: false,
+        sum: "1197.75",
+        groups: [{ key: ["EUR"], count: 2, sum: "1200.75" }, { key: [null] }, { key: [HOSTILE] }],
+      });
+      const before = await run("source = /refunds", "--until", "2026-11-22T23:30:00Z", "--json");
+      expect(JSON.parse(before.stdout)).toMatchObject({ count: 0, keptSince: "2026-11-20T00:00:00.000Z" });
+    });
+
+    test.each([
+      [["typ = x"], "Did you mean type?"],
+      [['subject = "a', "--since", "now-1d"], "The filter is invalid."],
+      [["--since", "now", "--until", "now-1d"], "--since must be before --until."],
+      [["--by", "tags"], "several values"],
+      [["--json", "--format", "csv"], "Use either"],
+    ])("the command rejects %j", async (args, message) => {
+      expect(await run(...args)).toEqual({
+        code: 2,
+        stdout: "",
+        stderr: expect.stringContaining(message) as string,
+      });
+    });
+  });
+}

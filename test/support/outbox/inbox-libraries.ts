@@ -1,0 +1,170 @@
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import type { NodePgDatabase } from "drizzle-orm/node-postgres";
+import type { PgTable } from "drizzle-orm/pg-core";
+import type { Kysely } from "kysely";
+import type pg from "pg";
+import type postgres from "postgres";
+
+import { createInbox, type Inbox } from "../../../sdk/outbox.ts";
+import { within } from "../../../sdk/timers.ts";
+import { generatePrismaClient } from "./prisma-client.ts";
+
+/** A row of the table `work`. */
+export type Row = { source: string; id: string };
+
+/** A database library, connected as the inbox's guide says. */
+export interface InboxLibrary<Tx = object> {
+  /** The application's main client. */
+  readonly client: object;
+  createInbox(name: string): Inbox<Tx>;
+  /** Runs SQL in a transaction, or with the main client. */
+  query(tx: Tx, text: string): PromiseLike<unknown>;
+  /** Takes a builder or a model from `tx` now, and returns a function that inserts a row with it. */
+  prepareInsert(tx: Tx): (row: Row) => PromiseLike<unknown>;
+  /** Returns a query that awaiting does not run, if the library has such queries. */
+  buildInsert?(tx: Tx, row: Row): unknown;
+  close(): Promise<unknown>;
+}
+
+/** The combinations that docs/guides/inbox.md lists. */
+export const LIBRARY_NAMES = [
+  "pg",
+  "Drizzle on pg",
+  "Drizzle on postgres.js",
+  "Kysely on pg",
+  "Kysely on postgres.js",
+  "Prisma",
+  "a function of Drizzle",
+  "a function of postgres.js",
+] as const;
+export type LibraryName = (typeof LIBRARY_NAMES)[number];
+
+/** Kysely's dialect for postgres.js needs postgres.js 3, which only the release tier installs. */
+export const INSTALLED_LIBRARIES: readonly LibraryName[] = LIBRARY_NAMES.filter(
+  (name) => name !== "Kysely on postgres.js",
+);
+
+/** What the tests use of a Prisma client. */
+export interface PrismaTx {
+  readonly work: { createMany(args: { data: Row }): Promise<unknown> };
+  $executeRawUnsafe(text: string): Promise<unknown>;
+}
+
+const INSERT = "insert into work (source, id) values ($1, $2)";
+const library = <Tx extends object>(made: InboxLibrary<Tx>): InboxLibrary => made;
+
+/** Connects a library with a pool of `max` connections. It loads the version that is installed in `folder`. */
+export function connectLibrary(
+  kind: LibraryName,
+  url: string,
+  max = 10,
+  folder: string = import.meta.dirname,
+): InboxLibrary {
+  const require = createRequire(join(folder, "index.js"));
+  const pgOptions = { connectionString: url, max, connectionTimeoutMillis: 10_000 };
+  // It has no listener for errors, which the inbox must not need if it can reach the pool.
+  const createPool = (): pg.Pool => new (require("pg").Pool)(pgOptions);
+  const createHiddenPool = (): pg.Pool =>
+    createPool()
+      .on("error", () => {})
+      .on("connect", (client) => client.on("error", () => {}));
+  function createSql(): postgres.Sql {
+    const loaded = require("postgres");
+    return (loaded.default ?? loaded)(url, { max, connect_timeout: 10, onnotice() {} });
+  }
+
+  function drizzle(driver: string, pool: pg.Pool | postgres.Sql): InboxLibrary {
+    const db: NodePgDatabase = require(`drizzle-orm/${driver}`).drizzle(pool);
+    const { pgTable, text: column } = require("drizzle-orm/pg-core");
+    const work: PgTable = pgTable("work", { source: column(), id: column() });
+    const transact = (run: (tx: NodePgDatabase) => Promise<void>): Promise<void> => db.transaction(run);
+    return library<NodePgDatabase>({
+      client: db,
+      createInbox: (name) =>
+        kind === "a function of Drizzle" ? createInbox(transact, { name }) : createInbox(db, { name }),
+      query: (tx, text) => tx.execute(text),
+      prepareInsert(tx) {
+        const builder = tx.insert(work);
+        return (row) => builder.values(row);
+      },
+      buildInsert: (tx, row) => tx.insert(work).values(row).prepare(""),
+      close: () => pool.end(),
+    });
+  }
+
+  function kysely(dialect: unknown): InboxLibrary {
+    const db: Kysely<{ work: Row }> = new (require("kysely").Kysely)({ dialect });
+    return library<typeof db>({
+      client: db,
+      // A copy of the client must share its connection limit.
+      createInbox: (name) => createInbox(db.withSchema("public"), { name }),
+      query: (tx, text) => require("kysely").sql.raw(text).execute(tx),
+      prepareInsert(tx) {
+        const builder = tx.insertInto("work");
+        return (row) => builder.values(row).execute();
+      },
+      buildInsert: (tx, row) => tx.insertInto("work").values(row),
+      close: () => db.destroy(),
+    });
+  }
+
+  switch (kind) {
+    case "pg": {
+      const pool = createPool();
+      return library<pg.PoolClient>({
+        client: pool,
+        createInbox: (name) => createInbox(pool, { name }),
+        query: (tx, text) => tx.query(text),
+        prepareInsert(tx) {
+          const query = tx.query.bind(tx);
+          return ({ source, id }) => query(INSERT, [source, id]);
+        },
+        close: () => pool.end(),
+      });
+    }
+    case "Drizzle on pg":
+      return drizzle("node-postgres", createPool());
+    case "Drizzle on postgres.js":
+      return drizzle("postgres-js", createSql());
+    case "a function of Drizzle":
+      return drizzle("node-postgres", createHiddenPool());
+    case "Kysely on pg":
+      return kysely(new (require("kysely").PostgresDialect)({ pool: createHiddenPool() }));
+    case "Kysely on postgres.js":
+      return kysely(new (require("kysely-postgres-js").PostgresJSDialect)({ postgres: createSql() }));
+    case "Prisma": {
+      const adapter = new (require("@prisma/adapter-pg").PrismaPg)(pgOptions);
+      const prisma = new (generatePrismaClient(require))({ adapter });
+      return library<PrismaTx>({
+        client: prisma,
+        createInbox: (name) => createInbox(prisma.$extends({}) as typeof prisma, { name }) as Inbox<PrismaTx>,
+        query: (tx, text) => tx.$executeRawUnsafe(text),
+        prepareInsert:
+          ({ work }) =>
+          (data) =>
+            work.createMany({ data }),
+        // Prisma 6 never releases a connection whose ROLLBACK has failed, and then waits for it here.
+        close: () =>
+          prisma._clientVersion.startsWith("6.") ? within(2_000, prisma.$disconnect()) : prisma.$disconnect(),
+      });
+    }
+    case "a function of postgres.js": {
+      const sql = createSql();
+      const transact = (run: (tx: postgres.TransactionSql) => Promise<void>): Promise<unknown> =>
+        sql.begin(run);
+      return library<postgres.TransactionSql>({
+        client: sql,
+        createInbox: (name) => createInbox(transact, { name }),
+        query: (tx, text) => tx.unsafe(text),
+        prepareInsert(tx) {
+          // The query reads its values only when it is awaited.
+          const values = ["", ""];
+          const query = tx.unsafe(INSERT, values);
+          return ({ source, id }) => (values.splice(0, 2, source, id), query);
+        },
+        close: () => sql.end(),
+      });
+    }
+  }
+}
