@@ -10,14 +10,13 @@ import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
 import { startCommand } from "../support/cli/command.ts";
 import {
   bodyOf,
-  describeForwarding,
-  type Ends,
   HANDLER_SECRET,
   type Headers,
   PROVIDER_SECRET,
   stripeHeaders,
   useSources,
 } from "../support/cli/sources.ts";
+import { describeForwarding, type Ends } from "./forwarding.suite.ts";
 
 const suite = useSources();
 const { output, post, listenerOf } = suite;

@@ -10,12 +10,12 @@ import { blocksOf, ROOT } from "../support/markdown.ts";
 import { LIBRARIES } from "../support/deliveries/provider-libraries.ts";
 import {
   bodyOf,
-  describeForwarding,
   HANDLER_SECRET,
   PROVIDER_SECRET,
   stripeHeaders,
   useSources,
 } from "../support/cli/sources.ts";
+import { describeForwarding } from "./forwarding.suite.ts";
 
 const suite = useSources();
 const { weir, output, json, post } = suite;

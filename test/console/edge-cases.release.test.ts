@@ -5,7 +5,7 @@ import { reportFaults } from "#postgres/consumers/worker-faults.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
-import { EXTREME_TIMES } from "../event-store/times.suite.ts";
+import { EXTREME_TIMES } from "../support/event-store/filter-values.ts";
 import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
 import { createClients } from "../support/server/clients.ts";
 import { button, expectText } from "../support/console/admin.ts";

@@ -5,9 +5,8 @@ import { expect } from "vitest";
 import { freePort } from "../../dev/process/ports.ts";
 import { type Run, startCommand } from "../support/cli/command.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
-import { type Application } from "../support/outbox/application.ts";
+import { type Application, poisonedOutbox } from "../support/outbox/application.ts";
 import { publish } from "../support/server/poison.ts";
-import { poisonedOutbox } from "../server/rpc/outbox-methods.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
 /** A Weir with every feature in use. */

@@ -1,6 +1,6 @@
 import { type Example, notRun, runBy } from "./example.ts";
 
-/** The examples for the SDKs and other clients, by page. They need a project of their own, so guides.ts runs none. */
+/** The examples for the SDKs and other clients, by page. They need a project of their own, so guides.suite.ts runs none. */
 export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/guides/changing-events.md": [{ runBy: "test/schemas/changing-events.slow.test.ts" }],
   "docs/guides/testing.md": runBy(

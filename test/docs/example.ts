@@ -4,7 +4,7 @@ import { type Block } from "../support/markdown.ts";
 export interface Example {
   /** Text that only this block of the page contains. Without it, the entry covers all of the page's blocks. */
   readonly has?: string;
-  /** guides.ts runs the block, and its output must match. */
+  /** guides.suite.ts runs the block, and its output must match. */
   readonly prints?: RegExp;
   /** Shell commands that prepare what the block assumes. */
   readonly before?: string;

@@ -6,8 +6,7 @@ import { findChain } from "#core/journey/chain.ts";
 import { createLinks } from "#core/journey/links.ts";
 import { ALL_EVENTS, type FullVisibility } from "#core/tenants/visibility.ts";
 
-import { erase, type StoreUnderTest } from "../support/event-store/fixture.ts";
-import { commit } from "./log.suite.ts";
+import { commit, erase, type StoreUnderTest } from "../support/event-store/fixture.ts";
 
 /** An event, written as "source:id", and its extensions. */
 type Sketch = readonly [name: string, extensions?: Readonly<Record<string, string>>];

@@ -9,6 +9,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { sketchEvent } from "../support/postgres/fixture.ts";
 import {
+  commit,
   createOracle,
   erase,
   FACET_FIELDS,
@@ -18,7 +19,6 @@ import {
   type StoreUnderTest,
   write,
 } from "../support/event-store/fixture.ts";
-import { commit } from "./log.suite.ts";
 
 const ERASE_TIME = 1_800_000_000_123;
 

@@ -5,8 +5,7 @@ import { findOverdue } from "#core/expectations/follow-ups.ts";
 import { type Match, parseMatch } from "#core/expectations/match.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 
-import { erase, type StoreUnderTest } from "../support/event-store/fixture.ts";
-import { commit } from "./log.suite.ts";
+import { commit, erase, type StoreUnderTest } from "../support/event-store/fixture.ts";
 
 const MINUTE = 60_000;
 

@@ -6,24 +6,9 @@ import { type StoredEvent } from "#core/event.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { takeOver } from "#postgres/consumers/claims.ts";
-import { commitBatches } from "#postgres/persist/commit.ts";
 
-import { type EventSketch, sketchEvent } from "../support/postgres/fixture.ts";
-import { offsetsOf, runs, type StoreUnderTest } from "../support/event-store/fixture.ts";
-
-/** Stores events of one partition with their checkpoint, as a worker does. */
-export async function commit(
-  { db, store }: Pick<StoreUnderTest, "db" | "store">,
-  sketches: readonly EventSketch[],
-): Promise<readonly StoredEvent[]> {
-  const events = sketches.map(sketchEvent);
-  const { position } = events.at(-1)!;
-  const claim = await takeOver(db, { ...position, group: "g", owner: "test" });
-  const batch = { events, deadLetters: [], skips: [], nextOffset: position.offset + 1n };
-  await commitBatches(db, store, [{ claim, batch }]);
-  return events;
-}
+import { type EventSketch } from "../support/postgres/fixture.ts";
+import { commit, offsetsOf, runs, type StoreUnderTest } from "../support/event-store/fixture.ts";
 
 const offsets = (...values: readonly bigint[]): LogOffsets => new Map(values.entries());
 

@@ -17,6 +17,7 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { type EventSketch } from "../support/postgres/fixture.ts";
 import { NOW } from "../support/event-store/filter-values.ts";
 import {
+  commit,
   createOracle,
   FACET_FIELDS,
   facetOf,
@@ -26,7 +27,6 @@ import {
   runs,
   type StoreUnderTest,
 } from "../support/event-store/fixture.ts";
-import { commit } from "./log.suite.ts";
 
 const ACME: TenantVisibility = { tenant: "acme", publicTypes: new Set(["paid", "sent", 'odd,"{type}']) };
 /** Only the first is acme. Several have the same words, or the same value as a number. */

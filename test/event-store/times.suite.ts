@@ -9,19 +9,10 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
 
+import { EXTREME_TIMES } from "../support/event-store/filter-values.ts";
 import { sketchEvent } from "../support/postgres/fixture.ts";
 import { expire } from "../support/persist.ts";
 import { createOracle, offsetsOf, type StoreUnderTest } from "../support/event-store/fixture.ts";
-
-/** In ascending order. The first is Go's zero value. */
-export const EXTREME_TIMES = [
-  "0001-01-01T00:00:00Z",
-  "0001-01-01T14:00:00.000001+14:00",
-  "0099-12-31T23:30:00-01:00",
-  "1969-12-31T23:59:59.999999Z",
-  "9999-12-31T11:59:59-12:00",
-  "9999-12-31T23:59:59.999999999Z",
-] as const;
 
 const FILTERS = [
   "",

@@ -4,8 +4,7 @@ import { expect, test } from "vitest";
 import { type TypeQuery } from "#core/store/search.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
-import { type StoreUnderTest } from "../support/event-store/fixture.ts";
-import { commit } from "./log.suite.ts";
+import { commit, type StoreUnderTest } from "../support/event-store/fixture.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -1,6 +1,7 @@
 /** @module-tag kafka */
 import { OF_GO } from "./expectations.ts";
-import { offer, prepareGo } from "../support/programs/toolchains.ts";
+import { offer } from "../support/programs/toolchains.ts";
+import { prepareGo } from "./peer-programs.ts";
 import { COMMON, describeSdks } from "./sdks.suite.ts";
 
 const GO = "Go's sdk-go 2.16.2";

@@ -1,7 +1,8 @@
 /** @module-tag kafka */
 import { OF_JAVASCRIPT, OF_PYTHON } from "./expectations.ts";
 import { javascript } from "./javascript.ts";
-import { offer, preparePython } from "../support/programs/toolchains.ts";
+import { offer } from "../support/programs/toolchains.ts";
+import { preparePython } from "./peer-programs.ts";
 import { COMMON, describeSdks } from "./sdks.suite.ts";
 
 const PYTHON = "Python's cloudevents 2.2.0";

@@ -2,14 +2,14 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { inFormOf, KINDS, sampleEvents } from "./events.ts";
 import { type Expectations } from "./expectations.ts";
-import { type Mode, type PeerEvent, type Read } from "./peer.ts";
+import { type Mode, type Peer, type PeerEvent, type Read } from "./peer.ts";
 import { openPlatform, type Platform } from "./platform.ts";
 import { type Offer } from "../support/programs/toolchains.ts";
 
 /** An SDK, the modes that it can send and read, and the expected results. */
 interface Sdk {
   readonly name: string;
-  readonly offer: Offer;
+  readonly offer: Offer<Peer>;
   readonly sends: readonly Mode[];
   readonly reads: readonly Mode[];
   readonly expectations: Expectations;

@@ -17,7 +17,7 @@ import { openTail } from "../support/server/tailing.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
 import { startWeir } from "../support/weir.ts";
-import { eventRecords, openBench } from "../support/workers/fixture.ts";
+import { eventRecords, openWorkerFixture } from "../support/workers/fixture.ts";
 import { openOneProcess } from "./one-process.ts";
 
 const { folder, remove } = createServiceFolder("weir-log-outages-");
@@ -77,10 +77,10 @@ test("an append is not handed to a reader that last fetched before the database 
 
 test("after a failover to a copy that was behind, a record that was read before cannot take the offset of a new one", async () => {
   const [primary, copy] = [join(folder, "postgres"), join(folder, "copy")];
-  await using bench = await openBench(1, postgres.urlOf("postgres"), "postgres");
+  await using fixture = await openWorkerFixture(1, postgres.urlOf("postgres"), "postgres");
   const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let isHeld = false;
-  await using _worker = bench.work({
+  await using _worker = fixture.work({
     wrap: (persist) =>
       Object.assign(Object.create(persist) as typeof persist, {
         async records(...call: Parameters<typeof persist.records>) {
@@ -92,28 +92,28 @@ test("after a failover to a copy that was behind, a record that was read before 
         },
       }),
   });
-  const [first, lost, next] = eventRecords(bench, 3);
-  await bench.publish(first!);
-  await expect.poll(() => bench.checkpoint(0)).toBe(1n);
+  const [first, lost, next] = eventRecords(fixture, 3);
+  await fixture.publish(first!);
+  await expect.poll(() => fixture.checkpoint(0)).toBe(1n);
   await postgres.stop();
   execFileSync("cp", ["-a", primary, copy]);
   await postgres.start();
   isHeld = true;
-  await bench.publish(lost!);
+  await fixture.publish(lost!);
   await reached.promise;
   // A replica would have the claim under which that record was read, but the copy needed a restart.
-  const { rows } = await bench.db.pool.query<{ epoch: string }>("select epoch from consumer.checkpoint");
+  const { rows } = await fixture.db.pool.query<{ epoch: string }>("select epoch from consumer.checkpoint");
 
   await postgres.stop();
   rmSync(primary, { recursive: true });
   renameSync(copy, primary);
   await postgres.start();
-  await bench.db.pool.query("update consumer.checkpoint set epoch = $1", [rows[0]!.epoch]);
-  await bench.publish(next!);
+  await fixture.db.pool.query("update consumer.checkpoint set epoch = $1", [rows[0]!.epoch]);
+  await fixture.publish(next!);
   released.resolve();
 
-  await expect.poll(() => bench.checkpoint(0)).toBe(2n);
-  const stored = await bench.db.pool.query(
+  await expect.poll(() => fixture.checkpoint(0)).toBe(2n);
+  const stored = await fixture.db.pool.query(
     `select convert_from(data, 'UTF8') as data from events.event order by "offset"`,
   );
   expect(stored.rows).toEqual([{ data: "event 0" }, { data: "event 2" }]);

@@ -17,7 +17,7 @@ test.each([
 });
 
 test("an integration test that uses the event log directly also runs on Kafka", () => {
-  const usesLog = /\b(readLog|openLogOf|openBench|usePoisoned|useTails)\(/;
+  const usesLog = /\b(readLog|openLogOf|openWorkerFixture|usePoisoned|useTails)\(/;
   const files = globSync("test/**/*.test.ts").filter(
     (file) => tierOf(file) === "integration" && usesLog.test(readFileSync(file, "utf8")),
   );

@@ -11,7 +11,7 @@ import {
   type TestSubscription,
 } from "../support/deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
-import { EXTREME_TIMES } from "../event-store/times.suite.ts";
+import { EXTREME_TIMES } from "../support/event-store/filter-values.ts";
 import { silentLogger } from "../support/logger.ts";
 import { openLogOf } from "../support/event-log.ts";
 import { sketchEvent } from "../support/postgres/fixture.ts";

@@ -6,28 +6,28 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createReconcile } from "../../workers/dead-letters/reconcile.ts";
 import { createBacklog } from "../../workers/persist/backlog.ts";
-import { eventRecords, openBench } from "../support/workers/fixture.ts";
+import { eventRecords, openWorkerFixture } from "../support/workers/fixture.ts";
 
 const soon = { timeout: 50_000 };
 
 test("a running worker stores and dead-letters the records of added partitions", async () => {
-  await using bench = await openBench(2);
-  const { broker, db, group, events: topic } = bench;
-  await using _worker = bench.work();
-  await bench.publish(...eventRecords(bench, 1));
-  await expect.poll(() => bench.rows(), soon).toBe(1);
+  await using fixture = await openWorkerFixture(2);
+  const { broker, db, group, events: topic } = fixture;
+  await using _worker = fixture.work();
+  await fixture.publish(...eventRecords(fixture, 1));
+  await expect.poll(() => fixture.rows(), soon).toBe(1);
 
   await broker.addPartitions(topic, 6);
   const poison = { topic, partition: 5, key: null, value: null, headers: [], timestamp: Date.now() };
-  await bench.publish(...[2, 3, 4, 5].flatMap((partition) => eventRecords(bench, 2, partition)), poison);
-  await expect.poll(() => bench.rows(), soon).toBe(9);
-  await expect.poll(() => bench.checkpoint(5), soon).toBe(3n);
+  await fixture.publish(...[2, 3, 4, 5].flatMap((partition) => eventRecords(fixture, 2, partition)), poison);
+  await expect.poll(() => fixture.rows(), soon).toBe(9);
+  await expect.poll(() => fixture.checkpoint(5), soon).toBe(3n);
 
   await db.pool.query("delete from consumer.dead_letter");
   const reconcile = createReconcile({
     ...broker,
     db,
-    letters: { name: bench.deadLetters },
+    letters: { name: fixture.deadLetters },
     owner: { group, topic },
   });
   await reconcile(new Date(), new AbortController().signal);
@@ -37,10 +37,14 @@ test("a running worker stores and dead-letters the records of added partitions",
 }, 90_000);
 
 test("exactly one worker reports the lag of a partition that is not assigned", async () => {
-  await using bench = await openBench(2);
-  const { broker, db, group, events: topic } = bench;
+  await using fixture = await openWorkerFixture(2);
+  const { broker, db, group, events: topic } = fixture;
   await broker.addPartitions(topic, 3);
-  await bench.publish(...eventRecords(bench, 1), ...eventRecords(bench, 2, 1), ...eventRecords(bench, 7, 2));
+  await fixture.publish(
+    ...eventRecords(fixture, 1),
+    ...eventRecords(fixture, 2, 1),
+    ...eventRecords(fixture, 7, 2),
+  );
   const workers = ["a", "b"];
   const lags: string[] = [];
   for (const [partition, owner] of workers.entries()) {

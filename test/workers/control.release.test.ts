@@ -17,7 +17,7 @@ import { holdBack } from "../support/postgres/hold-back.ts";
 import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
 import { type Cluster, openCluster } from "../support/server/cluster.ts";
 import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../support/local-services.ts";
-import { type Bench, eventRecords } from "../support/workers/fixture.ts";
+import { type WorkerFixture, eventRecords } from "../support/workers/fixture.ts";
 import { startWorkerProcess, type WorkerProcess } from "../support/workers/process.ts";
 
 const soon = { timeout: 40_000, interval: 50 };
@@ -29,7 +29,7 @@ const PERSIST = { WEIR_WORKER_ROLES: "persist", WEIR_DATABASE_STATEMENT_TIMEOUT:
 const resources = new AsyncDisposableStack();
 let postgres: LocalPostgres;
 let cluster: Cluster;
-let bench: Bench;
+let fixture: WorkerFixture;
 let consumers: Clients["consumers"];
 let bob: Clients["consumers"];
 const workers: WorkerProcess[] = [];
@@ -41,7 +41,7 @@ beforeAll(async () => {
   postgres = await startLocalPostgres(folder);
   resources.defer(postgres.stop);
   cluster = resources.use(await openCluster(PARTITIONS, postgres.urlOf("postgres")));
-  ({ bench } = cluster);
+  ({ fixture } = cluster);
   resources.defer(() => Promise.all(workers.map((worker) => worker[Symbol.asyncDispose]())).then(() => {}));
   const [server] = await Promise.all([cluster.startServer(), startWorkers(4)]);
   ({ consumers } = server.clients);
@@ -52,12 +52,12 @@ afterAll(() => resources.disposeAsync());
 
 async function startWorkers(count: number): Promise<void> {
   workers.push(
-    ...(await Promise.all(Array.from({ length: count }, () => startWorkerProcess(bench, PERSIST)))),
+    ...(await Promise.all(Array.from({ length: count }, () => startWorkerProcess(fixture, PERSIST)))),
   );
 }
 
 const liveMembers = async (): Promise<GroupMember[]> =>
-  (await listMembers(bench.db, bench.group)).filter(({ gone }) => !gone);
+  (await listMembers(fixture.db, fixture.group)).filter(({ gone }) => !gone);
 async function states(): Promise<MemberState[]> {
   return (await liveMembers()).map(({ state }) => state);
 }
@@ -68,9 +68,9 @@ async function underLoad<T>(work: () => Promise<T>): Promise<T> {
   const loading = (async () => {
     while (!over.signal.aborted) {
       const records = Array.from({ length: PARTITIONS }, (_, partition) =>
-        eventRecords(bench, 10, partition),
+        eventRecords(fixture, 10, partition),
       ).flat();
-      await bench.publish(...records);
+      await fixture.publish(...records);
       published += records.length;
       await sleep(50);
     }
@@ -85,16 +85,16 @@ async function underLoad<T>(work: () => Promise<T>): Promise<T> {
 
 /** Every published event has one row, and there are no duplicates, skips or unaccounted offsets. */
 async function expectAllStored(): Promise<void> {
-  await expect.poll(() => bench.rows(), soon).toBe(published);
-  const { group, events: topic } = bench;
-  for (const [partition, { highWater: to, logSince }] of await readConsumedPartitions(bench.db, {
+  await expect.poll(() => fixture.rows(), soon).toBe(published);
+  const { group, events: topic } = fixture;
+  for (const [partition, { highWater: to, logSince }] of await readConsumedPartitions(fixture.db, {
     group,
     topic,
   })) {
     const range = { group, topic, partition, from: 0n, to, logSince };
     const { duplicates, unaccounted, contradicted, skipped } = await accountFor(
-      bench.db,
-      createEventStore(bench.db),
+      fixture.db,
+      createEventStore(fixture.db),
       range,
       AbortSignal.timeout(60_000),
     );
@@ -106,17 +106,17 @@ test("a pause under load makes every worker leave and keeps new workers out unti
   const { name } = cluster;
   await expect.poll(states, soon).toEqual(Array(4).fill("RUNNING"));
   await underLoad(async () => {
-    const before = await bench.rows();
-    await expect.poll(() => bench.rows(), soon).toBeGreaterThan(before + 200);
+    const before = await fixture.rows();
+    await expect.poll(() => fixture.rows(), soon).toBeGreaterThan(before + 200);
     expect(await consumers.pauseConsumer({ name, wait })).toMatchObject({
       changed: true,
       from: DesiredState.RUNNING,
       consumer: { observedState: ConsumerState.PAUSED },
     });
     expect(await states()).toEqual(Array(4).fill("PAUSED"));
-    expect(await bench.broker.members(bench.group)).toBe(0);
+    expect(await fixture.broker.members(fixture.group)).toBe(0);
   });
-  const stored = await bench.rows();
+  const stored = await fixture.rows();
 
   // Stop one worker, kill another and start two new ones.
   const [ended, killed] = workers.splice(0, 2);
@@ -131,7 +131,7 @@ test("a pause under load makes every worker leave and keeps new workers out unti
         notes: [expect.stringMatching(/^group .* is paused by alice since 20/)],
       });
   }
-  expect(await bench.rows()).toBe(stored);
+  expect(await fixture.rows()).toBe(stored);
   expect(stored).toBeLessThan(published);
   // Each partition's lag is reported by exactly one worker, even if its owner is gone or it was never read.
   const lags = async () => {
@@ -146,7 +146,7 @@ test("a pause under load makes every worker leave and keeps new workers out unti
   await expectAllStored();
   // The killed worker stays in the list, marked as gone. The stopped one is removed.
   await expect.poll(states, soon).toEqual(Array(4).fill("RUNNING"));
-  expect(await listMembers(bench.db, bench.group)).toHaveLength(5);
+  expect(await listMembers(fixture.db, fixture.group)).toHaveLength(5);
 }, 120_000);
 
 test("concurrent commands from two operators are applied one after the other", async () => {
@@ -167,8 +167,8 @@ test("concurrent commands from two operators are applied one after the other", a
 test("a waiting pause that is superseded fails and names the newer command", async () => {
   const { name } = cluster;
   await expect.poll(states, soon).toEqual(Array(4).fill("RUNNING"));
-  const storing = await holdBack(bench.db, "consumer.checkpoint", "update of records");
-  await bench.publish(...eventRecords(bench, 10));
+  const storing = await holdBack(fixture.db, "consumer.checkpoint", "update of records");
+  await fixture.publish(...eventRecords(fixture, 10));
   published += 10;
   await expect.poll(() => storing.count(), soon).toBe(1);
   const paused = rejectionOf(consumers.pauseConsumer({ name, wait }));
@@ -195,8 +195,8 @@ async function untilAllAre(state: "PAUSED" | "STOPPED"): Promise<void> {
     desiredState: DesiredState[state],
     observedState: ConsumerState[state],
   });
-  expect(await bench.broker.members(bench.group)).toBe(0);
-  expect(await bench.rows()).toBeLessThan(published);
+  expect(await fixture.broker.members(fixture.group)).toBe(0);
+  expect(await fixture.rows()).toBeLessThan(published);
 }
 
 test("a paused group stays paused through a database crash, until it is resumed", async () => {
@@ -209,7 +209,7 @@ test("a paused group stays paused through a database crash, until it is resumed"
         (page) => page?.dependencies["postgresql"]?.ready === false,
       );
     await expect.poll(areCutOff, soon).toBe(true);
-    expect(await bench.broker.members(bench.group)).toBe(0);
+    expect(await fixture.broker.members(fixture.group)).toBe(0);
     await postgres.start();
   });
   await untilAllAre("PAUSED");
@@ -231,13 +231,13 @@ test("an acknowledged stop survives a database crash that happens before the wor
 
 test("a restart completes although a worker is killed at each step: draining, moving and starting", async () => {
   const { name } = cluster;
-  const step = async () => (await lastRestart(bench.db, bench.group))?.step;
+  const step = async () => (await lastRestart(fixture.db, fixture.group))?.step;
   await expect
     .poll(async () => (await liveMembers()).map(({ partitions }) => partitions.length), soon)
     .toEqual([1, 1, 1, 1]);
   const generation = (await consumers.getConsumer({ name })).consumer!.generation + 1n;
   await underLoad(async () => {
-    const storing = await holdBack(bench.db, "consumer.checkpoint", "update of records");
+    const storing = await holdBack(fixture.db, "consumer.checkpoint", "update of records");
     await expect.poll(() => storing.count(), soon).toBe(4);
     const restarted = consumers.restartConsumer({
       name,
@@ -248,15 +248,20 @@ test("a restart completes although a worker is killed at each step: draining, mo
     await expect.poll(step, soon).toBe("DRAINING");
     workers.shift()!.child.kill();
 
-    const moving = await holdBack(bench.db, "consumer.checkpoint", "update of generation");
+    const moving = await holdBack(fixture.db, "consumer.checkpoint", "update of generation");
     await storing[Symbol.asyncDispose]();
     await expect.poll(() => moving.count(), soon).toBe(1);
     expect(await step()).toBe("MOVING");
     workers.shift()!.child.kill();
 
-    const running = await holdBack(bench.db, "consumer.member", "insert or update", "new.state = 'RUNNING'");
+    const running = await holdBack(
+      fixture.db,
+      "consumer.member",
+      "insert or update",
+      "new.state = 'RUNNING'",
+    );
     await moving[Symbol.asyncDispose]();
-    await expect.poll(() => bench.broker.members(bench.group), soon).toBe(2);
+    await expect.poll(() => fixture.broker.members(fixture.group), soon).toBe(2);
     expect(await step()).toBe("STARTING");
     workers.shift()!.child.kill();
     await running[Symbol.asyncDispose]();
@@ -277,14 +282,14 @@ test("a restart completes although a worker is killed at each step: draining, mo
 }, 120_000);
 
 test("a worker that is suspended during a restart is fenced when it resumes, and continues from the new offsets", async () => {
-  const { group, events: topic } = bench;
+  const { group, events: topic } = fixture;
   const [worker] = workers;
   await expect.poll(async () => (await liveMembers())[0]?.partitions.length, soon).toBe(PARTITIONS);
   await underLoad(() => sleep(500));
   await expectAllStored();
   process.kill(worker!.child.pid, "SIGSTOP");
   const command = (what: "RESTART" | "MOVED") =>
-    transaction(bench.db, (tx) => commandGroup(tx, { group, command: what, by: "alice" }));
+    transaction(fixture.db, (tx) => commandGroup(tx, { group, command: what, by: "alice" }));
   await command("RESTART");
   const moves = [0, 1, 2, 3].map((partition) => ({
     topic,
@@ -293,8 +298,8 @@ test("a worker that is suspended during a restart is fenced when it resumes, and
     logStart: 0n,
     topicId: undefined,
   }));
-  const generation = await transaction(bench.db, (tx) =>
-    moveCheckpoints(tx, createEventStore(bench.db), { group, moves }),
+  const generation = await transaction(fixture.db, (tx) =>
+    moveCheckpoints(tx, createEventStore(fixture.db), { group, moves }),
   );
   await command("MOVED");
   await underLoad(() => sleep(200));

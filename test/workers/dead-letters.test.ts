@@ -7,7 +7,13 @@ import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { asReceived } from "#core/testing/record-message.ts";
 import { type OutgoingRecord, type RecordHeader } from "#event-log/log.ts";
 
-import { accepted, type Bench, eventRecord, eventRecords, openBench } from "../support/workers/fixture.ts";
+import {
+  accepted,
+  type WorkerFixture,
+  eventRecord,
+  eventRecords,
+  openWorkerFixture,
+} from "../support/workers/fixture.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 
@@ -16,9 +22,9 @@ const base64 = (value: Uint8Array | null): string | null =>
   value === null ? null : Buffer.from(value).toString("base64");
 
 /** A record as another producer might write it. */
-function foreign(bench: Bench, content: Partial<OutgoingRecord>): OutgoingRecord {
+function foreign(fixture: WorkerFixture, content: Partial<OutgoingRecord>): OutgoingRecord {
   return {
-    topic: bench.events,
+    topic: fixture.events,
     partition: 0,
     key: null,
     value: null,
@@ -57,38 +63,38 @@ const UNDECODABLE: readonly (readonly [reason: DeadLetterReason, content: Partia
 ];
 
 test("an undecodable record becomes a dead letter in the documented format, and the offset advances", async () => {
-  await using bench = await openBench();
-  const poison = UNDECODABLE.map(([, content]) => foreign(bench, content));
-  const [before, after] = [eventRecords(bench, 1), eventRecords(bench, 1)];
-  await bench.publish(...before, ...poison, ...after);
+  await using fixture = await openWorkerFixture();
+  const poison = UNDECODABLE.map(([, content]) => foreign(fixture, content));
+  const [before, after] = [eventRecords(fixture, 1), eventRecords(fixture, 1)];
+  await fixture.publish(...before, ...poison, ...after);
   const began = Date.now();
-  await using worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(6n);
-  expect(await bench.checkpoint(0)).toBe(6n);
-  expect(await bench.rows()).toBe(2);
+  await using worker = fixture.work();
+  await expect.poll(() => fixture.committed(0), soon).toBe(6n);
+  expect(await fixture.checkpoint(0)).toBe(6n);
+  expect(await fixture.rows()).toBe(2);
 
-  const letters = await bench.read(bench.deadLetters);
+  const letters = await fixture.read(fixture.deadLetters);
   expect(letters).toHaveLength(UNDECODABLE.length);
   for (const [index, letter] of letters.entries()) {
     const [reason] = UNDECODABLE[index]!;
     const { key, headers, value, timestamp } = asReceived(poison[index]!);
     const offset = index + 1;
-    const id = `${bench.group}/${bench.events}/0/${offset}`;
+    const id = `${fixture.group}/${fixture.events}/0/${offset}`;
     expect(String(letter.key)).toBe(id);
     expect(letter.headers).toEqual([["content-type", Buffer.from("application/cloudevents+json")]]);
     const event = JSON.parse(String(letter.value)) as Record<string, unknown>;
     expect(event).toEqual({
       specversion: "1.0",
       type: "weir.dead-letter.v1",
-      source: `/weir/${bench.group}`,
+      source: `/weir/${fixture.group}`,
       id,
       time: expect.any(String) as string,
       datacontenttype: "application/json",
       data: {
         reason,
         detail: expect.stringMatching(/\w/) as string,
-        group: bench.group,
-        topic: bench.events,
+        group: fixture.group,
+        topic: fixture.events,
         partition: 0,
         offset,
         timestamp,
@@ -108,47 +114,47 @@ test("an undecodable record becomes a dead letter in the documented format, and 
 });
 
 test("a record with one invalid attribute is indexed by the others without reconciliation", async () => {
-  await using bench = await openBench();
-  await bench.publish(foreign(bench, { headers: [...CE, ["ce_time", text("yesterday")]] }));
-  await using _worker = bench.work();
-  await expect.poll(() => bench.checkpoint(0), soon).toBe(1n);
-  const { rows } = await bench.db.pool.query("select reason, source, id, type from consumer.dead_letter");
+  await using fixture = await openWorkerFixture();
+  await fixture.publish(foreign(fixture, { headers: [...CE, ["ce_time", text("yesterday")]] }));
+  await using _worker = fixture.work();
+  await expect.poll(() => fixture.checkpoint(0), soon).toBe(1n);
+  const { rows } = await fixture.db.pool.query("select reason, source, id, type from consumer.dead_letter");
   expect(rows).toEqual([
     { reason: "INVALID_ATTRIBUTES", source: "/test", id: "1", type: "com.example.test" },
   ]);
 });
 
 test("a batch of only poison records advances the checkpoint", async () => {
-  await using bench = await openBench();
-  await bench.publish(foreign(bench, {}), foreign(bench, {}), foreign(bench, {}));
-  await using _worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(3n);
-  expect(await bench.checkpoint(0)).toBe(3n);
-  expect(await bench.rows()).toBe(0);
-  expect(await bench.read(bench.deadLetters)).toHaveLength(3);
+  await using fixture = await openWorkerFixture();
+  await fixture.publish(foreign(fixture, {}), foreign(fixture, {}), foreign(fixture, {}));
+  await using _worker = fixture.work();
+  await expect.poll(() => fixture.committed(0), soon).toBe(3n);
+  expect(await fixture.checkpoint(0)).toBe(3n);
+  expect(await fixture.rows()).toBe(0);
+  expect(await fixture.read(fixture.deadLetters)).toHaveLength(3);
 });
 
 test("only the records that PostgreSQL rejects are dead-lettered, and the rest of their batch is stored", async () => {
-  await using bench = await openBench();
-  const good = eventRecords(bench, 60);
+  await using fixture = await openWorkerFixture();
+  const good = eventRecords(fixture, 60);
   // Random text does not compress enough to fit in an index entry.
   const tooWide = (): OutgoingRecord =>
-    eventRecord(bench, accepted({ source: `/${randomBytes(6_000).toString("hex")}` }));
+    eventRecord(fixture, accepted({ source: `/${randomBytes(6_000).toString("hex")}` }));
   const [one, other] = [tooWide(), tooWide()];
-  await bench.publish(
+  await fixture.publish(
     ...good.slice(0, 17),
     one,
     ...good.slice(17, 40),
-    foreign(bench, {}),
+    foreign(fixture, {}),
     other,
     ...good.slice(40),
   );
-  await using worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(63n);
-  expect(await bench.checkpoint(0)).toBe(63n);
-  expect(await bench.rows()).toBe(60);
+  await using worker = fixture.work();
+  await expect.poll(() => fixture.committed(0), soon).toBe(63n);
+  expect(await fixture.checkpoint(0)).toBe(63n);
+  expect(await fixture.rows()).toBe(60);
 
-  const letters = (await bench.read(bench.deadLetters)).map(
+  const letters = (await fixture.read(fixture.deadLetters)).map(
     ({ value }) => (JSON.parse(String(value)) as { data: Letter }).data,
   );
   const unpersistable = letters.filter(({ reason }) => reason === "UNPERSISTABLE");
@@ -167,26 +173,26 @@ test("only the records that PostgreSQL rejects are dead-lettered, and the rest o
 });
 
 /** The record of an event, and those of `count` different events with its identity. */
-function conflicting(bench: Bench, count: number): OutgoingRecord[] {
+function conflicting(fixture: WorkerFixture, count: number): OutgoingRecord[] {
   const { event } = accepted();
   return Array.from({ length: count + 1 }, (_, index) =>
-    eventRecord(bench, accepted({ ...event, type: `t${index}` })),
+    eventRecord(fixture, accepted({ ...event, type: `t${index}` })),
   );
 }
 
 test("conflicts are dead letters before the checkpoint passes them, are logged once, and stay as they are in a rewind", async () => {
-  await using bench = await openBench();
-  await bench.publish(...conflicting(bench, 150), ...eventRecords(bench, 1));
+  await using fixture = await openWorkerFixture();
+  await fixture.publish(...conflicting(fixture, 150), ...eventRecords(fixture, 1));
   {
-    await using failing = bench.work({ deadLetters: "missing", publishTimeoutMs: 100 });
+    await using failing = fixture.work({ deadLetters: "missing", publishTimeoutMs: 100 });
     await expect
       .poll(() => failing.metric('weir_persist_batches_total{outcome="failed"}'), soon)
       .toBeGreaterThan(0);
-    expect([(await bench.checkpoint(0)) ?? 0n, await bench.rows()]).toEqual([0n, 0]);
+    expect([(await fixture.checkpoint(0)) ?? 0n, await fixture.rows()]).toEqual([0n, 0]);
   }
   {
-    await using worker = bench.work();
-    await expect.poll(() => bench.committed(0), soon).toBe(152n);
+    await using worker = fixture.work();
+    await expect.poll(() => fixture.committed(0), soon).toBe(152n);
     expect(await worker.metric('weir_persist_records_total{outcome="conflict"}')).toBe(150);
     expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
     expect(await worker.metric('weir_dead_letters_total{reason="CONFLICT"}')).toBe(150);
@@ -194,10 +200,10 @@ test("conflicts are dead letters before the checkpoint passes them, are logged o
       ["warn", expect.stringContaining("same identity"), { conflicts: 150, deadLetters: 150 }],
     ]);
   }
-  await bench.db.pool.query("update consumer.checkpoint set next_offset = 0");
-  await using _again = bench.work();
-  await expect.poll(() => bench.checkpoint(0), soon).toBe(152n);
-  expect([await bench.rows(), (await bench.read(bench.deadLetters)).length]).toEqual([2, 150]);
+  await fixture.db.pool.query("update consumer.checkpoint set next_offset = 0");
+  await using _again = fixture.work();
+  await expect.poll(() => fixture.checkpoint(0), soon).toBe(152n);
+  expect([await fixture.rows(), (await fixture.read(fixture.deadLetters)).length]).toEqual([2, 150]);
 });
 
 interface Letter {

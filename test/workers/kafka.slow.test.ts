@@ -6,7 +6,7 @@ import { decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 import { type RecordHeader } from "#event-log/log.ts";
 
-import { eventRecords, openBench } from "../support/workers/fixture.ts";
+import { eventRecords, openWorkerFixture } from "../support/workers/fixture.ts";
 import {
   createProducer,
   currentRedrive,
@@ -23,13 +23,17 @@ import { POISON, poison, raiseFor } from "./rejections.ts";
 // What workers meet only on Kafka: the transactions and records of other producers, and a broker's size limit.
 
 test("skips offsets without a readable record, so that the lag reaches 0", async () => {
-  await using bench = await openBench();
-  await bench.publish(...eventRecords(bench, 3));
+  await using fixture = await openWorkerFixture();
+  await fixture.publish(...eventRecords(fixture, 3));
   const kafka = new kafkajs.Kafka({
-    brokers: [...bench.broker.connection.brokers],
+    brokers: [...fixture.broker.connection.brokers],
     logLevel: kafkajs.logLevel.NOTHING,
   });
-  const foreign = kafka.producer({ transactionalId: bench.group, maxInFlightRequests: 1, idempotent: true });
+  const foreign = kafka.producer({
+    transactionalId: fixture.group,
+    maxInFlightRequests: 1,
+    idempotent: true,
+  });
   await foreign.connect();
   const record = {
     key: null,
@@ -38,40 +42,40 @@ test("skips offsets without a readable record, so that the lag reaches 0", async
     partition: 0,
   } as unknown as Message;
   const transaction = await foreign.transaction();
-  await transaction.send({ topic: bench.events, messages: [record] });
+  await transaction.send({ topic: fixture.events, messages: [record] });
   await transaction.abort();
   await foreign.disconnect();
 
-  await using worker = bench.work();
+  await using worker = fixture.work();
   // Three events, the aborted record and the abort marker.
-  await expect.poll(() => bench.committed(0), soon).toBe(5n);
-  expect(await bench.checkpoint(0)).toBe(5n);
-  expect(await bench.rows()).toBe(3);
+  await expect.poll(() => fixture.committed(0), soon).toBe(5n);
+  expect(await fixture.checkpoint(0)).toBe(5n);
+  expect(await fixture.rows()).toBe(3);
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
   expect(await worker.metric('weir_persist_skipped_total{kind="NO_RECORD"}')).toBe(2);
-  const { rows } = await bench.db.pool.query(
+  const { rows } = await fixture.db.pool.query(
     "select from_offset::int, to_offset::int, kind from consumer.skip",
   );
   expect(rows).toEqual([{ from_offset: 3, to_offset: 5, kind: "NO_RECORD" }]);
 });
 
 test("gaps between records are recorded as skips, even if part of the batch is rejected", async () => {
-  await using bench = await openBench();
-  await raiseFor(bench, POISON, "22000");
+  await using fixture = await openWorkerFixture();
+  await raiseFor(fixture, POISON, "22000");
   const abort = (...texts: string[]): Promise<void> =>
-    bench.broker.transactions(
-      bench.events,
+    fixture.broker.transactions(
+      fixture.events,
       texts.map((text) => ["abort", text]),
     );
   // Each aborted transaction takes two offsets: the record and the abort marker.
   await abort("a");
-  await bench.publish(...eventRecords(bench, 2), poison(bench));
+  await fixture.publish(...eventRecords(fixture, 2), poison(fixture));
   await abort("b", "c");
-  await bench.publish(...eventRecords(bench, 3));
+  await fixture.publish(...eventRecords(fixture, 3));
   await abort("d");
-  await using worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(14n);
-  const { rows } = await bench.db.pool.query<{ at: number; kind: string }>(
+  await using worker = fixture.work();
+  await expect.poll(() => fixture.committed(0), soon).toBe(14n);
+  const { rows } = await fixture.db.pool.query<{ at: number; kind: string }>(
     `select generate_series(from_offset, to_offset - 1)::int as at, kind from consumer.skip
      union all select "offset"::int, reason from consumer.dead_letter
      union all select "offset"::int, 'row' from events.event order by at`,
@@ -97,22 +101,22 @@ test.each<readonly [string, readonly RecordHeader[]]>([
 ])(
   "a record that is much larger as JSON is still dead-lettered in full: %s",
   async (_, headers) => {
-    await using bench = await openBench();
+    await using fixture = await openWorkerFixture();
     // Weir's producer estimates record sizes conservatively and would reject this one.
     const kafka = new kafkajs.Kafka({
-      brokers: [...bench.broker.connection.brokers],
+      brokers: [...fixture.broker.connection.brokers],
       logLevel: kafkajs.logLevel.NOTHING,
     });
     const foreignProducer = kafka.producer();
     await foreignProducer.connect();
     const message = { key: null, value: null, headers, partition: 0 } as unknown as Message;
-    await foreignProducer.send({ topic: bench.events, messages: [message] });
+    await foreignProducer.send({ topic: fixture.events, messages: [message] });
     await foreignProducer.disconnect();
-    await bench.publish(...eventRecords(bench, 1));
-    await using _worker = bench.work();
-    await expect.poll(() => bench.committed(0), soon).toBe(2n);
-    expect(await bench.rows()).toBe(1);
-    const [letter, ...others] = await bench.read(bench.deadLetters);
+    await fixture.publish(...eventRecords(fixture, 1));
+    await using _worker = fixture.work();
+    await expect.poll(() => fixture.committed(0), soon).toBe(2n);
+    expect(await fixture.rows()).toBe(1);
+    const [letter, ...others] = await fixture.read(fixture.deadLetters);
     expect(others).toEqual([]);
     const decoded = decodeDeadLetter(letter!.value!);
     expect(decoded.ok && decoded.value.headers.length).toBe(headers.length);
@@ -122,14 +126,14 @@ test.each<readonly [string, readonly RecordHeader[]]>([
 );
 
 test("counts and skips records that Kafka rejects or that are too large to replay", async () => {
-  await using bench = await openBench();
-  await letters(bench, 40, (record, index) =>
+  await using fixture = await openWorkerFixture();
+  await letters(fixture, 40, (record, index) =>
     // This fits in the topic, but not with the replay headers.
     index === 7 ? { ...record, value: new Uint8Array(2 * 1024 * 1024 - 61 - 200) } : record,
   );
-  const redrive = await start(bench);
-  await using producer = createProducer(bench, bench.events, 16 * 1024 * 1024);
-  await using running = run(bench, {
+  const redrive = await start(fixture);
+  await using producer = createProducer(fixture, fixture.events, 16 * 1024 * 1024);
+  await using running = run(fixture, {
     producer: {
       // The broker rejects these, each in a batch with other records.
       publish: (record, signal) =>
@@ -139,16 +143,16 @@ test("counts and skips records that Kafka rejects or that are too large to repla
         ),
     },
   });
-  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
-  expect(await currentRedrive(bench, redrive)).toMatchObject({
+  await expect.poll(async () => (await currentRedrive(fixture, redrive)).state, soon).toBe("COMPLETED");
+  expect(await currentRedrive(fixture, redrive)).toMatchObject({
     error: undefined,
     counts: { REPLAYED: 35, REFUSED: 4, TOO_LARGE: 1 },
   });
   const left = [5, 7, 15, 25, 35];
-  expect((await replayedIds(bench)).toSorted((a, b) => a - b)).toEqual(
+  expect((await replayedIds(fixture)).toSorted((a, b) => a - b)).toEqual(
     upTo(40).filter((id) => !left.includes(id)),
   );
-  const { rows } = await bench.db.pool.query<{ offset: string }>(
+  const { rows } = await fixture.db.pool.query<{ offset: string }>(
     'select "offset" from consumer.dead_letter where replayed_at is null order by "offset"',
   );
   expect(rows.map(({ offset }) => Number(offset))).toEqual(left);

@@ -4,16 +4,16 @@ import { expect, test } from "vitest";
 import { createProxy } from "../support/postgres/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createEmptyDatabase } from "../support/database.ts";
-import { eventRecords, openBench } from "../support/workers/fixture.ts";
+import { eventRecords, openWorkerFixture } from "../support/workers/fixture.ts";
 import { startWorkerProcess } from "../support/workers/process.ts";
 
 const soon = { timeout: 30_000 };
 
 test("stores events, reports that it is ready, and shuts down cleanly", async () => {
-  await using bench = await openBench(2);
-  await using workers = await startWorkerProcess(bench);
-  await bench.publish(...eventRecords(bench, 10, 0), ...eventRecords(bench, 10, 1));
-  await expect.poll(() => bench.rows(), soon).toBe(20);
+  await using fixture = await openWorkerFixture(2);
+  await using workers = await startWorkerProcess(fixture);
+  await fixture.publish(...eventRecords(fixture, 10, 0), ...eventRecords(fixture, 10, 1));
+  await expect.poll(() => fixture.rows(), soon).toBe(20);
   await expect
     .poll(() => workers.readyz(), soon)
     .toMatchObject({
@@ -36,22 +36,22 @@ test("stores events, reports that it is ready, and shuts down cleanly", async ()
 
   await workers.child.stop();
   expect(workers.child.exit()).toEqual({ code: 0, signal: null });
-  expect(await bench.broker.members(bench.group)).toBe(0);
-  expect([await bench.committed(0), await bench.committed(1)]).toEqual([10n, 10n]);
+  expect(await fixture.broker.members(fixture.group)).toBe(0);
+  expect([await fixture.committed(0), await fixture.committed(1)]).toEqual([10n, 10n]);
 });
 
 test("runs only the configured roles", async () => {
-  await using bench = await openBench();
-  await using workers = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "maintain" });
+  await using fixture = await openWorkerFixture();
+  await using workers = await startWorkerProcess(fixture, { WEIR_WORKER_ROLES: "maintain" });
   await expect.poll(() => workers.readyz(), soon).toMatchObject({ status: "ready" });
   expect(Object.keys((await workers.readyz())!.services)).toEqual(["maintain"]);
-  expect(await bench.broker.members(bench.group)).toBe(0);
+  expect(await fixture.broker.members(fixture.group)).toBe(0);
 });
 
 test("exits if migrations are missing, and says what to run", async () => {
-  await using bench = await openBench();
+  await using fixture = await openWorkerFixture();
   await using database = await createEmptyDatabase();
-  await using workers = await startWorkerProcess(bench, { WEIR_DATABASE_URL: database.url });
+  await using workers = await startWorkerProcess(fixture, { WEIR_DATABASE_URL: database.url });
   expect(await workers.child.exited).toEqual({ code: 1, signal: null });
   expect(workers.output()).toMatch(
     /The database is missing the migrations 0001_events\.sql, .*: run `npm run weir -- migrate`, then start again/,
@@ -59,10 +59,10 @@ test("exits if migrations are missing, and says what to run", async () => {
 });
 
 test("reports an unavailable PostgreSQL or Kafka, and continues when it is back", async () => {
-  await using bench = await openBench();
-  await using proxy = await createProxy(bench.databaseUrl);
+  await using fixture = await openWorkerFixture();
+  await using proxy = await createProxy(fixture.databaseUrl);
   await proxy.cut();
-  await using workers = await startWorkerProcess(bench, { WEIR_DATABASE_URL: proxy.url });
+  await using workers = await startWorkerProcess(fixture, { WEIR_DATABASE_URL: proxy.url });
   await expect
     .poll(() => workers.readyz(), soon)
     .toMatchObject({
@@ -74,11 +74,11 @@ test("reports an unavailable PostgreSQL or Kafka, and continues when it is back"
   expect((await fetch(`${workers.url}/readyz`)).status).toBe(503);
   expect((await fetch(`${workers.url}/healthz`)).status).toBe(200);
   await proxy.restore();
-  await bench.publish(...eventRecords(bench, 3));
-  await expect.poll(() => bench.rows(), soon).toBe(3);
+  await fixture.publish(...eventRecords(fixture, 3));
+  await expect.poll(() => fixture.rows(), soon).toBe(3);
   await expect.poll(() => workers.readyz(), soon).toMatchObject({ status: "ready" });
 
-  await using brokerless = await startWorkerProcess(bench, { WEIR_KAFKA_BROKERS: CLOSED_ADDRESS });
+  await using brokerless = await startWorkerProcess(fixture, { WEIR_KAFKA_BROKERS: CLOSED_ADDRESS });
   await expect
     .poll(() => brokerless.readyz(), soon)
     .toMatchObject({
@@ -91,8 +91,8 @@ test("reports an unavailable PostgreSQL or Kafka, and continues when it is back"
 }, 90_000);
 
 test("names an invalid setting", async () => {
-  await using bench = await openBench();
-  await using workers = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "persist,dance" });
+  await using fixture = await openWorkerFixture();
+  await using workers = await startWorkerProcess(fixture, { WEIR_WORKER_ROLES: "persist,dance" });
   expect(await workers.child.exited).toEqual({ code: 1, signal: null });
   expect(workers.output()).toContain("WEIR_WORKER_ROLES");
 });

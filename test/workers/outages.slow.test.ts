@@ -2,14 +2,19 @@
 import { test } from "vitest";
 
 import { createProxy } from "../support/postgres/fixture.ts";
-import { type Bench, eventRecords, openBench, type Worker } from "../support/workers/fixture.ts";
+import {
+  type WorkerFixture,
+  eventRecords,
+  openWorkerFixture,
+  type Worker,
+} from "../support/workers/fixture.ts";
 
 const soon = { timeout: 30_000 };
 /** Also allows for the backoff of a partition that has failed several times. */
 const later = { timeout: 45_000 };
 
-async function letters(bench: Bench): Promise<number> {
-  return (await bench.read(bench.deadLetters)).length;
+async function letters(fixture: WorkerFixture): Promise<number> {
+  return (await fixture.read(fixture.deadLetters)).length;
 }
 
 function isStopped(worker: Worker): boolean {
@@ -23,28 +28,28 @@ function isStopped(worker: Worker): boolean {
 test("a database outage stops the partition without dead-lettering anything, until the database is back", async ({
   expect,
 }) => {
-  await using bench = await openBench();
-  await using proxy = await createProxy(bench.databaseUrl);
-  await using worker = bench.work({ databaseUrl: proxy.url });
-  await bench.publish(...eventRecords(bench, 10));
-  await expect.poll(() => bench.committed(0), soon).toBe(10n);
+  await using fixture = await openWorkerFixture();
+  await using proxy = await createProxy(fixture.databaseUrl);
+  await using worker = fixture.work({ databaseUrl: proxy.url });
+  await fixture.publish(...eventRecords(fixture, 10));
+  await expect.poll(() => fixture.committed(0), soon).toBe(10n);
 
   await proxy.cut();
-  await bench.publish(...eventRecords(bench, 30));
+  await fixture.publish(...eventRecords(fixture, 30));
   await expect.poll(() => isStopped(worker), soon).toBe(true);
   // The transaction is tried three times, and then the partition backs off.
   await expect.poll(() => worker.metric('weir_persist_batches_total{outcome="failed"}'), soon).toBe(3);
   expect(worker.role.unhealthyReason).toMatch(/ECONNREFUSED|connect/i);
   // Lag must still be reported for a stopped partition.
-  const partition = `group="${bench.group}",topic="${bench.events}",partition="0"`;
+  const partition = `group="${fixture.group}",topic="${fixture.events}",partition="0"`;
   await expect.poll(() => worker.metric(`weir_consumer_lag{${partition}}`), soon).toBe(30);
-  expect(await bench.committed(0)).toBe(10n);
-  expect(await bench.checkpoint(0)).toBe(10n);
+  expect(await fixture.committed(0)).toBe(10n);
+  expect(await fixture.checkpoint(0)).toBe(10n);
 
   await proxy.restore();
-  await expect.poll(() => bench.committed(0), later).toBe(40n);
-  expect(await bench.rows()).toBe(40);
-  expect(await letters(bench)).toBe(0);
+  await expect.poll(() => fixture.committed(0), later).toBe(40n);
+  expect(await fixture.rows()).toBe(40);
+  expect(await letters(fixture)).toBe(0);
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
   expect(worker.role.unhealthyReason).toBeUndefined();
 }, 90_000);
@@ -52,64 +57,64 @@ test("a database outage stops the partition without dead-lettering anything, unt
 test.concurrent("a database that accepts connections but never responds counts as unavailable", async ({
   expect,
 }) => {
-  await using bench = await openBench();
-  await using proxy = await createProxy(bench.databaseUrl);
-  await using worker = bench.work({
+  await using fixture = await openWorkerFixture();
+  await using proxy = await createProxy(fixture.databaseUrl);
+  await using worker = fixture.work({
     databaseUrl: proxy.url,
     statementTimeoutMs: 500,
     connectTimeoutMs: 3_000,
   });
   await expect.poll(() => worker.persist.progress, soon).toMatchObject([{ state: "assigned" }]);
   proxy.silence();
-  await bench.publish(...eventRecords(bench, 5));
+  await fixture.publish(...eventRecords(fixture, 5));
   await expect.poll(() => isStopped(worker), later).toBe(true);
-  expect(await bench.committed(0)).toBeUndefined();
-  expect(await letters(bench)).toBe(0);
+  expect(await fixture.committed(0)).toBeUndefined();
+  expect(await letters(fixture)).toBe(0);
 }, 90_000);
 
 test.concurrent("a worker started during a database outage begins once the database is back", async ({
   expect,
 }) => {
-  await using bench = await openBench();
-  await using proxy = await createProxy(bench.databaseUrl);
+  await using fixture = await openWorkerFixture();
+  await using proxy = await createProxy(fixture.databaseUrl);
   await proxy.cut();
-  await bench.publish(...eventRecords(bench, 5));
-  await using worker = bench.work({ databaseUrl: proxy.url });
+  await fixture.publish(...eventRecords(fixture, 5));
+  await using worker = fixture.work({ databaseUrl: proxy.url });
   await expect
     .poll(() => worker.role.unhealthyReason, soon)
     .toMatch(/^the desired state of group .* is not known yet$/);
   // It does not join the group until it knows.
   expect(worker.persist.progress).toEqual([]);
   await proxy.restore();
-  await expect.poll(() => bench.committed(0), later).toBe(5n);
-  expect(await bench.rows()).toBe(5);
+  await expect.poll(() => fixture.committed(0), later).toBe(5n);
+  expect(await fixture.rows()).toBe(5);
 }, 90_000);
 
 test.concurrent("an unavailable dead-letter topic blocks only the partition that needs it", async ({
   expect,
 }) => {
-  await using bench = await openBench(2);
-  const missing = bench.broker.name("missing");
+  await using fixture = await openWorkerFixture(2);
+  const missing = fixture.broker.name("missing");
   const poison = {
-    topic: bench.events,
+    topic: fixture.events,
     partition: 0,
     key: null,
     value: null,
     headers: [],
     timestamp: Date.now(),
   };
-  await bench.publish(...eventRecords(bench, 3, 0), poison, ...eventRecords(bench, 5, 1));
-  await using worker = bench.work({ deadLetters: missing, publishTimeoutMs: 2_000 });
-  await expect.poll(() => bench.committed(1), soon).toBe(5n);
+  await fixture.publish(...eventRecords(fixture, 3, 0), poison, ...eventRecords(fixture, 5, 1));
+  await using worker = fixture.work({ deadLetters: missing, publishTimeoutMs: 2_000 });
+  await expect.poll(() => fixture.committed(1), soon).toBe(5n);
   await expect
     .poll(() => worker.persist.progress, soon)
     .toContainEqual(expect.objectContaining({ partition: 0, state: "stopped" }));
   await expect.poll(() => worker.role.unhealthyReason, soon).toContain(missing);
-  expect(await bench.committed(0)).toBeUndefined();
-  expect(await bench.checkpoint(0)).toBeUndefined();
+  expect(await fixture.committed(0)).toBeUndefined();
+  expect(await fixture.checkpoint(0)).toBeUndefined();
 
-  await bench.broker.topic(1, {}, missing);
-  await expect.poll(() => bench.committed(0), later).toBe(4n);
-  expect(await bench.read(missing)).toHaveLength(1);
-  expect(await bench.rows()).toBe(8);
+  await fixture.broker.topic(1, {}, missing);
+  await expect.poll(() => fixture.committed(0), later).toBe(4n);
+  expect(await fixture.read(missing)).toHaveLength(1);
+  expect(await fixture.rows()).toBe(8);
 }, 90_000);

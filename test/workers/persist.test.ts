@@ -13,18 +13,24 @@ import { transaction } from "#postgres/db/tx.ts";
 import { addItems, createListCheck } from "#postgres/erasures/list.ts";
 
 import { createConflictCheck } from "../../workers/persist/conflicts.ts";
-import { accepted, type Bench, eventRecord, eventRecords, openBench } from "../support/workers/fixture.ts";
+import {
+  accepted,
+  type WorkerFixture,
+  eventRecord,
+  eventRecords,
+  openWorkerFixture,
+} from "../support/workers/fixture.ts";
 
 /** Long enough for a member to join and a batch to be stored on a busy machine. */
 const soon = { timeout: 30_000, interval: 50 };
 
-async function stored(bench: Bench, { event }: AcceptedEvent): Promise<StoredEvent | undefined> {
-  return (await getEvent(bench.db, { source: event.source, id: event.id }, ALL_EVENTS))?.event;
+async function stored(fixture: WorkerFixture, { event }: AcceptedEvent): Promise<StoredEvent | undefined> {
+  return (await getEvent(fixture.db, { source: event.source, id: event.id }, ALL_EVENTS))?.event;
 }
 
 describe("the persist role", () => {
   test("stores every event byte for byte, then commits its offset", async () => {
-    await using bench = await openBench();
+    await using fixture = await openWorkerFixture();
     const data = (bytes: Uint8Array, protoType?: string): AcceptedEvent["event"]["data"] => ({
       bytes,
       protoType,
@@ -61,43 +67,43 @@ describe("the persist role", () => {
         },
       ),
     ];
-    await bench.publish(...events.map((event) => eventRecord(bench, event)));
-    await using worker = bench.work();
-    await expect.poll(() => bench.committed(0), soon).toBe(BigInt(events.length));
-    expect(await bench.checkpoint(0)).toBe(BigInt(events.length));
+    await fixture.publish(...events.map((event) => eventRecord(fixture, event)));
+    await using worker = fixture.work();
+    await expect.poll(() => fixture.committed(0), soon).toBe(BigInt(events.length));
+    expect(await fixture.checkpoint(0)).toBe(BigInt(events.length));
     for (const [index, event] of events.entries()) {
-      const expected = { ...event, position: { topic: bench.events, partition: 0, offset: BigInt(index) } };
-      expect(hashed(await stored(bench, event))).toEqual(hashed(expected));
+      const expected = { ...event, position: { topic: fixture.events, partition: 0, offset: BigInt(index) } };
+      expect(hashed(await stored(fixture, event))).toEqual(hashed(expected));
     }
     expect(await worker.metric('weir_persist_records_total{outcome="written"}')).toBe(events.length);
     expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
     expect(worker.role.unhealthyReason).toBeUndefined();
-    const partition = `group="${bench.group}",topic="${bench.events}",partition="0"`;
+    const partition = `group="${fixture.group}",topic="${fixture.events}",partition="0"`;
     await expect
-      .poll(() => worker.metric(`weir_consumer_partitions{group="${bench.group}",state="assigned"}`))
+      .poll(() => worker.metric(`weir_consumer_partitions{group="${fixture.group}",state="assigned"}`))
       .toBe(1);
     expect(await worker.metric(`weir_consumer_lag{${partition}}`)).toBe(0);
   });
 
   test("distinguishes duplicates from redeliveries, and stores each event once", async () => {
-    await using bench = await openBench();
-    const records = eventRecords(bench, 50);
-    await bench.publish(...records);
+    await using fixture = await openWorkerFixture();
+    const records = eventRecords(fixture, 50);
+    await fixture.publish(...records);
     {
-      await using _first = bench.work();
-      await expect.poll(() => bench.committed(0), soon).toBe(50n);
+      await using _first = fixture.work();
+      await expect.poll(() => fixture.committed(0), soon).toBe(50n);
     }
     // Send half of the events again, and delete both the checkpoint and the log's committed offsets.
-    await bench.publish(...records.slice(25));
-    await bench.db.pool.query("delete from consumer.checkpoint");
-    await bench.forgetGroup();
-    await using again = bench.work();
-    await expect.poll(() => bench.committed(0), soon).toBe(75n);
-    expect(await bench.rows()).toBe(50);
+    await fixture.publish(...records.slice(25));
+    await fixture.db.pool.query("delete from consumer.checkpoint");
+    await fixture.forgetGroup();
+    await using again = fixture.work();
+    await expect.poll(() => fixture.committed(0), soon).toBe(75n);
+    expect(await fixture.rows()).toBe(50);
     // A redelivered record already has its event row. A record that was sent twice gets a duplicate row.
     expect(await again.metric('weir_persist_records_total{outcome="redelivered"}')).toBe(50);
     expect(await again.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(25);
-    const { rows } = await bench.db.pool.query(
+    const { rows } = await fixture.db.pool.query(
       'select "offset"::int as at, differs from events.duplicate order by 1',
     );
     expect(rows).toEqual(Array.from({ length: 25 }, (_, index) => ({ at: 50 + index, differs: false })));
@@ -108,12 +114,12 @@ describe("the persist role", () => {
     "stores thousands of events from several partitions without loss or duplicates",
     { tags: "slow" },
     async () => {
-      await using bench = await openBench(3);
-      const records = [0, 1, 2].flatMap((partition) => eventRecords(bench, 1_500, partition));
-      await bench.publish(...records);
-      await using worker = bench.work();
-      await expect.poll(() => bench.rows(), soon).toBe(4_500);
-      for (const partition of [0, 1, 2]) expect(await bench.checkpoint(partition)).toBe(1_500n);
+      await using fixture = await openWorkerFixture(3);
+      const records = [0, 1, 2].flatMap((partition) => eventRecords(fixture, 1_500, partition));
+      await fixture.publish(...records);
+      await using worker = fixture.work();
+      await expect.poll(() => fixture.rows(), soon).toBe(4_500);
+      for (const partition of [0, 1, 2]) expect(await fixture.checkpoint(partition)).toBe(1_500n);
       expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
     },
   );
@@ -131,7 +137,7 @@ function hashed(found: StoredEvent | undefined): unknown {
 }
 
 test("a conflict with a query gets no dead letter if its copy was erased under the id that 0.5.0 gave it", async () => {
-  await using bench = await openBench();
+  await using fixture = await openWorkerFixture();
   const conflictOf = (id: string): StoredEvent => ({
     ...accepted({
       id,
@@ -140,10 +146,10 @@ test("a conflict with a query gets no dead letter if its copy was erased under t
       extensions: new Map([["providerquery", "shop=b"]]),
     }),
     principal: "sources/in",
-    position: { topic: bench.events, partition: 0, offset: 0n },
+    position: { topic: fixture.events, partition: 0, offset: 0n },
   });
   const item = { ...eventItem(withNewId(conflictOf("erased"), {})), erasedAt: 1n, erasedBy: "bob" };
-  await transaction(bench.db, (tx) => addItems(tx, 1n, [item]));
-  const needDeadLetters = createConflictCheck(createListCheck(bench.db));
+  await transaction(fixture.db, (tx) => addItems(tx, 1n, [item]));
+  const needDeadLetters = createConflictCheck(createListCheck(fixture.db));
   expect(await needDeadLetters(["erased", "other"].map(conflictOf))).toEqual([false, true]);
 });

@@ -14,7 +14,7 @@ import { type Broker, brokerConnection, createRecordingLogger, openBroker } from
 import { createProxy, openDatabase, withoutProbeTimeout } from "../support/postgres/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
-import { openBench } from "../support/workers/fixture.ts";
+import { openWorkerFixture } from "../support/workers/fixture.ts";
 
 let broker: Broker;
 beforeAll(async () => {
@@ -148,21 +148,21 @@ test("does not retry permanent errors, and reports both services", async () => {
 });
 
 test("npm run migrate reports topics with too few replicas, and how to fix them", async () => {
-  await using bench = await openBench();
+  await using fixture = await openWorkerFixture();
   const { stdout } = await promisify(execFile)(process.execPath, ["workers/setup.ts"], {
     cwd: join(import.meta.dirname, "../.."),
     env: {
       PATH: process.env["PATH"],
       WEIR_LOG_FORMAT: "json",
-      WEIR_DATABASE_URL: bench.databaseUrl,
-      WEIR_KAFKA_BROKERS: bench.broker.connection.brokers.join(","),
-      WEIR_TOPIC_EVENTS: bench.events,
-      WEIR_TOPIC_EVENTS_PARTITIONS: String(bench.partitions),
-      WEIR_TOPIC_DEAD_LETTERS: bench.deadLetters,
+      WEIR_DATABASE_URL: fixture.databaseUrl,
+      WEIR_KAFKA_BROKERS: fixture.broker.connection.brokers.join(","),
+      WEIR_TOPIC_EVENTS: fixture.events,
+      WEIR_TOPIC_EVENTS_PARTITIONS: String(fixture.partitions),
+      WEIR_TOPIC_DEAD_LETTERS: fixture.deadLetters,
       WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
       WEIR_TOPIC_REPLICATION: "3",
     },
   });
-  expect(stdout).toContain(`${bench.events} has 1 of 3, ${bench.deadLetters} has 1 of 3`);
+  expect(stdout).toContain(`${fixture.events} has 1 of 3, ${fixture.deadLetters} has 1 of 3`);
   expect(stdout).toContain("kafka-reassign-partitions.sh");
 });

@@ -11,14 +11,14 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
 import { createRecordingLogger } from "../support/kafka/broker.ts";
 import { createDeadLetters } from "../support/dead-letters.ts";
-import { accepted, type Bench, eventRecord } from "../support/workers/fixture.ts";
+import { accepted, type WorkerFixture, eventRecord } from "../support/workers/fixture.ts";
 
 /** Polling options for a redrive's progress. */
 export const soon = { timeout: 40_000, interval: 25 };
 
 /** A producer for one topic. The caller disposes of it. */
 export function createProducer(
-  { log, databaseUrl }: Bench,
+  { log, databaseUrl }: WorkerFixture,
   name: string,
   maxMessageBytes = 1_048_576,
 ): Pick<Producer, "publish"> & AsyncDisposable {
@@ -35,24 +35,24 @@ export function createProducer(
 
 /** Creates dead letters for events with four different keys. */
 export async function letters(
-  bench: Bench,
+  fixture: WorkerFixture,
   count: number,
   change: (record: OutgoingRecord, index: number) => OutgoingRecord = (record) => record,
 ): Promise<void> {
-  await using producer = createProducer(bench, bench.deadLetters, 16 * 1024 * 1024);
+  await using producer = createProducer(fixture, fixture.deadLetters, 16 * 1024 * 1024);
   const records = Array.from({ length: count }, (_, index) =>
-    change(eventRecord(bench, accepted({ id: `${index}`, source: `/key/${index % 4}` })), index),
+    change(eventRecord(fixture, accepted({ id: `${index}`, source: `/key/${index % 4}` })), index),
   );
-  const { db, group, events, deadLetters } = bench;
+  const { db, group, events, deadLetters } = fixture;
   await createDeadLetters({ db, group, events, deadLetters, producer, deadLettersPartitions: 1 }, records);
 }
 
 /** A request to redrive every dead letter at the maximum rate. */
-export function redriveRequest(bench: Bench, change: Partial<NewRedrive> = {}): NewRedrive {
+export function redriveRequest(fixture: WorkerFixture, change: Partial<NewRedrive> = {}): NewRedrive {
   const id = randomUUID();
   return {
     id,
-    group: bench.group,
+    group: fixture.group,
     filter: "",
     reason: undefined,
     maxPerSecond: 100_000,
@@ -62,8 +62,8 @@ export function redriveRequest(bench: Bench, change: Partial<NewRedrive> = {}): 
 }
 
 /** Starts a redrive, without a role to run it. */
-export async function start(bench: Bench, change: Partial<NewRedrive> = {}): Promise<Redrive> {
-  const { begun } = await startRedrive(bench.db, redriveRequest(bench, change));
+export async function start(fixture: WorkerFixture, change: Partial<NewRedrive> = {}): Promise<Redrive> {
+  const { begun } = await startRedrive(fixture.db, redriveRequest(fixture, change));
   if (begun === undefined) throw new Error("another redrive is open");
   return begun;
 }
@@ -80,24 +80,24 @@ export interface Running extends AsyncDisposable {
 }
 
 /** Runs a redrive role in this process. */
-export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Running {
-  const { admin } = bench.log.eventLog;
+export function run(fixture: WorkerFixture, change: Partial<RedriveRoleOptions> = {}): Running {
+  const { admin } = fixture.log.eventLog;
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const [{ maxMessageBytes }] = topicTable(loadConfig(["topics"], {}).topics);
-  const clients = bench.log.openClients(bench.databaseUrl, log);
+  const clients = fixture.log.openClients(fixture.databaseUrl, log);
   const producer = clients.createProducer({
-    topics: [{ name: bench.events, maxMessageBytes }],
+    topics: [{ name: fixture.events, maxMessageBytes }],
     telemetry,
     publishTimeoutMs: 20_000,
   });
   const role = createRedriveRole({
-    db: bench.db,
-    store: createEventStore(bench.db),
+    db: fixture.db,
+    store: createEventStore(fixture.db),
     admin,
     producer,
-    letters: { name: bench.deadLetters, partitions: 1 },
-    owner: { group: bench.group, topic: bench.events, partitions: bench.partitions, maxMessageBytes },
+    letters: { name: fixture.deadLetters, partitions: 1 },
+    owner: { group: fixture.group, topic: fixture.events, partitions: fixture.partitions, maxMessageBytes },
     retentionMs: 7 * 24 * 3_600_000,
     name: `test/${randomUUID()}`,
     telemetry,
@@ -123,23 +123,23 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
 }
 
 /** The current state of a redrive. */
-export async function currentRedrive(bench: Bench, { id }: Redrive): Promise<Redrive> {
-  const redrive = await getRedrive(bench.db, bench.group, id);
+export async function currentRedrive(fixture: WorkerFixture, { id }: Redrive): Promise<Redrive> {
+  const redrive = await getRedrive(fixture.db, fixture.group, id);
   if (redrive === undefined) throw new Error("the redrive was not found");
   return redrive;
 }
 
 /** The ids of the replayed events, in offset order. */
-export async function replayedIds(bench: Bench): Promise<number[]> {
-  const records = await bench.read(bench.events);
+export async function replayedIds(fixture: WorkerFixture): Promise<number[]> {
+  const records = await fixture.read(fixture.events);
   return records
     .filter(({ headers }) => headers.some(([name]) => name === "weir-replay-of"))
     .map(({ headers }) => Number(headers.find(([name]) => name === "ce_id")?.[1]));
 }
 
 /** The number of dead letters that were not replayed exactly once. */
-export async function unreplayed(bench: Bench): Promise<number> {
-  const { rows } = await bench.db.pool.query<{ count: number }>(
+export async function unreplayed(fixture: WorkerFixture): Promise<number> {
+  const { rows } = await fixture.db.pool.query<{ count: number }>(
     "select count(*)::int as count from consumer.dead_letter where replays <> 1",
   );
   return rows[0]!.count;

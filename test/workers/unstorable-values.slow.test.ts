@@ -6,13 +6,13 @@ import { expect, test } from "vitest";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 import { type OutgoingRecord } from "#event-log/log.ts";
 
-import { accepted, eventRecord, eventRecords, openBench } from "../support/workers/fixture.ts";
+import { accepted, eventRecord, eventRecords, openWorkerFixture } from "../support/workers/fixture.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 const soon = { timeout: 30_000 };
 
 test("a payload that PostgreSQL's text and jsonb cannot hold is stored byte for byte", async () => {
-  await using bench = await openBench();
+  await using fixture = await openWorkerFixture();
   const payloads = [
     "\0",
     '{"nul":"\\u0000"}',
@@ -26,19 +26,19 @@ test("a payload that PostgreSQL's text and jsonb cannot hold is stored byte for 
   const events = payloads.map((bytes) =>
     accepted({ datacontenttype: "application/json", data: { bytes, protoType: undefined } }),
   );
-  await bench.publish(...events.map((event) => eventRecord(bench, event)));
-  await using worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(BigInt(events.length));
+  await fixture.publish(...events.map((event) => eventRecord(fixture, event)));
+  await using worker = fixture.work();
+  await expect.poll(() => fixture.committed(0), soon).toBe(BigInt(events.length));
   for (const { event } of events) {
-    const found = await getEvent(bench.db, { source: event.source, id: event.id }, ALL_EVENTS);
+    const found = await getEvent(fixture.db, { source: event.source, id: event.id }, ALL_EVENTS);
     expect(Buffer.compare(found!.event.event.data!.bytes, event.data!.bytes)).toBe(0);
   }
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
 });
 
 test("an attribute that PostgreSQL cannot hold causes a dead letter with the right reason, and its neighbours are stored", async () => {
-  await using bench = await openBench();
-  const plain = (): OutgoingRecord => eventRecord(bench, accepted());
+  await using fixture = await openWorkerFixture();
+  const plain = (): OutgoingRecord => eventRecord(fixture, accepted());
   /** A record with one header added or replaced. */
   const withHeader = (name: string, value: Buffer): OutgoingRecord => {
     const record = plain();
@@ -51,12 +51,12 @@ test("an attribute that PostgreSQL cannot hold causes a dead letter with the rig
     ["UNPERSISTABLE", withHeader("ce_id", Buffer.from(randomBytes(6_000).toString("hex")))],
     ["UNPERSISTABLE", withHeader("ce_source", Buffer.from(`/${randomBytes(6_000).toString("hex")}`))],
   ];
-  const good = eventRecords(bench, records.length);
-  await bench.publish(...records.flatMap(([, record], index) => [good[index]!, record]));
-  await using _worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(BigInt(2 * records.length));
-  expect(await bench.rows()).toBe(records.length);
-  const { rows } = await bench.db.pool.query<{ at: number; reason: string }>(
+  const good = eventRecords(fixture, records.length);
+  await fixture.publish(...records.flatMap(([, record], index) => [good[index]!, record]));
+  await using _worker = fixture.work();
+  await expect.poll(() => fixture.committed(0), soon).toBe(BigInt(2 * records.length));
+  expect(await fixture.rows()).toBe(records.length);
+  const { rows } = await fixture.db.pool.query<{ at: number; reason: string }>(
     `select "offset"::int as at, reason from consumer.dead_letter order by 1`,
   );
   expect(rows).toEqual(records.map(([reason], index) => ({ at: 2 * index + 1, reason })));

@@ -46,7 +46,7 @@ async function get(): Promise<Consumer> {
 /** Waits until the lag is 0, then checks the number of rows. */
 async function untilStored(rows: number): Promise<void> {
   await vi.waitFor(async () => expect((await get()).lag).toBe(0n), soon);
-  expect(await cluster.bench.rows()).toBe(rows);
+  expect(await cluster.fixture.rows()).toBe(rows);
 }
 
 /** Plans a restart, executes it, and checks that it followed the plan. */
@@ -81,7 +81,7 @@ describe("a consumer group", () => {
       observedState: ConsumerState.UNSPECIFIED,
     });
     const start = (): Promise<WorkerProcess> =>
-      startWorkerProcess(cluster.bench, { WEIR_WORKER_ROLES: "persist" });
+      startWorkerProcess(cluster.fixture, { WEIR_WORKER_ROLES: "persist" });
     workers = await Promise.all([start(), start(), start(), start()]);
     for (const worker of workers) resources.use(worker);
     await untilStored(20);
@@ -154,7 +154,7 @@ describe("a consumer group", () => {
     await cluster.publish(0, 5);
     expect(await get()).toMatchObject({ lag: 5n, partitions: [{ lag: 5n, worker: "" }, {}, {}] });
     expect((await get()).oldestAge).not.toEqual(expect.objectContaining({ seconds: 0n, nanos: 0 }));
-    expect(await cluster.bench.rows()).toBe(20);
+    expect(await cluster.fixture.rows()).toBe(20);
 
     expect(await bob.consumers.stopConsumer({ name, wait })).toMatchObject({
       changed: true,
@@ -245,7 +245,7 @@ describe("a restart", () => {
     await untilStored(25);
     expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 4n });
     shown.push(...(await tail.events(25)).map(positionOf));
-    await untilOffset(tail, cluster.bench.events, [0, 19n]);
+    await untilOffset(tail, cluster.fixture.events, [0, 19n]);
     const target: RestartTarget = { case: "explicit", value: { offsets: [{ partition: 0, offset: 15n }] } };
     await restart(target);
     await untilStored(29);
@@ -253,9 +253,9 @@ describe("a restart", () => {
   });
 
   test("at the checkpoints restores a group whose offsets Kafka has lost", async () => {
-    const { name, bench } = cluster;
+    const { name, fixture } = cluster;
     await clients.consumers.stopConsumer({ name, wait });
-    await bench.forgetGroup();
+    await fixture.forgetGroup();
     await cluster.publish(1, 3);
     const [first] = (await get()).partitions;
     expect([first!.committed, first!.stored]).toEqual([undefined, 19n]);
@@ -310,10 +310,10 @@ describe("a restart", () => {
   });
 
   test("waits for a foreign member and names it; a second restart is rejected, and a stop abandons the first", async () => {
-    const { name, bench } = cluster;
+    const { name, fixture } = cluster;
     const { generation } = await get();
-    await using foreignMember = consume(bench.log, bench.events, {}, { group: bench.group });
-    await expect.poll(async () => (await get()).strangers, soon).toEqual([bench.log.memberName]);
+    await using foreignMember = consume(fixture.log, fixture.events, {}, { group: fixture.group });
+    await expect.poll(async () => (await get()).strangers, soon).toEqual([fixture.log.memberName]);
     const target: RestartTarget = { case: "earliest", value: {} };
     const calls = await Promise.allSettled(
       [clients, bob].map(({ consumers }) => consumers.restartConsumer({ name, target, dryRun: false })),
@@ -347,7 +347,7 @@ describe("a restart", () => {
 });
 
 test("checkpoints can be cleared only for a stopped group, which resumes at Kafka's offsets with everything accounted for", async () => {
-  const { name, bench } = cluster;
+  const { name, fixture } = cluster;
   const clear = (dryRun: boolean) => clients.consumers.clearCheckpoints({ name, dryRun });
   for (const dryRun of [true, false])
     expect(await rejectionOf(clear(dryRun))).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
@@ -361,7 +361,7 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
   expect((await get()).partitions[0]!.stored).toBe(19n);
   // Simulate another consumer advancing the group's offset past a record that is not stored.
   await cluster.publish(0, 1);
-  await bench.log.eventLog.admin.moveOffsets(bench.group, bench.events, new Map([[0, 20n]]));
+  await fixture.log.eventLog.admin.moveOffsets(fixture.group, fixture.events, new Map([[0, 20n]]));
   for (const dryRun of [true, false])
     expect(await rejectionOf(clear(dryRun))).toMatchObject({
       code: Code.FailedPrecondition,
@@ -369,7 +369,7 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
       message: expect.stringContaining("is stored up to 19, but the committed offset is 20") as string,
     });
   expect((await get()).partitions[0]!.stored).toBe(19n);
-  await bench.log.eventLog.admin.moveOffsets(bench.group, bench.events, new Map([[0, 19n]]));
+  await fixture.log.eventLog.admin.moveOffsets(fixture.group, fixture.events, new Map([[0, 19n]]));
   expect((await clear(false)).cleared).toEqual(plan.cleared);
   const [first] = (await get()).partitions;
   expect([first!.stored, first!.committed]).toEqual([undefined, 19n]);
@@ -384,9 +384,9 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
 });
 
 test("a recreated topic can be restarted from its log start, but not from the old checkpoints", async () => {
-  const { name, bench } = cluster;
+  const { name, fixture } = cluster;
   await clients.consumers.stopConsumer({ name, wait });
-  await bench.log.recreateTopic(bench.events, 3);
+  await fixture.log.recreateTopic(fixture.events, 3);
   await cluster.publish(0, 2);
   await clients.consumers.startConsumer({ name });
   await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.FAILED);

@@ -31,7 +31,7 @@ beforeAll(async () => {
 afterAll(() => resources.disposeAsync());
 
 const step = async (): Promise<RestartStep | undefined> =>
-  (await lastRestart(cluster.bench.db, cluster.bench.group))?.step;
+  (await lastRestart(cluster.fixture.db, cluster.fixture.group))?.step;
 
 /** Begins a restart from the log start, and kills its server once it reaches the given step. */
 async function killAt(at: RestartStep): Promise<void> {
@@ -50,7 +50,7 @@ async function untilRestarted(generation: bigint): Promise<void> {
   const get = async () => (await survivor.consumers.getConsumer({ name: cluster.name })).consumer;
   await expect.poll(get, soon).toMatchObject({ generation, lag: 0n, restart: { error: "" } });
   await expect.poll(step, soon).toBe("COMPLETED");
-  expect(await cluster.bench.rows()).toBe(10);
+  expect(await cluster.fixture.rows()).toBe(10);
   expect(await auditClean(survivor)).toEqual({ stored: 10n, skipped: 0n });
 }
 
@@ -58,20 +58,20 @@ test(
   "a restart completes although its server is killed at each step: draining, moving and starting",
   { timeout: 120_000 },
   async () => {
-    const { bench } = cluster;
+    const { fixture } = cluster;
     // There are no workers yet.
     await killAt("STARTING");
-    await using _worker = bench.work();
+    await using _worker = fixture.work();
     await untilRestarted(2n);
 
-    const foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
+    const foreignMember = consume(fixture.broker, fixture.events, {}, { group: fixture.group });
     await expect.poll(() => foreignMember.consumer.assignment.length, soon).toBeGreaterThan(0);
     await killAt("DRAINING");
     await foreignMember.stop();
     await untilRestarted(3n);
 
     {
-      await using _moving = await holdBack(bench.db, "consumer.checkpoint", "update of generation");
+      await using _moving = await holdBack(fixture.db, "consumer.checkpoint", "update of generation");
       await killAt("MOVING");
     }
     await untilRestarted(4n);
@@ -79,8 +79,8 @@ test(
 );
 
 test("without Kafka, a group is described from the database, commands still work, and a restart is rejected", async () => {
-  const { name, bench } = cluster;
-  await using _worker = bench.work();
+  const { name, fixture } = cluster;
+  await using _worker = fixture.work();
   const get = async () => (await survivor.consumers.getConsumer({ name })).consumer;
   await expect.poll(get, soon).toMatchObject({ observedState: ConsumerState.RUNNING });
   const apart = (await cluster.startServer({ brokers: CLOSED_ADDRESS, until: "listening" })).clients
@@ -107,24 +107,32 @@ test("without Kafka, a group is described from the database, commands still work
 });
 
 test("if a member does not leave, the restart fails naming it and the step, and the group stops with its offsets unchanged", async () => {
-  const { bench } = cluster;
-  await using _worker = bench.work();
-  await using foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
+  const { fixture } = cluster;
+  await using _worker = fixture.work();
+  await using foreignMember = consume(fixture.broker, fixture.events, {}, { group: fixture.group });
   await expect.poll(() => foreignMember.consumer.assignment.length, soon).toBeGreaterThan(0);
   const before = (await survivor.consumers.getConsumer({ name: cluster.name })).consumer!;
   const runner = createRestartRunner({
-    store: createEventStore(bench.db),
-    database: bench.db,
-    admin: bench.broker.admin,
+    store: createEventStore(fixture.db),
+    database: fixture.db,
+    admin: fixture.broker.admin,
     owner: "impatient",
     drainMs: [0, 1_000],
     log: createRecordingLogger(),
   });
-  const begun = await beginRestart(bench.db, {
-    group: bench.group,
+  const begun = await beginRestart(fixture.db, {
+    group: fixture.group,
     kind: "EXPLICIT",
     seeks: [
-      { topic: bench.events, partition: 0, from: 10n, to: 3n, logStart: 0n, logEnd: 10n, topicId: undefined },
+      {
+        topic: fixture.events,
+        partition: 0,
+        from: 10n,
+        to: 3n,
+        logStart: 0n,
+        logEnd: 10n,
+        topicId: undefined,
+      },
     ],
     startedBy: "alice",
     owner: runner.owner,
@@ -133,7 +141,7 @@ test("if a member does not leave, the restart fails naming it and the step, and 
   if ("refused" in begun) throw new Error(begun.refused);
   runner.take(begun.begun);
   await expect
-    .poll(() => lastRestart(bench.db, bench.group), soon)
+    .poll(() => lastRestart(fixture.db, fixture.group), soon)
     .toMatchObject({
       step: "DRAINING",
       failure: {
@@ -147,18 +155,18 @@ test("if a member does not leave, the restart fails naming it and the step, and 
 });
 
 test("a restart that the database rejects is abandoned with the reason, and the group accepts commands again", async () => {
-  const { bench, name } = cluster;
+  const { fixture, name } = cluster;
   const runner = createRestartRunner({
-    store: createEventStore(bench.db),
-    database: bench.db,
-    admin: bench.broker.admin,
+    store: createEventStore(fixture.db),
+    database: fixture.db,
+    admin: fixture.broker.admin,
     owner: "refused",
     moveMs: 500,
     log: createRecordingLogger(),
   });
   const run = async (group: string): Promise<void> => {
-    const seek = { topic: bench.events, partition: 0, logStart: 0n, logEnd: 10n, topicId: undefined };
-    const begun = await beginRestart(bench.db, {
+    const seek = { topic: fixture.events, partition: 0, logStart: 0n, logEnd: 10n, topicId: undefined };
+    const begun = await beginRestart(fixture.db, {
       group,
       kind: "EXPLICIT",
       seeks: [{ ...seek, from: undefined, to: 10n }],
@@ -169,31 +177,31 @@ test("a restart that the database rejects is abandoned with the reason, and the 
     if ("refused" in begun) throw new Error(begun.refused);
     runner.take(begun.begun);
   };
-  const other = `${bench.group}.other`;
+  const other = `${fixture.group}.other`;
   await run(other);
   // It must fail before Kafka's offsets move, because a group without checkpoints would resume at them.
   await expect
-    .poll(() => lastRestart(bench.db, other), soon)
+    .poll(() => lastRestart(fixture.db, other), soon)
     .toMatchObject({
       step: "DRAINING",
       failure: {
         reason: "NO_CHECKPOINTS",
-        error: expect.stringContaining(`The consumer group ${bench.group} stores`) as string,
+        error: expect.stringContaining(`The consumer group ${fixture.group} stores`) as string,
       },
     });
-  expect(await bench.broker.admin.committedOffsets(other, bench.events)).toEqual(new Map());
+  expect(await fixture.broker.admin.committedOffsets(other, fixture.events)).toEqual(new Map());
 
-  await bench.db.pool.query(`
+  await fixture.db.pool.query(`
     create function refuse() returns trigger language plpgsql as $$ begin raise exception 'not this one'; end $$;
     create trigger refusing before update of generation on consumer.checkpoint for each row execute function refuse()`);
-  await run(bench.group);
+  await run(fixture.group);
   await expect
-    .poll(() => lastRestart(bench.db, bench.group), soon)
+    .poll(() => lastRestart(fixture.db, fixture.group), soon)
     .toMatchObject({
       step: "MOVING",
       failure: { reason: "INTERNAL", error: expect.stringContaining("not this one") as string },
     });
-  await bench.db.pool.query("drop function refuse cascade");
+  await fixture.db.pool.query("drop function refuse cascade");
   expect(await survivor.consumers.startConsumer({ name })).toMatchObject({
     changed: true,
     from: DesiredState.STOPPED,
@@ -201,8 +209,8 @@ test("a restart that the database rejects is abandoned with the reason, and the 
 });
 
 test("a waiting caller learns what blocks the restart, and that it was abandoned even if another has begun since", async () => {
-  const { bench, name } = cluster;
-  await using foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
+  const { fixture, name } = cluster;
+  await using foreignMember = consume(fixture.broker, fixture.events, {}, { group: fixture.group });
   await expect.poll(() => foreignMember.consumer.assignment.length, soon).toBeGreaterThan(0);
   const restart = (millis: number) =>
     rejectionOf(
@@ -222,10 +230,10 @@ test("a waiting caller learns what blocks the restart, and that it was abandoned
   await survivor.consumers.stopConsumer({ name });
 
   const waiting = restart(25_000);
-  const isOpen = async () => (await lastRestart(bench.db, bench.group))?.endedAt === undefined;
+  const isOpen = async () => (await lastRestart(fixture.db, fixture.group))?.endedAt === undefined;
   await expect.poll(isOpen, soon).toBe(true);
   // Make both changes between two polls.
-  await bench.db.pool.query(`
+  await fixture.db.pool.query(`
     update consumer.restart set ended_at = now(), reason = 'RESTART_ENDED', error = 'given up' where ended_at is null;
     insert into consumer.restart (id, group_id, step, started_by, target, seeks, ended_at)
       select 'next', group_id, 'COMPLETED', 'bob', target, seeks, now() from consumer.restart where error = 'given up'`);

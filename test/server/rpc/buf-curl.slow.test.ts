@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type Receiver, startReceiver } from "../../support/deliveries/receiver.ts";
+import { poisonedOutbox } from "../../support/outbox/application.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { tierOf } from "../../support/tiers.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
@@ -14,7 +15,7 @@ import { loadReference, type Reference } from "../openapi/reference.ts";
 import { CANCELLED_ERASURE, ERASURE_METHODS } from "./erasure-methods.ts";
 import { CURRENT_KEY, KEY_METHODS } from "./key-methods.ts";
 import { SOURCE_METHODS } from "./source-methods.ts";
-import { OUTBOX_METHODS, poisonedOutbox } from "./outbox-methods.ts";
+import { OUTBOX_METHODS } from "./outbox-methods.ts";
 import { TENANT_METHODS } from "./tenant-methods.ts";
 import { DELIVERY_METHODS, deliverySetup, type MethodCase } from "./delivery-methods.ts";
 

@@ -1,21 +1,8 @@
-import { type Application, createApplication, record } from "../../support/outbox/application.ts";
 import { type MethodCase } from "./delivery-methods.ts";
 
 const SERVICE = "weir.admin.v1.OutboxAdminService";
 const parent = "outboxes/shop";
 const name = `${parent}/entries/1`;
-
-/** Creates an outbox whose only entry is poisoned. */
-export async function poisonedOutbox(): Promise<Application> {
-  const shop = await createApplication();
-  await record(shop.app, { id: "1" });
-  // The last column is retry_at in one table and poisoned_at in the other.
-  await shop.owner.query("update weir.outbox set retry_at = now()");
-  await shop.owner.query(
-    "with moved as (delete from weir.outbox returning *) insert into weir.poisoned select * from moved",
-  );
-  return shop;
-}
 
 /** The methods of OutboxAdminService, for a server that has {@link poisonedOutbox} as "shop". */
 export const OUTBOX_METHODS: Readonly<Record<string, MethodCase>> = {

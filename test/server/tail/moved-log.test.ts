@@ -11,7 +11,7 @@ import { switchToKafka } from "#postgres/log/move.ts";
 
 import { createOpenTail } from "../../../server/tail/moved-log.ts";
 import { MOVED_TOPIC } from "../../../server/tail/request.ts";
-import { commit } from "../../event-store/log.suite.ts";
+import { commit } from "../../support/event-store/fixture.ts";
 import { useDatabase } from "../../support/postgres/fixture.ts";
 import { tailParts, tailQuery } from "./parts.ts";
 

@@ -170,3 +170,13 @@ export const MEDIA_TYPES: readonly (string | undefined)[] = [
 ];
 /** The value of `now` in filters. */
 export const NOW: number = Date.parse("2026-11-30T10:00:00Z");
+
+/** In ascending order. The first is Go's zero value. */
+export const EXTREME_TIMES = [
+  "0001-01-01T00:00:00Z",
+  "0001-01-01T14:00:00.000001+14:00",
+  "0099-12-31T23:30:00-01:00",
+  "1969-12-31T23:59:59.999999Z",
+  "9999-12-31T11:59:59-12:00",
+  "9999-12-31T23:59:59.999999999Z",
+] as const;

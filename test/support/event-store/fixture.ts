@@ -7,9 +7,12 @@ import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type Cursor, cursorOf, type EventOrder, type Facet, type FacetField } from "#core/store/search.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { type FullKey, type Written } from "#core/store/writer.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { commitBatches } from "#postgres/persist/commit.ts";
 
+import { type EventSketch, sketchEvent } from "../postgres/fixture.ts";
 import { NOW } from "./filter-values.ts";
 
 /** An implementation of the event store, ready for use in tests. */
@@ -123,4 +126,17 @@ export function facetOf(events: readonly StoredEvent[], field: FacetField): Face
     .toSorted(([a, x], [b, y]) => y - x || compare(a, b))
     .slice(0, 20)
     .map(([value, count]) => ({ value, count }));
+}
+
+/** Stores events of one partition with their checkpoint, as a worker does. */
+export async function commit(
+  { db, store }: Pick<StoreUnderTest, "db" | "store">,
+  sketches: readonly EventSketch[],
+): Promise<readonly StoredEvent[]> {
+  const events = sketches.map(sketchEvent);
+  const { position } = events.at(-1)!;
+  const claim = await takeOver(db, { ...position, group: "g", owner: "test" });
+  const batch = { events, deadLetters: [], skips: [], nextOffset: position.offset + 1n };
+  await commitBatches(db, store, [{ claim, batch }]);
+  return events;
 }

@@ -163,3 +163,15 @@ export async function markAsPublished(
     [ago, topic, partition, offset],
   );
 }
+
+/** Creates an outbox whose only entry is poisoned. */
+export async function poisonedOutbox(): Promise<Application> {
+  const shop = await createApplication();
+  await record(shop.app, { id: "1" });
+  // The last column is retry_at in one table and poisoned_at in the other.
+  await shop.owner.query("update weir.outbox set retry_at = now()");
+  await shop.owner.query(
+    "with moved as (delete from weir.outbox returning *) insert into weir.poisoned select * from moved",
+  );
+  return shop;
+}

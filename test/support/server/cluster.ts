@@ -1,12 +1,12 @@
 import { type AuditEntry } from "#gen/weir/admin/v1/audit_pb.ts";
 
 import { type Weir, startWeir } from "../weir.ts";
-import { accepted, type Bench, eventRecord, openBench } from "../workers/fixture.ts";
+import { accepted, type WorkerFixture, eventRecord, openWorkerFixture } from "../workers/fixture.ts";
 import { type Clients, createClients } from "./clients.ts";
 
 /** A consumer group with its topic, its database and the servers that a test starts for it. */
 export interface Cluster extends AsyncDisposable {
-  readonly bench: Bench;
+  readonly fixture: WorkerFixture;
   /** The resource name of the group. */
   readonly name: string;
   /** Starts a server whose clients act as alice. */
@@ -16,27 +16,27 @@ export interface Cluster extends AsyncDisposable {
 }
 
 /**
- * A cluster with no servers or workers yet. Takes the arguments of {@link openBench}, with three partitions by default.
+ * A cluster with no servers or workers yet. Takes the arguments of {@link openWorkerFixture}, with three partitions by default.
  */
-export async function openCluster(...on: Parameters<typeof openBench>): Promise<Cluster> {
+export async function openCluster(...on: Parameters<typeof openWorkerFixture>): Promise<Cluster> {
   const stack = new AsyncDisposableStack();
   const [partitions = 3, postgres] = on;
-  const bench = stack.use(await openBench(partitions, postgres));
+  const fixture = stack.use(await openWorkerFixture(partitions, postgres));
   return {
-    bench,
-    name: `consumers/${bench.group}`,
+    fixture,
+    name: `consumers/${fixture.group}`,
     async startServer(options = {}) {
       const weir = stack.use(
         await startWeir({
-          databaseUrl: bench.databaseUrl,
+          databaseUrl: fixture.databaseUrl,
           ...options,
           env: {
-            ...(bench.log.broker && {
-              WEIR_TOPIC_EVENTS: bench.events,
-              WEIR_TOPIC_DEAD_LETTERS: bench.deadLetters,
+            ...(fixture.log.broker && {
+              WEIR_TOPIC_EVENTS: fixture.events,
+              WEIR_TOPIC_DEAD_LETTERS: fixture.deadLetters,
             }),
-            WEIR_TOPIC_EVENTS_PARTITIONS: String(bench.partitions),
-            WEIR_PERSIST_GROUP: bench.group,
+            WEIR_TOPIC_EVENTS_PARTITIONS: String(fixture.partitions),
+            WEIR_PERSIST_GROUP: fixture.group,
             ...options.env,
           },
         }),
@@ -46,10 +46,10 @@ export async function openCluster(...on: Parameters<typeof openBench>): Promise<
     async publish(partition, events) {
       const times = typeof events === "number" ? Array<number>(events).fill(Date.now()) : events;
       const records = times.map((timestamp) => ({
-        ...eventRecord(bench, accepted(), partition),
+        ...eventRecord(fixture, accepted(), partition),
         timestamp,
       }));
-      await bench.publish(...records);
+      await fixture.publish(...records);
     },
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
   };

@@ -18,11 +18,11 @@ import { type Broker, createRecordingLogger, type RecordingLogger } from "../kaf
 import { openDatabase } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../database.ts";
 import { defaultEventLog, readLog } from "../event-log.ts";
-import { type BenchLog, MAX_BYTES, openKafkaBenchLog, openPostgresBenchLog } from "./log.ts";
+import { type FixtureLog, MAX_BYTES, openKafkaFixtureLog, openPostgresFixtureLog } from "./log.ts";
 
 /** The topics, the group and the database of one test. */
-export interface Bench extends AsyncDisposable {
-  readonly log: BenchLog;
+export interface WorkerFixture extends AsyncDisposable {
+  readonly log: FixtureLog;
   /** Throws if the log is in PostgreSQL. */
   readonly broker: Broker;
   readonly databaseUrl: string;
@@ -74,16 +74,18 @@ export interface Worker extends AsyncDisposable {
 }
 
 /** Sets up one test on the shared services. `postgres` is the superuser URL of another server to use instead. */
-export async function openBench(
+export async function openWorkerFixture(
   partitions = 1,
   postgres?: string,
   kind: EventLogKind = defaultEventLog(),
-): Promise<Bench> {
+): Promise<WorkerFixture> {
   await using stack = new AsyncDisposableStack();
   const database = stack.use(await createTestDatabase(postgres));
   const db = stack.use(openDatabase(database.url));
   const log = stack.use(
-    await (kind === "kafka" ? openKafkaBenchLog(partitions) : openPostgresBenchLog(partitions, database.url)),
+    await (kind === "kafka"
+      ? openKafkaFixtureLog(partitions)
+      : openPostgresFixtureLog(partitions, database.url)),
   );
   const { events, deadLetters, eventLog, telemetry } = log;
   const group = uniqueName("persist");
@@ -139,16 +141,16 @@ export async function openBench(
 }
 
 function startWorker(
-  bench: Pick<Bench, "log" | "databaseUrl" | "events" | "deadLetters" | "group">,
+  fixture: Pick<WorkerFixture, "log" | "databaseUrl" | "events" | "deadLetters" | "group">,
   options: WorkOptions = {},
 ): Worker {
-  const { events, group } = bench;
+  const { events, group } = fixture;
   const {
-    databaseUrl = bench.databaseUrl,
-    deadLetters = bench.deadLetters,
+    databaseUrl = fixture.databaseUrl,
+    deadLetters = fixture.deadLetters,
     wrap = (persist) => persist,
   } = options;
-  const { admin } = bench.log.eventLog;
+  const { admin } = fixture.log.eventLog;
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const db = openDatabase(databaseUrl, {
@@ -156,7 +158,7 @@ function startWorker(
     statementTimeoutMs: options.statementTimeoutMs ?? 30_000,
   });
   const letters = { name: deadLetters, partitions: 1 };
-  const clients = bench.log.openClients(databaseUrl, log);
+  const clients = fixture.log.openClients(databaseUrl, log);
   const producer = clients.createProducer({
     topics: [{ ...letters, maxMessageBytes: MAX_BYTES.deadLetters }],
     telemetry,
@@ -237,15 +239,15 @@ export function accepted(
 }
 
 /** The record of an event, on the given partition. */
-export function eventRecord(bench: Bench, event: AcceptedEvent, partition = 0): OutgoingRecord {
-  return { ...encodeRecord(event, bench.events, bench.partitions), partition };
+export function eventRecord(fixture: WorkerFixture, event: AcceptedEvent, partition = 0): OutgoingRecord {
+  return { ...encodeRecord(event, fixture.events, fixture.partitions), partition };
 }
 
 /** `count` records with distinct payloads, on one partition. */
-export function eventRecords(bench: Bench, count: number, partition = 0): OutgoingRecord[] {
+export function eventRecords(fixture: WorkerFixture, count: number, partition = 0): OutgoingRecord[] {
   return Array.from({ length: count }, (_, index) =>
     eventRecord(
-      bench,
+      fixture,
       accepted({ data: { bytes: Buffer.from(`event ${index}`), protoType: undefined } }),
       partition,
     ),

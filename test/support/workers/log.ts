@@ -17,8 +17,8 @@ export const MAX_BYTES: Readonly<Record<"events" | "deadLetters", number>> = {
   deadLetters: deadLettersMaxBytes,
 };
 
-/** The event log of a bench, with its two topics. */
-export interface BenchLog
+/** The event log of a fixture, with its two topics. */
+export interface FixtureLog
   extends Pick<LogHarness, "eventLog" | "telemetry" | "topic" | "recreateTopic">, AsyncDisposable {
   /** Undefined if the log is in PostgreSQL. */
   readonly broker: Broker | undefined;
@@ -38,7 +38,7 @@ export interface BenchLog
 }
 
 /** Creates the topics on the run's broker. */
-export async function openKafkaBenchLog(partitions: number): Promise<BenchLog> {
+export async function openKafkaFixtureLog(partitions: number): Promise<FixtureLog> {
   await using stack = new AsyncDisposableStack();
   const broker = stack.use(await openBroker());
   const events = await broker.topic(partitions, { "max.message.bytes": String(MAX_BYTES.events) });
@@ -85,8 +85,8 @@ export async function openKafkaBenchLog(partitions: number): Promise<BenchLog> {
   };
 }
 
-/** Creates the topics in the bench's database. */
-export async function openPostgresBenchLog(partitions: number, url: string): Promise<BenchLog> {
+/** Creates the topics in the fixture's database. */
+export async function openPostgresFixtureLog(partitions: number, url: string): Promise<FixtureLog> {
   const harness = openHarness(url);
   return {
     ...harness,

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type Child } from "../../../dev/process/child.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { startProcess } from "../process.ts";
-import { type Bench } from "./fixture.ts";
+import { type WorkerFixture } from "./fixture.ts";
 
 /** The body of a worker's /readyz. */
 export interface Readyz {
@@ -31,9 +31,9 @@ export interface WorkerProcess extends AsyncDisposable {
   output(): string;
 }
 
-/** Starts a worker process. `env` overrides the bench's settings. */
+/** Starts a worker process. `env` overrides the fixture's settings. */
 export async function startWorkerProcess(
-  bench: Bench,
+  fixture: WorkerFixture,
   env: Readonly<Record<string, string>> = {},
 ): Promise<WorkerProcess> {
   const folder = mkdtempSync(join(tmpdir(), "weir-workers-"));
@@ -44,11 +44,11 @@ export async function startWorkerProcess(
     env: {
       PATH: process.env["PATH"],
       WEIR_LOG_FORMAT: "json",
-      WEIR_DATABASE_URL: bench.databaseUrl,
-      ...bench.log.env,
-      WEIR_TOPIC_EVENTS_PARTITIONS: String(bench.partitions),
+      WEIR_DATABASE_URL: fixture.databaseUrl,
+      ...fixture.log.env,
+      WEIR_TOPIC_EVENTS_PARTITIONS: String(fixture.partitions),
       WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
-      WEIR_PERSIST_GROUP: bench.group,
+      WEIR_PERSIST_GROUP: fixture.group,
       WEIR_WORKERS_PORT: String(port),
       ...env,
     },
