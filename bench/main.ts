@@ -1,45 +1,147 @@
 // `npm run bench -- NAME`: runs one benchmark. Benchmarks print ratios and assert nothing, because results on a shared
 // machine vary too much.
 
-/** Each benchmark's `run` receives the arguments that follow its name. */
-const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
-  "after-load": () => import("./search/after-load.ts"),
-  cancel: () => import("./deliveries/cancel.ts"),
-  "catch-up": () => import("./deliveries/catch-up.ts"),
-  chain: () => import("./search/chain.ts"),
-  consume: () => import("./deliveries/consume.ts"),
-  deliver: () => import("./deliveries/run.ts"),
-  endpoints: () => import("./deliveries/endpoints.ts"),
-  handlers: () => import("./deliveries/handlers.ts"),
-  hop: () => import("./hop/run.ts"),
-  indices: () => import("./search/indices.ts"),
-  ingest: () => import("./ingest/run.ts"),
-  latency: () => import("./pipeline/latency.ts"),
-  log: () => import("./pipeline/log.ts"),
-  outbox: () => import("./outbox/run.ts"),
-  persist: () => import("./persist/run.ts"),
-  pipeline: () => import("./pipeline/run.ts"),
-  expectations: () => import("./deliveries/expectations.ts"),
-  scheduled: () => import("./deliveries/scheduled.ts"),
-  search: () => import("./search/run.ts"),
-  serve: () => import("./pipeline/serve.ts"),
-  single: () => import("./pipeline/single.ts"),
-  small: () => import("./pipeline/small.ts"),
-  status: () => import("./deliveries/status.ts"),
-  store: () => import("./pipeline/store.ts"),
-  summary: () => import("./deliveries/summary.ts"),
-  tail: () => import("./tail/run.ts"),
-  tenants: () => import("./deliveries/tenants.ts"),
-  verify: () => import("./deliveries/verify.ts"),
-  wal: () => import("./pipeline/wal.ts"),
-  week: () => import("./search/week.ts"),
-};
+interface Benchmark {
+  readonly name: string;
+  readonly measures: string;
+  /** The module's `run` receives the arguments that follow the benchmark's name. */
+  readonly load: () => Promise<{ run(args: readonly string[]): Promise<void> }>;
+}
 
-const [name = "", ...args] = process.argv.slice(2);
-const bench = Object.hasOwn(BENCHES, name) ? BENCHES[name] : undefined;
-if (bench === undefined) {
-  process.stderr.write(`Usage: npm run bench -- NAME. Choose from ${Object.keys(BENCHES).join(", ")}.\n`);
+const COMPARED_WITH_RELEASE: readonly Benchmark[] = [
+  {
+    name: "after-load",
+    measures: "Searches, delivery latency and memory right after storing a million events",
+    load: () => import("./search/after-load.ts"),
+  },
+  {
+    name: "consume",
+    measures: "How fast the SDK drains pull subscriptions",
+    load: () => import("./deliveries/consume.ts"),
+  },
+  {
+    name: "endpoints",
+    measures: "Storing and delivering a backlog to 1, 100 and 4,000 webhooks",
+    load: () => import("./deliveries/endpoints.ts"),
+  },
+  {
+    name: "handlers",
+    measures: "The rate of consume with even, uneven and empty handlers",
+    load: () => import("./deliveries/handlers.ts"),
+  },
+  {
+    name: "hop",
+    measures: "The time from one service's publish or commit to the next service's handler",
+    load: () => import("./hop/run.ts"),
+  },
+  {
+    name: "latency",
+    measures: "The time from sending an event to receiving its webhook, at one rate",
+    load: () => import("./pipeline/latency.ts"),
+  },
+  {
+    name: "pipeline",
+    measures: "The highest rates of ingest and storing, with their CPU time and memory",
+    load: () => import("./pipeline/run.ts"),
+  },
+  {
+    name: "small",
+    measures: "Latency, CPU time, idle work and disk space at low rates",
+    load: () => import("./pipeline/small.ts"),
+  },
+  {
+    name: "status",
+    measures: "The time that the status checks of subscriptions take",
+    load: () => import("./deliveries/status.ts"),
+  },
+  {
+    name: "store",
+    measures: "The rate of storing, and the time of searches afterwards",
+    load: () => import("./pipeline/store.ts"),
+  },
+  {
+    name: "week",
+    measures: "Searches and summaries over a week of a million events",
+    load: () => import("./search/week.ts"),
+  },
+];
+
+const THIS_CHECKOUT_ONLY: readonly Benchmark[] = [
+  {
+    name: "deliver",
+    measures: "What backlogs, slow neighbours, old snapshots and table partitions cost delivery",
+    load: () => import("./deliveries/run.ts"),
+  },
+  {
+    name: "ingest",
+    measures: "The rate, latency and CPU time of each way to send events",
+    load: () => import("./ingest/run.ts"),
+  },
+  {
+    name: "log",
+    measures: "The event log in PostgreSQL compared with Kafka",
+    load: () => import("./pipeline/log.ts"),
+  },
+  {
+    name: "outbox",
+    measures: "The cost of recording an event, and the rate and latency of relays",
+    load: () => import("./outbox/run.ts"),
+  },
+  {
+    name: "scheduled",
+    measures: "What a million scheduled deliveries cost the other deliveries",
+    load: () => import("./deliveries/scheduled.ts"),
+  },
+  {
+    name: "search",
+    measures: "Each kind of search among a million events of 90 days",
+    load: () => import("./search/run.ts"),
+  },
+  { name: "serve", measures: "The peak memory of weir serve", load: () => import("./pipeline/serve.ts") },
+  {
+    name: "single",
+    measures: "The highest rate of weir serve with one event in each request",
+    load: () => import("./pipeline/single.ts"),
+  },
+  {
+    name: "tail",
+    measures: "The latency and rate of tails, and the cost of idle tails",
+    load: () => import("./tail/run.ts"),
+  },
+  {
+    name: "tenants",
+    measures: "An installation with 100,000 tenants compared with 100 tenants",
+    load: () => import("./deliveries/tenants.ts"),
+  },
+  {
+    name: "wal",
+    measures: "The write-ahead log that PostgreSQL writes for each event",
+    load: () => import("./pipeline/wal.ts"),
+  },
+];
+
+function list(benchmarks: readonly Benchmark[]): string {
+  return benchmarks.map(({ name, measures }) => `  ${name.padEnd(12)}${measures}`).join("\n");
+}
+
+const USAGE = `Usage: npm run bench -- NAME [OPTIONS]
+
+These benchmarks compare this checkout with the latest release, or with --against COMMIT:
+${list(COMPARED_WITH_RELEASE)}
+
+These benchmarks measure only this checkout:
+${list(THIS_CHECKOUT_ONLY)}
+
+bench/README.md describes their methods and options.
+`;
+
+const [chosen = "--help", ...args] = process.argv.slice(2);
+const benchmark = [...COMPARED_WITH_RELEASE, ...THIS_CHECKOUT_ONLY].find(({ name }) => name === chosen);
+if (benchmark !== undefined) await (await benchmark.load()).run(args);
+else if (chosen === "--help") process.stdout.write(USAGE);
+else {
+  process.stderr.write(`There is no benchmark named "${chosen}".\n\n${USAGE}`);
   process.exitCode = 2;
-} else await (await bench()).run(args);
+}
 // Exit explicitly, in case a library left a timer or socket open.
 process.exit();

@@ -75,7 +75,7 @@ export async function compareIsolation(
   ]);
 }
 
-export function describeAges(ages: readonly number[]): string {
+function describeAges(ages: readonly number[]): string {
   return `p50 ${percentile(ages, 0.5)} ms, p99 ${percentile(ages, 0.99)} ms of ${ages.length} events`;
 }
 

@@ -5,11 +5,11 @@ import { parseArgs } from "node:util";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 
 import * as current from "../../server/status/subscriptions.ts";
-import { checkOutReleased, RELEASES } from "../../test/support/programs/released.ts";
+import { checkOutReleased } from "../../test/support/programs/released.ts";
 import { install } from "../support/installation.ts";
 import { positive } from "../support/options.ts";
 import { alternate, printRatio, timed } from "../support/rounds.ts";
-import { currentVersion } from "../support/versions.ts";
+import { currentVersion, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBulkDatabase } from "./platform.ts";
 
 // `npm run bench -- status`: the status checks of this checkout and of a release take turns on one database, which grows from
@@ -33,7 +33,7 @@ export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      against: { type: "string", default: RELEASES["0.7.1"] },
+      against: VERSION_OPTIONS.against,
       rounds: { type: "string", default: "15" },
     },
   });
@@ -47,9 +47,7 @@ export async function run(args: readonly string[]): Promise<void> {
     { WEIR_WORKER_ROLES: "persist" },
     { serve: true },
   );
-  // The planner settings with which Weir 0.7 and this checkout run these checks.
-  await using db = openBulkDatabase(weir.databaseUrl, { jit: "off" });
-  await using queueDb = openBulkDatabase(weir.databaseUrl, QUEUE_SETTINGS);
+  await using db = openBulkDatabase(weir.databaseUrl, QUEUE_SETTINGS);
   const { signal } = new AbortController();
 
   async function compare(
@@ -57,17 +55,16 @@ export async function run(args: readonly string[]): Promise<void> {
     setUp: string,
     check: keyof typeof current,
     calls: number,
-    atMost = 1.1,
   ): Promise<void> {
     await db.pool.query(setUp);
     await db.pool.query("vacuum analyze");
     const timeOf = (version: typeof current) => async () =>
-      (await timed(calls, () => version[check](version === current ? queueDb : db, signal))) / calls;
+      (await timed(calls, () => version[check](db, signal))) / calls;
     const results = await alternate(positive(values, "rounds"), {
       ours: timeOf(current),
       theirs: timeOf(released),
     });
-    printRatio({ what, unit: "ms", target: { atMost }, whose: `at ${values.against}`, ...results });
+    printRatio({ what, unit: "ms", target: { atMost: 1.1 }, whose: `at ${values.against}`, ...results });
   }
 
   await compare("10 idle subscriptions", subscribe("'service-' || n", 10), "checkSubscriptions", 10);
@@ -77,8 +74,7 @@ export async function run(args: readonly string[]): Promise<void> {
     "checkSubscriptions",
     10,
   );
-  // Weir 0.7 does not count late deliveries.
-  await compare("100,000 late deliveries", queue(100_000, "queued"), "checkSubscriptions", 2, 2);
+  await compare("100,000 late deliveries", queue(100_000, "queued"), "checkSubscriptions", 2);
   await compare(
     "100,000 tenants, a tenth of them active",
     subscribe("'tenant-' || n || '/hook'", 100_000),

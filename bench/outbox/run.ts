@@ -3,14 +3,13 @@ import { parseArgs } from "node:util";
 import { startPlatform } from "../../test/faults/platform.ts";
 import { choose, positive } from "../support/options.ts";
 import { describeLoad } from "../support/report.ts";
-import { compareBatch } from "./batch.ts";
 import { compareDrain } from "./drain.ts";
 import { EVENTS_PER_SECOND, LATENCY_POSTGRES_SETTINGS, reportLatency } from "./latency.ts";
 import { compareRecording } from "./recording.ts";
 
 // `npm run bench -- outbox`: recording and relaying, on a dedicated broker and two PostgreSQL servers with fsync on.
 
-const PARTS = ["recording", "batch", "drain", "latency"] as const;
+const PARTS = ["recording", "drain", "latency"] as const;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -39,7 +38,6 @@ export async function run(args: readonly string[]): Promise<void> {
 
   await using platform = await startPlatform({ outbox: true, postgresSettings: LATENCY_POSTGRES_SETTINGS });
   if (parts.has("recording")) await compareRecording(platform, rounds);
-  if (parts.has("batch")) await compareBatch(platform, rounds);
   if (parts.has("drain")) await compareDrain(platform, { rounds, backlog, kept, deadRows });
   if (parts.has("latency")) await reportLatency(platform, seconds, deadRows);
 }

@@ -1,6 +1,5 @@
 import { parseArgs } from "node:util";
 
-import { RELEASES } from "../../test/support/programs/released.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { type Payloads } from "../persist/events.ts";
 import { install, type Installation } from "../support/installation.ts";
@@ -14,8 +13,8 @@ import { type AtRate, describeAtRate, startSteadyLoad, type SteadyLoad, totalOf,
 
 // `npm run bench -- small`: what Weir on PostgreSQL alone costs, for this checkout and another commit, counting every
 // process. It reads /proc, so it needs Linux. `--only` chooses among these parts:
-//   50, 500  From sent to received, the CPU and the peak memory, at that many events a second. This checkout runs as
-//            `weir serve`, and the other commit as a server and a worker. Takes `--rounds` turns of `--seconds`.
+//   50, 500  From sent to received, the CPU and the peak memory, at that many events a second. Both versions run as
+//            `weir serve`. Takes `--rounds` turns of `--seconds`.
 //   search   Adds a turn with searches at each of the chosen rates.
 //   idle     Statements and fsyncs. Waits `--idle-seconds` after the last event, and then counts for as long.
 //   disk     The bytes of an event and its delivery, over `--events` events.
@@ -25,12 +24,7 @@ import { type AtRate, describeAtRate, startSteadyLoad, type SteadyLoad, totalOf,
 const RATES = [50, 500] as const;
 type Rate = (typeof RATES)[number];
 
-const NO_WORSE = { p50: 1.05, p99: 1.05, cpu: 1.05 } as const;
-/** The most that latency and CPU time may be, as a share of release 0.5.0's. */
-const TARGETS = {
-  postgres: { 50: { ...NO_WORSE, p50: 0.85, cpu: 0.75 }, 500: { ...NO_WORSE, p99: 0.5 } },
-  kafka: { 50: NO_WORSE, 500: NO_WORSE },
-} as const;
+const NO_WORSE = { atMost: 1.05 } as const;
 const SEARCH_TARGET = { atMost: 1.1 } as const;
 /** The limit of `bench -- serve` under full load, because the peak includes the warm-up. */
 const MAX_MEBIBYTES = 450;
@@ -45,7 +39,7 @@ interface Running {
 interface Turn {
   readonly speed: ReadonlyMap<Rate, AtRate>;
   readonly searches: ReadonlyMap<Rate, Latencies>;
-  /** The peak so far of Weir's own processes. */
+  /** The peak so far of `weir serve`. */
   readonly mebibytes: number;
 }
 
@@ -55,7 +49,6 @@ export async function run(args: readonly string[]): Promise<void> {
     args: [...args],
     options: {
       ...VERSION_OPTIONS,
-      against: { type: "string", default: RELEASES["0.5.0"] },
       also: { type: "string" },
       only: { type: "string" },
       github: { type: "boolean", default: false },
@@ -110,9 +103,9 @@ async function compareSpeed(
   const seconds = positive(flags, "seconds");
   await using stack = new AsyncDisposableStack();
   const running = new Map<string, Running>();
-  const results = await compareVersions(flags, describeTurn, async (version, isBaseline) => {
+  const results = await compareVersions(flags, describeTurn, async (version) => {
     if (!running.has(version.root)) {
-      const weir = stack.use(await install(version, broker, {}, { serve: !isBaseline }));
+      const weir = stack.use(await install(version, broker, {}, { serve: true }));
       const load = stack.use(await startSteadyLoad(weir, receiver, payloads));
       await warmUp(weir, load);
       if (withSearches) await warmUpSearches(weir);
@@ -121,14 +114,11 @@ async function compareSpeed(
     return await takeTurn(running.get(version.root)!, rates, seconds, withSearches);
   });
   for (const rate of rates) {
-    const targets = TARGETS[broker === undefined ? "postgres" : "kafka"][rate];
     for (const share of ["p50", "p99"] as const) {
       const what = `sent to received at ${rate}/s, ${share}`;
-      results.print(what, "ms", { atMost: targets[share] }, ({ speed }) => speed.get(rate)![share]);
+      results.print(what, "ms", NO_WORSE, ({ speed }) => speed.get(rate)![share]);
     }
-    results.print(`CPU at ${rate}/s`, "ms/s", { atMost: targets.cpu }, ({ speed }) =>
-      totalOf(speed.get(rate)!.cpu),
-    );
+    results.print(`CPU at ${rate}/s`, "ms/s", NO_WORSE, ({ speed }) => totalOf(speed.get(rate)!.cpu));
     for (const what of withSearches ? Object.keys(SEARCHES) : [])
       results.print(`${what} at ${rate}/s, p50`, "ms", SEARCH_TARGET, ({ searches }) =>
         searches.get(rate)!.get(what)!,
@@ -154,8 +144,7 @@ async function takeTurn(
     ]);
     searches.set(rate, latencies);
   }
-  const pids = [...new Set([weir.server.pid, weir.workers.pid])];
-  return { speed, searches, mebibytes: pids.reduce((sum, pid) => sum + peakMebibytes(pid), 0) };
+  return { speed, searches, mebibytes: peakMebibytes(weir.server.pid) };
 }
 
 function describeTurn({ speed, searches, mebibytes }: Turn): string[] {

@@ -26,8 +26,6 @@ const NO_TIMEOUT = { WEIR_READ_DATABASE_STATEMENT_TIMEOUT: "25s" };
 
 interface Scenario {
   readonly what: string;
-  /** The share of the release's time that it may take. */
-  readonly atMost: number;
   /** Returns the result. The versions must agree on each property that both have. */
   readonly call: (server: SearchServer) => Promise<object>;
 }
@@ -57,30 +55,18 @@ function overviewUntil(end: number): Scenario["call"] {
 }
 
 const SCENARIOS: readonly Scenario[] = [
-  { what: "part of a subject", atMost: 0.3, call: search('subject = "*-7777*"', [Summary.NONE]) },
-  { what: "part of a subject, with all summaries", atMost: 1, call: search('subject = "*-7777*"') },
-  { what: "part of every subject", atMost: 1.1, call: search('subject = "customers/*"', [Summary.NONE]) },
-  { what: "part of a payload value", atMost: 1.1, call: search('data.digest = "*abc123*"', [Summary.NONE]) },
-  { what: "all summaries of a tag that 60 % have", atMost: 0.55, call: search(`tags:${FREQUENT_TAG}`) },
-  { what: "all summaries of the week", atMost: 1, call: search("") },
-  { what: "all summaries of a day", atMost: 0.55, call: search(IN_DAY) },
-  { what: "the overview of a week that ends late in a day", atMost: 0.5, call: overviewUntil(END - HOUR_MS) },
-  { what: "the overview of a week that ends at noon", atMost: 1, call: overviewUntil(END - 12 * HOUR_MS) },
-  {
-    what: "a source's prefix in a day, with 0.07 % of the events",
-    atMost: 0.75,
-    call: withPrefix("/acme/graz/till-25"),
-  },
-  {
-    what: "a source's prefix in a day, with 0.6 % of the events",
-    atMost: 0.75,
-    call: withPrefix("/acme/gdansk/till-2"),
-  },
-  {
-    what: "a source's prefix in a day, with 17 % of the events",
-    atMost: 1.1,
-    call: withPrefix("/acme/berlin/"),
-  },
+  { what: "part of a subject", call: search('subject = "*-7777*"', [Summary.NONE]) },
+  { what: "part of a subject, with all summaries", call: search('subject = "*-7777*"') },
+  { what: "part of every subject", call: search('subject = "customers/*"', [Summary.NONE]) },
+  { what: "part of a payload value", call: search('data.digest = "*abc123*"', [Summary.NONE]) },
+  { what: "all summaries of a tag that 60 % have", call: search(`tags:${FREQUENT_TAG}`) },
+  { what: "all summaries of the week", call: search("") },
+  { what: "all summaries of a day", call: search(IN_DAY) },
+  { what: "the overview of a week that ends late in a day", call: overviewUntil(END - HOUR_MS) },
+  { what: "the overview of a week that ends at noon", call: overviewUntil(END - 12 * HOUR_MS) },
+  { what: "a source's prefix in a day, with 0.07 % of the events", call: withPrefix("/acme/graz/till-25") },
+  { what: "a source's prefix in a day, with 0.6 % of the events", call: withPrefix("/acme/gdansk/till-2") },
+  { what: "a source's prefix in a day, with 17 % of the events", call: withPrefix("/acme/berlin/") },
 ];
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
@@ -98,7 +84,7 @@ export async function run(args: readonly string[]): Promise<void> {
   using checkout = await checkOutReleased(values.against);
   await using current = await startSearchServer(store, { env: NO_TIMEOUT });
   await using released = await startSearchServer(store, { env: NO_TIMEOUT, root: checkout.root });
-  for (const { what, atMost, call } of SCENARIOS.filter((each) => new RegExp(values.only).test(each.what))) {
+  for (const { what, call } of SCENARIOS.filter((each) => new RegExp(values.only).test(each.what))) {
     const results: object[] = [];
     const timed = (server: SearchServer) => async () => {
       const began = performance.now();
@@ -115,6 +101,6 @@ export async function run(args: readonly string[]): Promise<void> {
     const took = await alternate(positive(values, "rounds"), contenders);
     if (!results.every((each) => isDeepStrictEqual({ ...results[0], ...each }, results[0])))
       throw new Error(`The results of ${what} differ.`);
-    printRatio({ what, unit: "ms", target: { atMost }, ...took, whose: `at ${values.against}` });
+    printRatio({ what, unit: "ms", target: { atMost: 1.1 }, ...took, whose: `at ${values.against}` });
   }
 }

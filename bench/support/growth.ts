@@ -20,7 +20,7 @@ export function describeGrowth({ rows, writer, index, bytes }: Growth): string {
 }
 
 /** The size in bytes of the events table and of each of its indexes, over all partitions. */
-export async function sizesOf(db: Database): Promise<ReadonlyMap<string, number>> {
+async function sizesOf(db: Database): Promise<ReadonlyMap<string, number>> {
   const { rows } = await db.pool.query<{ what: string; bytes: string }>(`
     with leaf as (select relid from pg_partition_tree('events.event') where isleaf)
     select 'table' as what, sum(pg_table_size(relid))::text as bytes from leaf
