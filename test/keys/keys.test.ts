@@ -1,3 +1,4 @@
+/** @module-tag both-logs */
 import { Code } from "@connectrpc/connect";
 import { randomUUID } from "node:crypto";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
