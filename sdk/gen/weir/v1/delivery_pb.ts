@@ -2919,6 +2919,9 @@ export const DeliveryService: GenService<{
    * Retries the failed or cancelled deliveries of a time range, creates the missing ones, or sends everything again. It only
    * counts unless dry_run is false. A recovery runs in a worker and survives its crash. Also needs the scope events.read.
    *
+   * Use this method to start a recovery, unless you select deliveries by their error, consumer or finish time. For that, use
+   * RecoverSelectedDeliveries.
+   *
    * Errors: FAILED_PRECONDITION (RECOVERY_OPEN) if the subscription already has a running recovery; RESOURCE_EXHAUSTED
    * (TENANT_LIMIT) if its tenant has too many.
    *
@@ -2964,7 +2967,8 @@ export const DeliveryService: GenService<{
     output: typeof CancelDeliveriesResponseSchema;
   },
   /**
-   * RecoverDeliveries without a filter. Servers of Weir 0.4 and earlier have only this method.
+   * RecoverDeliveries without a filter. Use RecoverDeliveries instead, unless the server runs Weir 0.4 or earlier, which has
+   * only this method.
    *
    * @generated from rpc weir.v1.DeliveryService.StartRecovery
    */
