@@ -55,7 +55,7 @@ const config: OxlintConfig = defineConfig({
       rules: { "node/no-process-env": "off" },
     },
     // A test file is divided by subject, not by length, because each further file starts its own servers.
-    { files: ["**/*.{test,suite}.ts"], rules: { "max-lines": "off" } },
+    { files: ["test/**", "**/*.test.ts"], rules: { "max-lines": "off" } },
     ...Object.entries(LAYERS).flatMap(([folder, layer]) => rulesOf(folder, layer)),
   ],
 });
