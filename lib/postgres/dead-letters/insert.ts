@@ -4,7 +4,7 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
-import { type ElementType, type ElementValue, encodeArray } from "../db/encoding/binary-format.ts";
+import { type BulkColumn, bulkRows } from "../db/bulk-rows.ts";
 import { linkFailedReplays } from "./resolution.ts";
 import { truncateText, replaceNul } from "../db/encoding/text.ts";
 import { type Tx } from "../db/tx.ts";
@@ -51,52 +51,38 @@ export interface DeadLetteredRecord {
   readonly letter: LogPosition;
 }
 
-interface Column {
-  readonly name: string;
-  readonly type: ElementType;
-  encode(records: readonly DeadLetteredRecord[]): Buffer;
-}
-
-function column<T extends ElementType>(
-  name: string,
-  type: T,
-  valueOf: (record: DeadLetteredRecord) => ElementValue<T>,
-): Column {
-  return { name, type, encode: (records) => encodeArray(type, records.map(valueOf)) };
-}
-
 function limitedText(
   name: keyof typeof DEAD_LETTER_TEXT_BYTES,
   textOf: (record: DeadLetteredRecord) => string | undefined,
-): Column {
-  return column(name, "text", (record) => {
-    const text = textOf(record);
-    return text === undefined ? undefined : truncateText(replaceNul(text), DEAD_LETTER_TEXT_BYTES[name]);
-  });
+): BulkColumn<DeadLetteredRecord> {
+  const limit = (text?: string): string | undefined =>
+    text && truncateText(replaceNul(text), DEAD_LETTER_TEXT_BYTES[name]);
+  return ["text", (record) => limit(textOf(record))];
 }
 
-const COLUMNS: readonly Column[] = [
-  column("topic", "text", ({ position }) => position.topic),
-  column("partition", "int4", ({ position }) => position.partition),
-  column("offset", "int8", ({ position }) => position.offset),
-  column("time", "timestamptz", ({ time }) => toMicrosWithin(time)),
-  column("record_time", "timestamptz", ({ recordTime }) => toMicrosWithin(recordTime)),
-  column("event_time", "timestamptz", ({ attributes }) => attributes?.time),
-  column("attempt", "int4", ({ attempt }) => attempt),
-  column("reason", "text", ({ reason }) => reason),
-  limitedText("detail", ({ detail }) => detail),
-  column("letter_topic", "text", ({ letter }) => letter.topic),
-  column("letter_partition", "int4", ({ letter }) => letter.partition),
-  column("letter_offset", "int8", ({ letter }) => letter.offset),
-  column("value_size", "int4", ({ value }) => value?.byteLength),
-  limitedText("source", ({ attributes }) => attributes?.source),
-  limitedText("id", ({ attributes }) => attributes?.id),
-  limitedText("type", ({ attributes }) => attributes?.type),
-  limitedText("subject", ({ attributes }) => attributes?.subject),
-  limitedText("principal", ({ principal }) => principal),
-  column("tenant", "text", ({ tenant }) => tenant),
-  column("preview", "bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)),
-];
+const COLUMNS: Readonly<Record<string, BulkColumn<DeadLetteredRecord>>> = {
+  topic: ["text", ({ position }) => position.topic],
+  partition: ["int4", ({ position }) => position.partition],
+  offset: ["int8", ({ position }) => position.offset],
+  time: ["timestamptz", ({ time }) => toMicrosWithin(time)],
+  record_time: ["timestamptz", ({ recordTime }) => toMicrosWithin(recordTime)],
+  event_time: ["timestamptz", ({ attributes }) => attributes?.time],
+  attempt: ["int4", ({ attempt }) => attempt],
+  reason: ["text", ({ reason }) => reason],
+  detail: limitedText("detail", ({ detail }) => detail),
+  letter_topic: ["text", ({ letter }) => letter.topic],
+  letter_partition: ["int4", ({ letter }) => letter.partition],
+  letter_offset: ["int8", ({ letter }) => letter.offset],
+  value_size: ["int4", ({ value }) => value?.byteLength],
+  source: limitedText("source", ({ attributes }) => attributes?.source),
+  id: limitedText("id", ({ attributes }) => attributes?.id),
+  type: limitedText("type", ({ attributes }) => attributes?.type),
+  subject: limitedText("subject", ({ attributes }) => attributes?.subject),
+  principal: limitedText("principal", ({ principal }) => principal),
+  tenant: ["text", ({ tenant }) => tenant],
+  preview: ["bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)],
+};
+const LETTERS = bulkRows(COLUMNS, { firstParameter: 3 });
 
 const ATTRIBUTE_COLUMNS = new Set(["event_time", "source", "id", "type", "subject"]);
 const RESOLUTION_COLUMNS = [
@@ -119,10 +105,10 @@ function onConflict(name: string): string {
 // keeps its other columns, but gains attributes if it has none. A row recorded before $2 belongs to a previous log and
 // is replaced entirely.
 const INSERT_LETTERS = `
-insert into consumer.dead_letter as known (group_id, ${COLUMNS.map(({ name }) => `"${name}"`).join(", ")})
-select $1, * from unnest(${COLUMNS.map(({ type }, index) => `$${index + 3}::${type}[]`).join(", ")})
+insert into consumer.dead_letter as known (group_id, ${LETTERS.names})
+select $1, * from ${LETTERS.unnest}
 on conflict (group_id, topic, partition, "offset") do update
-set ${COLUMNS.map(({ name }) => onConflict(name)).join(", ")},
+set ${Object.keys(COLUMNS).map(onConflict).join(", ")},
   ${RESOLUTION_COLUMNS.map((name) => `${name} = case when known.recorded_at < $2 then null else known.${name} end`).join(", ")},
   rewritten_at = greatest(known.rewritten_at, excluded.time),
   replays = case when known.recorded_at < $2 then 0 else known.replays end,
@@ -143,7 +129,7 @@ export async function insertDeadLetters(
   logSince = "-infinity",
 ): Promise<void> {
   if (records.length === 0) return;
-  const values = [group, logSince, ...COLUMNS.map((each) => each.encode(records))];
+  const values = [group, logSince, ...LETTERS.values(records)];
   await tx.query({ name: "accounting.dead-letters", text: INSERT_LETTERS, values });
   const failedReplays = records.flatMap(({ position, replayOf }) =>
     replayOf?.group === group && replayOf.topic === position.topic ? [{ group, ...position, replayOf }] : [],

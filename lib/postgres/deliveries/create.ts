@@ -5,7 +5,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { groupOf } from "#core/subscriptions/groups.ts";
 import { isPush } from "#core/subscriptions/subscription.ts";
 
-import { encodeArray } from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { fairByOf, type Recipient } from "../subscriptions/recipients.ts";
@@ -29,6 +29,26 @@ interface Row extends Omit<Match, "recipients"> {
 
 const ROWS_PER_STATEMENT = 5_000;
 
+const NEW = bulkRows<Row>(
+  {
+    subscription: ["int4", ({ recipient }) => recipient.key],
+    source: ["text", ({ stored }) => stored.event.source],
+    event_id: ["text", ({ stored }) => stored.event.id],
+    occurred_at: ["timestamptz", ({ stored }) => occurredAt(stored)],
+    stored_at: ["timestamptz", ({ storedAt }) => storedAt],
+    event_hash: ["text", ({ hash }) => hash],
+    order_key: ["int8", ({ stored, recipient }) => (recipient.ordered ? orderKey(stored.event) : null)],
+    coalesce_key: ["text", coalesceKeyOf],
+    data_size: ["int4", ({ stored }) => stored.event.data?.bytes.byteLength ?? 0],
+    event_type: ["text", ({ stored, recipient }) => (recipient.tenant === null ? null : stored.event.type)],
+    age_from: ["timestamptz", ({ stored }) => ageStartOf(stored)],
+    not_before: ["timestamptz", delayEndOf],
+    first_since: ["timestamptz", ({ firstSince }) => firstSince],
+    group_key: ["int8", groupKeyOf],
+  },
+  { hidesCount: true },
+);
+
 // unnest keeps the order of the arrays, so positions follow the order of the events. Subtracting 2^52 puts
 // the deliveries with a `first_since` ahead of all others, still in that order, and a JavaScript number holds them exactly.
 const INSERT = `
@@ -38,12 +58,7 @@ select subscription, source, event_id, occurred_at, coalesce(stored_at, now()), 
   group_key, data_size, event_type, greatest(case when stored_at is null then age_from else now() end, not_before), not_before,
   greatest(coalesce(first_since, now()), not_before), coalesce(first_since, now()),
   nextval('delivery.position') - case when first_since is null then 0 else 1::int8 << 52 end
-from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (select $4::timestamptz[]),
-    (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]),
-    (select $10::text[]), (select $11::timestamptz[]), (select $12::timestamptz[]), (select $13::timestamptz[]),
-    (select $14::int8[]))
-  as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type,
-    age_from, not_before, first_since, group_key)
+from ${NEW.unnest} as new (${NEW.names})
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
 const INSERT_RETURNING = `
@@ -126,55 +141,27 @@ function toCreated(rows: readonly Row[], inserted: readonly GateRow[]): readonly
   return created.filter(({ key }) => !stopped.has(key));
 }
 
-function coalesces({ destination }: Recipient): boolean {
-  return destination.kind === "pull" && destination.coalesce;
+function coalesceKeyOf({ stored, recipient: { destination } }: Row): string | undefined {
+  return destination.kind === "pull" && destination.coalesce ? coalesceKey(stored.event) : undefined;
+}
+
+function groupKeyOf({ stored, recipient }: Row): bigint | undefined {
+  const field = fairByOf(recipient);
+  return field === undefined ? undefined : groupKey(groupOf(stored, field));
+}
+
+function ageStartOf(stored: StoredEvent): bigint {
+  return BigInt(stored.ageFrom ?? stored.acceptTime) * 1_000n;
+}
+
+function delayEndOf({ stored, recipient: { delayMs } }: Row): bigint | undefined {
+  return delayMs ? ageStartOf(stored) + BigInt(delayMs) * 1_000n : undefined;
 }
 
 function inserting(rows: readonly Row[], isReturning: boolean): Statement {
-  const column = <T>(valueOf: (row: Row) => T): T[] => rows.map(valueOf);
-  const keys = column(({ recipient }) => recipient.key);
-  const sources = column(({ stored }) => stored.event.source);
-  const ids = column(({ stored }) => stored.event.id);
-  const times = column(({ stored }) => occurredAt(stored));
-  const storedTimes = column(({ storedAt }) => storedAt);
-  const hashes = column(({ hash }) => hash);
-  const sizes = column(({ stored }) => stored.event.data?.bytes.byteLength ?? 0);
-  const orderKeys = column(({ stored, recipient }) =>
-    recipient.ordered ? orderKey(stored.event) : undefined,
-  );
-  const coalesceKeys = column(({ stored, recipient }) =>
-    coalesces(recipient) ? coalesceKey(stored.event) : undefined,
-  );
-  const groupKeys = column(({ stored, recipient }) => {
-    const field = fairByOf(recipient);
-    return field === undefined ? undefined : groupKey(groupOf(stored, field));
-  });
-  const types = column(({ stored, recipient }) =>
-    recipient.tenant === null ? undefined : stored.event.type,
-  );
-  const ageStarts = column(({ stored }) => BigInt(stored.ageFrom ?? stored.acceptTime) * 1_000n);
-  const delayEnds = rows.map(({ recipient: { delayMs } }, index) =>
-    delayMs ? ageStarts[index]! + BigInt(delayMs) * 1_000n : undefined,
-  );
-  const firstTimes = column(({ firstSince }) => firstSince);
   return {
     name: isReturning ? "deliveries.create-returning" : "deliveries.create",
     text: isReturning ? INSERT_RETURNING : INSERT,
-    values: [
-      encodeArray("int4", keys),
-      encodeArray("text", sources),
-      encodeArray("text", ids),
-      encodeArray("timestamptz", times),
-      encodeArray("timestamptz", storedTimes),
-      encodeArray("text", hashes),
-      encodeArray("int8", orderKeys),
-      encodeArray("text", coalesceKeys),
-      encodeArray("int4", sizes),
-      encodeArray("text", types),
-      encodeArray("timestamptz", ageStarts),
-      encodeArray("timestamptz", delayEnds),
-      encodeArray("timestamptz", firstTimes),
-      encodeArray("int8", groupKeys),
-    ],
+    values: NEW.values(rows),
   };
 }

@@ -6,7 +6,7 @@ import {
   withoutReceiverText,
 } from "#core/deliveries/delivery.ts";
 
-import { encodeArray } from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
 import { type Tx } from "../db/tx.ts";
 import { replaceNul, truncateText } from "../db/encoding/text.ts";
 import { CHANGE } from "../schema/delivery-states.ts";
@@ -35,26 +35,59 @@ export const QUEUED_DELIVERY = {
 /** How much of each text of an attempt is stored. */
 export const MAX_TEXT_BYTES = 4_096;
 
+const TRANSITIONS = bulkRows<DeliveryUpdate>({
+  id: ["int8", ({ delivery }) => delivery.id],
+  position: ["int8", ({ delivery }) => BigInt(delivery.position)],
+  old_attempt_count: ["int4", ({ delivery }) => delivery.attemptCount],
+  state: ["text", ({ transition }) => transition.state],
+  attempt_count: ["int4", ({ transition }) => transition.attemptCount],
+  failure_reason: ["text", ({ transition }) => transition.failureReason],
+  delay_ms: ["float8", ({ transition }) => transition.delayMs],
+  queued_at: ["timestamptz", ({ delivery }) => delivery.queuedAt],
+  schedule_start: ["int4", ({ delivery }) => delivery.scheduleStart],
+  suspicion: ["text", ({ suspicion }) => suspicion],
+});
+
 // Not prepared, because a join that was planned for a small table may read all of it.
-const UPDATE = `${CHANGE.applyTransitions(`unnest(
-  $1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::float8[], $8::timestamptz[], $9::int4[], $10::text[])`)}
+const UPDATE = `${CHANGE.applyTransitions(`${TRANSITIONS.unnest} as given (${TRANSITIONS.names})`)}
 returning delivery.id, delivery.subscription as key, delivery.state, ${HAS_HELD_KEY} as has_held_key`;
+
+const ATTEMPTS = bulkRows<{ delivery: QueuedDelivery; attempt: Attempt }>({
+  delivery: ["int8", ({ delivery }) => delivery.id],
+  time: ["timestamptz", ({ attempt }) => attempt.time],
+  duration_ms: ["float8", ({ attempt }) => attempt.durationMs],
+  outcome: ["text", ({ attempt }) => attempt.outcome],
+  http_status: ["int2", ({ attempt }) => attempt.httpStatus],
+  response_preview: ["text", ({ attempt }) => storable(attempt.responsePreview)],
+  error: ["text", ({ attempt }) => storable(attempt.error)],
+  probe: ["bool", ({ attempt }) => attempt.probe],
+  location: ["text", ({ attempt }) => storable(attempt.location)],
+  consumer: ["text", ({ attempt }) => attempt.consumer],
+  consumer_version: ["text", ({ attempt }) => attempt.consumerVersion],
+  principal: ["text", ({ attempt }) => attempt.principal],
+  skipped: ["bool", ({ attempt }) => attempt.skipped === true],
+});
+
+const HEALTH = bulkRows<{ key: number; hasSucceeded: boolean; failingSince: bigint | undefined }>(
+  {
+    key: ["int4", ({ key }) => key],
+    has_succeeded: ["bool", ({ hasSucceeded }) => hasSucceeded],
+    failing_since: ["timestamptz", ({ failingSince }) => failingSince],
+  },
+  { firstParameter: ATTEMPTS.nextParameter },
+);
 
 // A queue has been failing since the first attempt after its last success. Beside an old snapshot, each update leaves a version of
 // its row that every later lookup must pass. So a queue with a start notes a further success only every few seconds.
 const RECORD_ATTEMPTS = `
 with inserted as (
-  insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe, location,
-    consumer, consumer_version, principal, skipped)
-  select * from unnest($1::int8[], $2::timestamptz[], $3::float8[], $4::text[], $5::int2[], $6::text[], $7::text[], $8::bool[],
-    $12::text[], $13::text[], $14::text[], $15::text[], $16::bool[])
-  on conflict do nothing
+  insert into delivery.attempt (${ATTEMPTS.names}) select * from ${ATTEMPTS.unnest} on conflict do nothing
 )
 update delivery.queue
 set failing_since = coalesce(case when not has_succeeded then queue.failing_since end, new.failing_since),
   last_success_at = case when has_succeeded then now() else last_success_at end
-from unnest($9::int4[], $10::bool[], $11::timestamptz[]) as new (key, has_succeeded, failing_since)
-where subscription = any($9::int4[]) and subscription = new.key
+from ${HEALTH.unnest} as new (${HEALTH.names})
+where subscription = any(${HEALTH.arrayOf("key")}) and subscription = new.key
   and (new.failing_since is null and queue.failing_since is null and last_success_at between now() - interval '5 s' and now()
     and ${startOf("new.key", "version")} is not null) is not true`;
 
@@ -70,24 +103,9 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
     updates.map((update) => ({ subscription, update })),
   );
   if (all.length === 0) return 0;
-  const column = <T>(valueOf: (update: DeliveryUpdate) => T): T[] => all.map(({ update }) => valueOf(update));
   const { rows } = await tx.query<{ id: string; key: number; state: DeliveryState; has_held_key: boolean }>({
     text: UPDATE,
-    values: [
-      column(({ delivery }) => delivery.id),
-      column(({ delivery }) => delivery.position),
-      column(({ delivery }) => delivery.attemptCount),
-      column(({ transition }) => transition.state),
-      column(({ transition }) => transition.attemptCount),
-      column(({ transition }) => transition.failureReason),
-      column(({ transition }) => transition.delayMs),
-      encodeArray(
-        "timestamptz",
-        column(({ delivery }) => delivery.queuedAt),
-      ),
-      column(({ delivery }) => delivery.scheduleStart),
-      column(({ suspicion }) => suspicion),
-    ],
+    values: TRANSITIONS.values(all.map(({ update }) => update)),
   });
   const changed = new Set(rows.map(({ id }) => BigInt(id)));
   recordUpdates(tx, await reviseLateAttempts(tx, queues, changed), changed);
@@ -228,38 +246,14 @@ function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): void {
     return attempts.length === 0 ? [] : { key, hasSucceeded: lastSuccess !== -1, failingSince };
   });
   if (health.length === 0) return;
-  const made = queues.flatMap(({ updates }) => updates.filter(({ attempt }) => attempt !== undefined));
-  const column = <T>(valueOf: (attempt: Attempt) => T): T[] => made.map(({ attempt }) => valueOf(attempt!));
-  const times = column(({ time }) => time);
-  const previews = column(({ responsePreview }) => storable(responsePreview));
-  const errors = column(({ error }) => storable(error));
-  const locations = column(({ location }) => storable(location));
-  const consumers = column(({ consumer }) => consumer);
-  const versions = column(({ consumerVersion }) => consumerVersion);
-  const principals = column(({ principal }) => principal);
-  const failingTimes = health.map(({ failingSince }) => failingSince);
+  const made = queues.flatMap(({ updates }) =>
+    updates.flatMap(({ delivery, attempt }) => (attempt ? { delivery, attempt } : [])),
+  );
   tx.defer({
     // Prepared only for a single queue. With many, a plan that was made for a few would compare every queue with every other.
     ...(health.length === 1 && { name: "deliveries.record-attempts" }),
     text: RECORD_ATTEMPTS,
-    values: [
-      made.map(({ delivery }) => delivery.id),
-      encodeArray("timestamptz", times),
-      column(({ durationMs }) => durationMs),
-      column(({ outcome }) => outcome),
-      column(({ httpStatus }) => httpStatus),
-      encodeArray("text", previews),
-      encodeArray("text", errors),
-      column(({ probe }) => probe),
-      health.map(({ key }) => key),
-      health.map(({ hasSucceeded }) => hasSucceeded),
-      encodeArray("timestamptz", failingTimes),
-      encodeArray("text", locations),
-      encodeArray("text", consumers),
-      encodeArray("text", versions),
-      encodeArray("text", principals),
-      column(({ skipped }) => skipped === true),
-    ],
+    values: [...ATTEMPTS.values(made), ...HEALTH.values(health)],
   });
 }
 

@@ -4,7 +4,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventWriter, type Written } from "#core/store/writer.ts";
 
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
-import { encodeArray } from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
 import { isUniqueViolation } from "../db/errors.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
@@ -94,6 +94,19 @@ export interface NewEventsOptions extends CommitOptions {
   readonly onRead?: Assumptions["learn"];
 }
 
+const BATCHES = bulkRows<ClaimedBatch>(
+  {
+    partition: ["int4", ({ claim }) => claim.partition],
+    epoch: ["int8", ({ claim }) => claim.epoch],
+    generation: ["int8", ({ claim }) => claim.generation],
+    next_offset: ["int8", ({ batch }) => batch.nextOffset],
+    records: ["int8", ({ batch }) => BigInt(batch.events.length + batch.deadLetters.length)],
+    least: ["int8", ({ claim }) => claim.nextOffset],
+    server_start: ["text", ({ claim }) => claim.serverStart],
+  },
+  { firstParameter: 3 },
+);
+
 // One statement checks the epoch and moves the offset, and the row stays locked until the transaction ends, so a takeover
 // waits for the batch in flight and starts after it. A retried batch changes only the record count. A checkpoint that is
 // behind the claim has lost committed batches, and advancing it would skip them.
@@ -101,8 +114,7 @@ const ADVANCE = `
 update consumer.checkpoint as known
 set next_offset = greatest(known.next_offset, batch.next_offset), high_water = greatest(known.high_water, batch.next_offset),
   records = known.records + batch.records, updated_at = now()
-from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[], $9::text[])
-  as batch (partition, epoch, generation, next_offset, records, least, server_start)
+from ${BATCHES.unnest} as batch (${BATCHES.names})
 where known.group_id = $1 and known.topic = $2 and known.partition = batch.partition and known.epoch = batch.epoch
   and known.generation = batch.generation and (batch.least is null or known.next_offset >= batch.least)
   and (batch.server_start is null or batch.server_start::timestamptz = pg_postmaster_start_time())`;
@@ -315,27 +327,5 @@ async function advanceCheckpoints(tx: Tx, batches: readonly ClaimedBatch[]): Pro
 
 function advancing(batches: readonly ClaimedBatch[]): Statement {
   const { group, topic } = batches[0]!.claim;
-  const list = (valueOf: (each: ClaimedBatch) => bigint | undefined): Buffer =>
-    encodeArray("int8", batches.map(valueOf));
-  return {
-    name: "claims.advance",
-    text: ADVANCE,
-    values: [
-      group,
-      topic,
-      encodeArray(
-        "int4",
-        batches.map(({ claim }) => claim.partition),
-      ),
-      list(({ claim }) => claim.epoch),
-      list(({ claim }) => claim.generation),
-      list(({ batch }) => batch.nextOffset),
-      list(({ batch }) => BigInt(batch.events.length + batch.deadLetters.length)),
-      list(({ claim }) => claim.nextOffset),
-      encodeArray(
-        "text",
-        batches.map(({ claim }) => claim.serverStart),
-      ),
-    ],
-  };
+  return { name: "claims.advance", text: ADVANCE, values: [group, topic, ...BATCHES.values(batches)] };
 }

@@ -169,8 +169,7 @@ export const CHANGE = {
    * cancellation, an expiry or an undo, because the receiver has the event.
    */
   applyTransitions: (rows: string): string => `
-    with new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start, suspicion)
-      as materialized (select * from ${rows} as given)
+    with new as materialized (select * from ${rows})
     update delivery.delivery
     set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null, ${NO_HOLDER},
       suspicion = case when new.delay_ms is not null then new.suspicion end,

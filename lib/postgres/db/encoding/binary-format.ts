@@ -1,5 +1,7 @@
 /** The element types that {@link encodeArray} can write, with their type OIDs (pg_type.dat). */
 const ELEMENTS = {
+  bool: { oid: 16, width: 1 },
+  float8: { oid: 701, width: 8 },
   int2: { oid: 21, width: 2 },
   int4: { oid: 23, width: 4 },
   int8: { oid: 20, width: 8 },
@@ -10,6 +12,8 @@ const ELEMENTS = {
 
 /** The JavaScript type of each element type. timestamptz is in microseconds since 1970. */
 interface Values {
+  readonly bool: boolean;
+  readonly float8: number;
   readonly int2: number;
   readonly int4: number;
   readonly int8: bigint;
@@ -55,6 +59,8 @@ export function encodeArray<T extends ElementType>(type: T, values: readonly Ele
 
 function write(buffer: Buffer, at: number, type: ElementType, value: NonNullable<ElementValue>): number {
   if (typeof value === "string") return at + buffer.write(value, at);
+  if (typeof value === "boolean") return buffer.writeUInt8(Number(value), at);
+  if (type === "float8") return buffer.writeDoubleBE(Number(value), at);
   if (typeof value === "number")
     return type === "int2" ? buffer.writeInt16BE(value, at) : buffer.writeInt32BE(value, at);
   if (typeof value === "bigint")

@@ -4,6 +4,7 @@ import { isLastAttempt } from "#core/deliveries/delivery.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 
+import { bulkRows } from "../../db/bulk-rows.ts";
 import { encodeArray } from "../../db/encoding/binary-format.ts";
 import { type Statement } from "../../db/pipeline.ts";
 import { IS_HELD } from "../../restores/hold.ts";
@@ -58,12 +59,31 @@ const HAS_BACKLOG = `(
   select true from delivery.delivery where subscription = offer.key and due_at >= offer.since and due_at < now()
   order by due_at limit 1) is not null`;
 
+interface Offer {
+  readonly key: number;
+  readonly wait: ReservedWait;
+  readonly stored: StoredEvent;
+}
+
+const OFFERS = bulkRows<Offer>(
+  {
+    key: ["int4", ({ key }) => key],
+    uid: ["text", ({ wait }) => wait.uid],
+    known_revision: ["int4", ({ wait }) => wait.revision],
+    since: ["timestamptz", ({ wait }) => wait.readAt - COMMIT_MARGIN_MICROS],
+    wait: ["int8", ({ wait }) => wait.waitId],
+    lease_ms: ["int4", ({ wait }) => Math.ceil(wait.leaseMs)],
+    time: ["timestamptz", ({ stored }) => occurredAt(stored)],
+    hash: ["text", ({ stored }) => eventHash(stored.event)],
+    holder: ["text", ({ wait }) => wait.holder],
+  },
+  { hidesCount: true },
+);
+
 // Every change of a subscription raises its revision, including a pause and its deletion.
 const LEASE = `
 with offered as materialized (
-  select found.* from unnest((select $1::int4[]), (select $2::text[]), (select $3::int4[]), (select $4::timestamptz[]),
-      (select $5::int8[]), (select $6::int4[]), (select $7::timestamptz[]), (select $8::text[]), (select $9::text[]))
-    with ordinality as offer (key, uid, known_revision, since, wait, lease_ms, time, hash, holder, number), lateral (
+  select found.* from ${OFFERS.unnest} with ordinality as offer (${OFFERS.names}, number), lateral (
     select id, wait, holder, lease_ms, number::int4, ${GATE_COLUMNS} from delivery.delivery, (${selectRules("offer.key")}) as rules
     where ${isDeliveryOf("offer.time", "offer.hash::uuid", "offer.key")} and ${unindexed(`stored_at = now() and ${IS_DUE}`)}
       and revision = known_revision and recovery is null offset 0
@@ -72,12 +92,6 @@ with offered as materialized (
     and offer.uid = (select uid::text from delivery.subscription where key = offer.key and state = 'ACTIVE')
 ), leased as (${CHANGE.handOver("offered")})
 select * from offered`;
-
-interface Offer {
-  readonly key: number;
-  readonly wait: ReservedWait;
-  readonly stored: StoredEvent;
-}
 
 /**
  * Prepares to lease the deliveries of these events, by subscription key, to the waits that `reserve` finds.
@@ -96,7 +110,7 @@ export function beginHandover(
   return {
     statements: [
       { name: "handover.lock", text: LOCK, values: [encodeArray("int4", [...waits.keys()])] },
-      leasing(offers),
+      { name: "handover.lease", text: LEASE, values: OFFERS.values(offers) },
     ],
     committed([, result]) {
       const rows: readonly (GateRow & { readonly number: number })[] = result!.rows;
@@ -135,32 +149,5 @@ function toLeased(row: GateRow, { stored, wait }: Offer): LeasedDelivery | undef
     leasedAt: delivery.storedAt,
     continuesRun: false,
     isLastAttempt: isLastAttempt(delivery, wait.retry),
-  };
-}
-
-function leasing(offers: readonly Offer[]): Statement {
-  const keys = offers.map(({ key }) => key);
-  const uids = offers.map(({ wait }) => wait.uid);
-  const revisions = offers.map(({ wait }) => wait.revision);
-  const searchStarts = offers.map(({ wait }) => wait.readAt - COMMIT_MARGIN_MICROS);
-  const waitIds = offers.map(({ wait }) => wait.waitId);
-  const holders = offers.map(({ wait }) => wait.holder);
-  const leases = offers.map(({ wait }) => Math.ceil(wait.leaseMs));
-  const times = offers.map(({ stored }) => occurredAt(stored));
-  const hashes = offers.map(({ stored }) => eventHash(stored.event));
-  return {
-    name: "handover.lease",
-    text: LEASE,
-    values: [
-      encodeArray("int4", keys),
-      encodeArray("text", uids),
-      encodeArray("int4", revisions),
-      encodeArray("timestamptz", searchStarts),
-      encodeArray("int8", waitIds),
-      encodeArray("int4", leases),
-      encodeArray("timestamptz", times),
-      encodeArray("text", hashes),
-      encodeArray("text", holders),
-    ],
   };
 }
