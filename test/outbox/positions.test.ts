@@ -1,6 +1,7 @@
 import pg from "pg";
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 
+import { type Tx } from "#postgres/db/tx.ts";
 import { type ClaimedEntry, markPublished } from "#postgres/outbox/claims.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { peekOutbox } from "#postgres/outbox/status.ts";
@@ -49,17 +50,17 @@ const drain = async (from?: OutboxDatabase): Promise<unknown[]> =>
 
 /** The outbox, on which `action` happens just before the statement with this name. */
 function interrupted(name: string, action: () => Promise<unknown>): OutboxDatabase {
-  return {
-    ...db,
-    pipelinedTransaction(first, work) {
-      const at = first.findIndex((statement) => statement.name === name);
-      expect(at).toBeGreaterThan(0);
-      return db.pipelinedTransaction(first.slice(0, at), async (tx, results) => {
+  const interrupt = (tx: Tx): Tx["pipeline"] =>
+    vi
+      .fn<Tx["pipeline"]>((statements) => tx.pipeline(statements))
+      .mockImplementationOnce(async (first) => {
+        const at = first.findIndex((statement) => statement.name === name);
+        expect(at).toBeGreaterThan(0);
+        const results = await tx.pipeline(first.slice(0, at));
         await action();
-        return work(tx, [...results, ...(await tx.pipeline(first.slice(at)))]);
+        return [...results, ...(await tx.pipeline(first.slice(at)))];
       });
-    },
-  };
+  return { ...db, transaction: (work) => db.transaction((tx) => work({ ...tx, pipeline: interrupt(tx) })) };
 }
 
 async function relay(id: string): Promise<void> {

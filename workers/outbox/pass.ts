@@ -11,7 +11,12 @@ import {
   type RejectedEntry,
 } from "#postgres/outbox/claims.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
-import { highestStatement, readNumbers, startStatements } from "#postgres/outbox/positions.ts";
+import {
+  highestStatement,
+  type NumbersRow,
+  readNumbers,
+  startStatements,
+} from "#postgres/outbox/positions.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -103,9 +108,9 @@ export async function withClaim<T>(
   const { areKnown } = positions;
   const { statements, advance } = positions.next();
   let entries: readonly ClaimedEntry[] = [];
-  let value: T;
   const first = areKnown ? [...statements, claimStatement(claim)] : statements;
-  const [highest] = await db.pipelinedTransaction(first, async (tx, results) => {
+  const { value, highest } = await db.transaction(async (tx) => {
+    const results = await tx.pipeline(first);
     advance(results);
     if (!positions.wasEmpty) {
       const claimed = areKnown
@@ -113,9 +118,12 @@ export async function withClaim<T>(
         : await tx.pipeline([...startStatements(positions.current), claimStatement(claim)]);
       entries = await readClaimed(tx, claimed.at(-1)!);
     }
-    value = await work(tx, entries);
-    return entries.length > 0 && entries.length < claim.limit ? [highestStatement(positions.current)] : [];
+    const isPartial = entries.length > 0 && entries.length < claim.limit;
+    return {
+      value: await work(tx, entries),
+      highest: isPartial ? tx.defer<NumbersRow>(highestStatement(positions.current)) : undefined,
+    };
   });
-  const hasMore = highest ? readNumbers(highest).some((seq) => seq !== undefined) : entries.length > 0;
-  return { value: value!, hasMore };
+  const hasMore = highest ? readNumbers(highest()).some((seq) => seq !== undefined) : entries.length > 0;
+  return { value, hasMore };
 }

@@ -73,8 +73,13 @@ export interface BatchStore {
    * or the dead-letter topic is unavailable. The same records can then be passed again without being dead-lettered
    * twice.
    */
-  store(claim: Claim, from: bigint, records: readonly ReceivedRecord[], signal: AbortSignal): Promise<bigint>;
-  /** Like `store`, for a range in which the log has no records. */
+  storeRecords(
+    claim: Claim,
+    from: bigint,
+    records: readonly ReceivedRecord[],
+    signal: AbortSignal,
+  ): Promise<bigint>;
+  /** Like `storeRecords`, for a range in which the log has no records. */
   skipEmptyRange(claim: Claim, range: OffsetRange): Promise<void>;
   /** Forgets a revoked partition. */
   release(partition: TopicPartition): void;
@@ -151,14 +156,18 @@ export function createBatchStore({
    * Only the transaction finds conflicts. It is rolled back and repeated once they have their dead letters, so that it holds no
    * lock while it waits for the log.
    */
-  async function persist(claim: Claim, part: Part, signal?: AbortSignal): Promise<Persisted> {
+  async function commitSettingConflictsAside(
+    claim: Claim,
+    part: Part,
+    signal?: AbortSignal,
+  ): Promise<Persisted> {
     const { items, spans, ...rest } = part;
     const events = items.map(({ event }) => event);
     const conflicts = new Map<bigint, DeadLetteredRecord | undefined>();
     // Each round adds a conflict, so it ends.
     for (;;) {
       try {
-        const result = await writer.persist(claim, {
+        const result = await writer.commit(claim, {
           ...rest,
           events,
           conflicts,
@@ -182,37 +191,36 @@ export function createBatchStore({
     }
   }
 
-  async function storePart(claim: Claim, part: Part, signal?: AbortSignal): Promise<void> {
+  async function commitSettingRejectedAside(claim: Claim, part: Part, signal: AbortSignal): Promise<void> {
     try {
-      await commit(claim, part, signal);
+      await commitWithRetries(claim, part, signal);
     } catch (error) {
-      if (store.rejectionOf(error) === undefined || part.items.length === 0 || signal === undefined)
-        throw error;
+      if (store.rejectionOf(error) === undefined || part.items.length === 0) throw error;
       // Dead-letter the events that the store rejects. The rest usually fits in one transaction.
       const errors = await store.findRejected(
         await applyErasures(part.items.map(({ event }) => event)),
         signal,
       );
-      await storeByBisection(claim, await deadLetterRejected(claim, part, errors, signal), signal);
+      await commitByBisection(claim, await deadLetterRejected(claim, part, errors, signal), signal);
     }
   }
 
   /** Splits the range in halves as needed, for events that can be stored separately but not together. */
-  async function storeByBisection(claim: Claim, part: Part, signal: AbortSignal): Promise<void> {
+  async function commitByBisection(claim: Claim, part: Part, signal: AbortSignal): Promise<void> {
     try {
-      await commit(claim, part, signal);
+      await commitWithRetries(claim, part, signal);
     } catch (error) {
       const [first, ...others] = part.items;
       const rejection = store.rejectionOf(error);
       if (rejection === undefined || first === undefined) throw error;
       if (others.length === 0) {
         const rest = await deadLetterRejected(claim, part, new Map([[first.event, rejection]]), signal);
-        return commit(claim, rest, signal);
+        return commitWithRetries(claim, rest, signal);
       }
       // Each half advances the checkpoint in its own transaction.
       const [left, right] = halve(part);
-      await storeByBisection(claim, left, signal);
-      await storeByBisection(claim, right, signal);
+      await commitByBisection(claim, left, signal);
+      await commitByBisection(claim, right, signal);
     }
   }
 
@@ -233,7 +241,7 @@ export function createBatchStore({
   }
 
   /** Commits one transaction, with retries for anything but data errors and fencing. */
-  async function commit(claim: Claim, part: Part, signal?: AbortSignal): Promise<void> {
+  async function commitWithRetries(claim: Claim, part: Part, signal?: AbortSignal): Promise<void> {
     const events = part.items.map(({ event }) => event);
     const records = events.length + part.deadLetters.length;
     for (let attempt = 1; ; attempt += 1) {
@@ -243,7 +251,7 @@ export function createBatchStore({
         telemetry.record("weir.persist.batch.duration", { outcome }, (performance.now() - began) / 1000);
       };
       try {
-        const persisted = await persist(claim, part, signal);
+        const persisted = await commitSettingConflictsAside(claim, part, signal);
         const { result } = persisted;
         ended(result.outcome);
         if (result.outcome === "stored") hints.passed(claim.partition, part.nextOffset);
@@ -297,7 +305,7 @@ export function createBatchStore({
   }
 
   return {
-    async store(claim, from, records, signal) {
+    async storeRecords(claim, from, records, signal) {
       const items: Item[] = [];
       const unreadable: Rejected[] = [];
       for (const record of records) {
@@ -314,7 +322,7 @@ export function createBatchStore({
       try {
         const deadLetters = await deadLetterAll(claim, unreadable, signal);
         await prepare?.(events);
-        await storePart(
+        await commitSettingRejectedAside(
           claim,
           { items, deadLetters, skips: gapsOf(from, records), nextOffset, spans },
           signal,
@@ -327,7 +335,7 @@ export function createBatchStore({
       return nextOffset;
     },
     skipEmptyRange: (claim, { from, to }) =>
-      storePart(claim, {
+      commitWithRetries(claim, {
         items: [],
         deadLetters: [],
         skips: [{ from, to, kind: "NO_RECORD" }],

@@ -243,7 +243,7 @@ export function createPersist(options: PersistOptions): Persist {
     },
 
     async records(where, records, signal) {
-      await advance(where, (claim, from) => store.store(claim, from, records, signal));
+      await advance(where, (claim, from) => store.storeRecords(claim, from, records, signal));
       stored += BigInt(records.length);
     },
 

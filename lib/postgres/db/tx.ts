@@ -10,6 +10,7 @@ import { type Database } from "./pool.ts";
 declare const open: unique symbol;
 
 const COMMIT: Statement = { text: "commit" };
+const ENDED = "The transaction has ended and cannot run further statements.";
 
 /**
  * An open transaction. Functions that must commit together with other writes take one, so they cannot run on their own.
@@ -21,11 +22,20 @@ export interface Tx {
   /** Runs statements, which may include `COPY … FROM STDIN`, in one round trip. It stops at the first that fails. */
   pipeline(statements: readonly Statement[]): Promise<readonly pg.QueryResult[]>;
   /**
-   * Runs a statement whose result is not needed, before any later one. It saves a round trip if a pipeline or the commit comes
-   * next. If it fails, so does whatever comes next.
+   * Queues a statement, which runs before any later statement. It saves a round trip if a pipeline or the commit comes next.
+   * If it fails, so does whatever comes next.
    */
-  defer(statement: Statement): void;
+  defer<R extends pg.QueryResultRow>(statement: Statement): DeferredResult<R>;
+  /** Sends the deferred statements now, if there are any. */
+  flush(): Promise<void>;
+  /** Makes any further statement throw, so that only the commit can follow what has been deferred. */
+  seal(reason: string): void;
+  /** Listeners are called in order when the transaction has ended. If `isCommitted` is false, it has failed or its outcome is unknown. */
+  onEnd(listener: (isCommitted: boolean) => void): void;
 }
+
+/** Returns the result of a deferred statement. Throws if the statement has not run yet. */
+export type DeferredResult<R extends pg.QueryResultRow> = () => pg.QueryResult<R>;
 
 /**
  * The connection was lost during COMMIT, so the transaction may or may not have committed. The writes in lib/postgres/ are
@@ -68,35 +78,24 @@ export function transaction<T>(
   work: (tx: Tx) => Promise<T>,
   options: TransactionOptions = {},
 ): Promise<T> {
-  return withClient(db, async (client) => {
-    await client.query(beginning(options).join("; "));
-    const { value, deferred } = await within(client, work);
-    await committing(async () =>
-      deferred.length === 0 ? [await client.query("commit")] : runPipeline(client, [...deferred, COMMIT]),
-    );
-    return value;
+  return runTransaction(db, async (tx) => {
+    await tx.query({ text: beginning(options).join("; ") });
+    return work(tx);
   });
 }
 
 /**
- * Like {@link transaction}, in two round trips: `first` is sent with BEGIN, and the statements that `work` returns are sent
- * with COMMIT. `work` gets the results of the former, and the caller those of the latter. If `first` is empty, BEGIN is
- * deferred, so a transaction whose `work` awaits no statement takes one round trip.
+ * Like {@link transaction}, but BEGIN is deferred too. If `work` only defers statements, the transaction takes one round trip,
+ * and each pipeline adds another.
  */
-export function pipelinedTransaction(
+export function pipelinedTransaction<T>(
   db: TransactionSource,
-  first: readonly Statement[],
-  work: (tx: Tx, results: readonly pg.QueryResult[]) => Promise<readonly Statement[]>,
+  work: (tx: Tx) => Promise<T>,
   options: TransactionOptions = {},
-): Promise<readonly pg.QueryResult[]> {
-  return withClient(db, async (client) => {
-    const { value: last, deferred } = await within(client, async (tx) => {
-      for (const text of beginning(options)) tx.defer({ text });
-      return work(tx, first.length === 0 ? [] : await tx.pipeline(first));
-    });
-    return (await committing(() => runPipeline(client, [...deferred, ...last, COMMIT]))).slice(
-      deferred.length,
-    );
+): Promise<T> {
+  return runTransaction(db, async (tx) => {
+    for (const text of beginning(options)) tx.defer({ text });
+    return work(tx);
   });
 }
 
@@ -105,12 +104,15 @@ function beginning({ lockTimeoutMs }: TransactionOptions): readonly string[] {
 }
 
 /** Lends a connection to one transaction, traces it, and rolls it back if it fails. */
-async function withClient<T>(db: TransactionSource, run: (client: pg.PoolClient) => Promise<T>): Promise<T> {
+async function runTransaction<T>(db: TransactionSource, work: (tx: Tx) => Promise<T>): Promise<T> {
+  const listeners: ((isCommitted: boolean) => void)[] = [];
+  let isCommitted = false;
   const span = db.startSpan?.();
   let client: pg.PoolClient | undefined;
   try {
     client = await db.pool.connect();
-    const value = await run(client);
+    const value = await commitAfter(client, work, (listener) => void listeners.push(listener));
+    isCommitted = true;
     client.release();
     span?.end();
     return value;
@@ -120,6 +122,8 @@ async function withClient<T>(db: TransactionSource, run: (client: pg.PoolClient)
       span?.set({ "db.response.status_code": error.code });
     span?.end(error instanceof pg.DatabaseError ? (error.code ?? error.name) : nameOf(error));
     throw error;
+  } finally {
+    for (const listener of listeners) listener(isCommitted);
   }
 }
 
@@ -127,49 +131,67 @@ function nameOf(error: unknown): string {
   return error instanceof Error ? error.name : "Error";
 }
 
-/** Calls `work` with a {@link Tx} that cannot be used once it has settled. Returns the deferred statements that have yet to run. */
-async function within<T>(
+/** Calls `work` with a {@link Tx} that cannot be used once it has settled, and then commits. */
+async function commitAfter<T>(
   client: pg.PoolClient,
   work: (tx: Tx) => Promise<T>,
-): Promise<{ readonly value: T; readonly deferred: readonly Statement[] }> {
-  const deferred: Statement[] = [];
-  let ended = false;
-  const openClient = (): pg.PoolClient => {
-    if (ended) throw new Error("The transaction has ended and cannot run further statements.");
-    return client;
-  };
-  const pipeline: Tx["pipeline"] = (statements) => {
-    const before = deferred.splice(0);
-    return runPipeline(openClient(), [...before, ...statements]).then((results) =>
-      results.slice(before.length),
-    );
-  };
-  const query: Tx["query"] = (statement) =>
-    deferred.length === 0
-      ? openClient().query(statement)
-      : pipeline([]).then(() => openClient().query(statement));
-  const defer: Tx["defer"] = (statement) => {
-    openClient();
-    deferred.push(statement);
-  };
-  try {
-    return { value: await work({ query, pipeline, defer } as Tx), deferred };
-  } finally {
-    ended = true;
-  }
-}
+  onEnd: Tx["onEnd"],
+): Promise<T> {
+  const deferred: { readonly statement: Statement; result?: pg.QueryResult | undefined }[] = [];
+  let refusal: string | undefined;
 
-/** Sends statements that end with COMMIT, and returns the results of those before it. */
-async function committing(
-  send: () => Promise<readonly pg.QueryResult[]>,
-): Promise<readonly pg.QueryResult[]> {
-  const results = await send().catch((error: unknown) => {
+  function checkOpen(): void {
+    if (refusal !== undefined) throw new Error(refusal);
+  }
+  /** Sends the deferred statements and then these, whose results it returns. */
+  async function send(statements: readonly Statement[]): Promise<readonly pg.QueryResult[]> {
+    const before = deferred.splice(0);
+    const results = [
+      ...(await runPipeline(client, [...before.map((each) => each.statement), ...statements])),
+    ];
+    for (const each of before) each.result = results.shift();
+    return results;
+  }
+  const tx: Omit<Tx, typeof open> = {
+    query(statement) {
+      checkOpen();
+      if (deferred.length === 0) return client.query(statement);
+      return send([]).then(() => {
+        checkOpen();
+        return client.query(statement);
+      });
+    },
+    pipeline(statements) {
+      checkOpen();
+      return send(statements);
+    },
+    defer(statement) {
+      checkOpen();
+      const entry: (typeof deferred)[number] = { statement };
+      deferred.push(entry);
+      return () => {
+        if (entry.result === undefined) throw new Error("The deferred statement has not run yet.");
+        return entry.result;
+      };
+    },
+    async flush() {
+      if (refusal === ENDED) throw new Error(ENDED);
+      if (deferred.length > 0) await send([]);
+    },
+    seal: (reason) => void (refusal ??= reason),
+    onEnd,
+  };
+
+  const value = await work(tx as Tx).finally(() => (refusal = ENDED));
+  const committing =
+    deferred.length === 0 ? client.query("commit") : send([COMMIT]).then(([result]) => result!);
+  const { command } = await committing.catch((error: unknown) => {
     throw classify(error) === "unavailable" ? new CommitUnknownError(error) : error;
   });
   // COMMIT of a failed transaction succeeds, but with the command tag ROLLBACK.
-  if (results.at(-1)!.command !== "COMMIT")
+  if (command !== "COMMIT")
     throw new Error("PostgreSQL rolled the transaction back because one of its statements had failed.");
-  return results.slice(0, -1);
+  return value;
 }
 
 /**

@@ -1,5 +1,3 @@
-import type pg from "pg";
-
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { groupOf } from "#core/subscriptions/groups.ts";
@@ -74,33 +72,22 @@ export interface CreatedDelivery {
   readonly delivery: DueDelivery;
 }
 
-/** An insert of deliveries that has not run yet. */
-export interface PendingInsert {
-  /** Empty if there is nothing to insert. */
-  readonly statements: readonly Statement[];
-  /**
-   * Given the results of the statements, returns the deliveries that a scheduler can send without reading
-   * their queues. Returns none if there are more than `maxReturned`, or if any existed already.
-   */
-  created(results: readonly pg.QueryResult[]): readonly CreatedDelivery[];
-}
-
 /** Queues a delivery for each event and recipient that has none, in the order given. */
 export async function createDeliveries(tx: Tx, matches: Iterable<Match>): Promise<void> {
-  const { statements } = await beginCreating(tx, matches, 0);
-  if (statements.length > 0) await tx.pipeline(statements);
+  await deferDeliveries(tx, matches, 0);
+  await tx.flush();
 }
 
 /**
- * Like {@link createDeliveries}, but leaves its last statement, which is usually the only one, to the caller.
- *
- * @param maxReturned the most deliveries that `created` returns.
+ * Like {@link createDeliveries}, but defers its last statement, which is usually the only one. Once that has run, the returned
+ * function gives the deliveries that a scheduler can send without reading their queues. It gives none if there are more than
+ * `maxReturned`, or if any existed already.
  */
-export async function beginCreating(
+export async function deferDeliveries(
   tx: Tx,
   matches: Iterable<Match>,
   maxReturned: number,
-): Promise<PendingInsert> {
+): Promise<() => readonly CreatedDelivery[]> {
   let total = 0;
   let rows: Row[] = [];
   for (const { recipients, ...event } of matches) {
@@ -112,14 +99,10 @@ export async function beginCreating(
     await tx.pipeline([inserting(rows, false)]);
     rows = [];
   }
+  if (rows.length === 0) return () => [];
   const isReturning = total <= maxReturned && rows.some(({ recipient }) => isPush(recipient.destination));
-  return {
-    statements: rows.length === 0 ? [] : [inserting(rows, isReturning)],
-    created(results) {
-      const inserted: readonly GateRow[] = results[0]?.rows ?? [];
-      return inserted.length === total ? toCreated(rows, inserted) : [];
-    },
-  };
+  const inserted = tx.defer<GateRow>(inserting(rows, isReturning));
+  return () => (inserted().rows.length === total ? toCreated(rows, inserted().rows) : []);
 }
 
 /**

@@ -1,17 +1,14 @@
-import type pg from "pg";
-
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
 import { isOwnEvent } from "#core/own-events.ts";
 import { type Matcher } from "#core/subscriptions/matcher.ts";
 import { isPush } from "#core/subscriptions/subscription.ts";
 
-import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { beginCreating, type CreatedDelivery, type Match } from "./create.ts";
-import { beginHandover, type ReservedWait } from "./pull/handover.ts";
-import { type LockedRecipients, readRecipients, type Recipient } from "../subscriptions/recipients.ts";
+import { type CreatedDelivery, deferDeliveries, type Match } from "./create.ts";
+import { handOver, type ReservedWait } from "./pull/handover.ts";
+import { type Recipient } from "../subscriptions/recipients.ts";
 import { noteMatches } from "../subscriptions/silence.ts";
 import { wakePulls, wakeQueues } from "../subscriptions/wakeups.ts";
 
@@ -27,7 +24,7 @@ export interface LocalScheduler {
  */
 export type OnCommit = (created: readonly CreatedDelivery[]) => Iterable<number>;
 
-/** The pulls that wait in the process that stores events. */
+/** The pulls that wait in the process that stores events. server/deliveries/shared-pulls.ts implements it for `weir serve`. */
 export interface LocalPulls {
   /** Called when a due delivery of this subscription has been committed, before its pulls are woken. */
   noteDue(key: number): void;
@@ -48,33 +45,24 @@ export interface FanOutContext extends LocalReceivers {
   readonly db: Pick<Database, "notifierOf">;
 }
 
-/** The deliveries of one transaction. */
-export interface FanOut {
-  /** Must run last before the commit. */
-  readonly statements: readonly Statement[];
-  /** Tells whoever delivers them. Call it after the commit, with the results of the statements. */
-  committed(results: readonly pg.QueryResult[]): void;
-  /** Call it instead if the transaction fails, or may have. */
-  failed(): void;
-}
-
 /** More deliveries than this are a backlog, which the scheduler and the consumers read at their own pace. */
-const MAX_HANDOVER = 500;
+const MAX_LOCAL = 500;
 
 /**
- * Prepares the deliveries of new events, in the transaction that inserts them (invariant 14 in docs/internals/architecture.md).
+ * Creates the deliveries of new events in the transaction that inserts them (invariant 14 in docs/internals/architecture.md),
+ * and tells their receivers after the commit. It defers its statements, and seals `tx`.
  *
- * @param locked the result of `lockRecipients`. Changes to the subscriptions wait from that statement until the commit.
+ * @param matcher from `readRecipients` in the same transaction.
  */
-export async function beginFanOut(
+export async function fanOut(
   tx: Tx,
   events: readonly StoredEvent[],
-  locked: LockedRecipients,
+  matcher: Matcher<Recipient> | undefined,
   { db, scheduler, pulls }: FanOutContext,
-): Promise<FanOut> {
+): Promise<void> {
   const webhooks = new Set<number>();
   const pulled = new Set<number>();
-  /** By pull subscription, the events whose deliveries are due at once. It is incomplete beyond MAX_HANDOVER of them. */
+  /** By pull subscription, the events whose deliveries are due at once. It is incomplete beyond MAX_LOCAL of them. */
   const due = new Map<number, StoredEvent[]>();
   let dueCount = 0;
   /** By subscription that watches for silence, when its latest event was accepted. */
@@ -82,7 +70,7 @@ export async function beginFanOut(
 
   function notePulled({ key, delayMs }: Recipient, stored: StoredEvent): void {
     pulled.add(key);
-    if (delayMs || ++dueCount > MAX_HANDOVER) return;
+    if (delayMs || ++dueCount > MAX_LOCAL) return;
     if (!due.has(key)) due.set(key, []);
     due.get(key)!.push(stored);
   }
@@ -102,24 +90,15 @@ export async function beginFanOut(
     }
   }
 
-  const matcher = await readRecipients(tx, events, locked);
-  const insert = await beginCreating(tx, matcher ? matches(matcher) : [], scheduler ? MAX_HANDOVER : 0);
+  const created = await deferDeliveries(tx, matcher ? matches(matcher) : [], scheduler ? MAX_LOCAL : 0);
+  if (lastMatches.size > 0) tx.defer(noteMatches(lastMatches));
   const onCommit = scheduler?.expect(webhooks);
-  const handover =
-    pulls && dueCount <= MAX_HANDOVER ? beginHandover(due, (key) => pulls.reserve(key)) : undefined;
-  return {
-    statements: [
-      ...insert.statements,
-      ...(handover?.statements ?? []),
-      ...(lastMatches.size > 0 ? [noteMatches(lastMatches)] : []),
-    ],
-    failed: () => handover?.failed(),
-    committed(results) {
-      for (const key of handover?.committed(results.slice(insert.statements.length)) ?? [])
-        pulled.delete(key);
-      for (const key of pulled) if (due.has(key)) pulls?.noteDue(key);
-      wakePulls(db, pulled);
-      wakeQueues(db, onCommit?.(insert.created(results)) ?? webhooks);
-    },
-  };
+  const reserve: LocalPulls["reserve"] = (key) => (dueCount <= MAX_LOCAL ? pulls?.reserve(key) : undefined);
+  handOver(tx, due, reserve, (key) => pulled.delete(key));
+  tx.onEnd((isCommitted) => {
+    if (!isCommitted) return;
+    for (const key of pulled) if (due.has(key)) pulls?.noteDue(key);
+    wakePulls(db, pulled);
+    wakeQueues(db, onCommit?.(created()) ?? webhooks);
+  });
 }

@@ -8,7 +8,7 @@ import { type Logger } from "#runtime/log.ts";
 
 import { guardSession } from "../db/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
-import { ignoreStatementNames, type Statement } from "../db/pipeline.ts";
+import { ignoreStatementNames } from "../db/pipeline.ts";
 import { CommitUnknownError, pipelinedTransaction, type Tx } from "../db/tx.ts";
 import { VerifiedPool } from "../db/verified-pool.ts";
 
@@ -17,16 +17,11 @@ export interface OutboxDatabase extends AsyncDisposable {
   /** The outbox's id in WEIR_OUTBOXES. */
   readonly id: string;
   /**
-   * Runs `work` in a READ COMMITTED transaction, whatever the database's default.
+   * Runs `work` in a READ COMMITTED {@link pipelinedTransaction}, whatever the database's default.
    *
    * @throws OutboxError if anything fails.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T>;
-  /** The same in two round trips, as {@link pipelinedTransaction} describes. */
-  pipelinedTransaction(
-    first: readonly Statement[],
-    work: (tx: Tx, results: readonly pg.QueryResult[]) => Promise<readonly Statement[]>,
-  ): Promise<readonly pg.QueryResult[]>;
   /** Runs one statement without parameters as such a transaction, in one round trip, and returns its rows. */
   query<Row>(text: string): Promise<Row[]>;
 }
@@ -90,28 +85,18 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
     "set transaction isolation level read committed",
     `set local statement_timeout = ${timeoutMs}`,
   ];
-  const opening = [...setUp, `set local idle_in_transaction_session_timeout = ${timeoutMs}`].map((text) => ({
-    text,
-  }));
+  const opening = [...setUp, `set local idle_in_transaction_session_timeout = ${timeoutMs}`];
   const fail = (error: unknown): never => {
     throw new OutboxError(error);
   };
   const chosen = host?.url === options.url ? host.pool : pool;
-  const run: OutboxDatabase["pipelinedTransaction"] = (first, work) =>
-    pipelinedTransaction({ pool: chosen }, [...opening, ...first], (tx, results) =>
-      work(tx, results.slice(opening.length)),
-    ).catch(fail);
   return {
     id,
-    pipelinedTransaction: run,
-    async transaction<T>(work: (tx: Tx) => Promise<T>) {
-      let value: T;
-      await run([], async (tx) => {
-        value = await work(tx);
-        return [];
-      });
-      return value!;
-    },
+    transaction: (work) =>
+      pipelinedTransaction({ pool: chosen }, (tx) => {
+        for (const text of opening) tx.defer({ text });
+        return work(tx);
+      }).catch(fail),
     async query<Row>(text: string) {
       const results: unknown = await chosen.query([...setUp, text].join("; ")).catch(fail);
       return (results as { rows: Row[] }[]).at(-1)!.rows;

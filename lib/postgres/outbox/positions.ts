@@ -111,7 +111,12 @@ export function highestStatement(positions: readonly bigint[]): Statement {
   };
 }
 
+/** The row that {@link readNumbers} reads. */
+export interface NumbersRow {
+  readonly numbers: readonly (string | null)[];
+}
+
 /** Reads the result of {@link highestStatement}. */
-export function readNumbers({ rows }: pg.QueryResult<{ numbers: (string | null)[] }>): PerBucket {
+export function readNumbers({ rows }: pg.QueryResult<NumbersRow>): PerBucket {
   return rows[0]!.numbers.map((seq) => (seq === null ? undefined : BigInt(seq)));
 }

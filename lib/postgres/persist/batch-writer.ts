@@ -2,7 +2,7 @@ import { AsyncResource } from "node:async_hooks";
 import { setImmediate } from "node:timers/promises";
 
 import { type EventWriter } from "#core/store/writer.ts";
-import { classify, isWrongAssumption } from "../db/errors.ts";
+import { classify } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
 import { type TransactionSource, type Tx } from "../db/tx.ts";
 import { type LocalReceivers } from "../deliveries/fan-out.ts";
@@ -30,12 +30,16 @@ export interface BatchWriter {
    * Like {@link commitBatches} for one batch, but small batches that arrive while a shared transaction is running are queued and committed
    * together in the next one. Events that are on the list of erased events are stored in their erased form.
    */
-  persist(claim: Claim, batch: Batch): Promise<PersistResult>;
+  commit(claim: Claim, batch: Batch): Promise<PersistResult>;
 }
 
+/** A group's transaction has failed and written nothing. Committing each batch on its own shows which of them is the cause. */
+const RETRY_ALONE = { outcome: "retry-alone" } as const;
+type GroupResult = PersistResult | typeof RETRY_ALONE;
+
 interface Queued extends ClaimedBatch {
-  /** Set when its shared transaction starts. Resolves to undefined if the batch must be retried on its own. */
-  result: Promise<PersistResult | undefined> | undefined;
+  /** Set when its group's transaction starts. */
+  result?: Promise<GroupResult>;
   /** Starts the transaction's span in this batch's trace. */
   readonly startSpan: Database["startSpan"];
 }
@@ -64,52 +68,60 @@ export function createBatchWriter(
     return result!;
   }
 
-  /** Tries the way with the fewest round trips first. */
-  async function commitTogether(batches: readonly Queued[]): Promise<readonly PersistResult[]> {
+  /** Chooses how to commit a group. A way that does not succeed writes nothing, and the next way takes more round trips. */
+  async function commitCheapestWay(batches: readonly Queued[]): Promise<readonly GroupResult[]> {
     const traced = { ...db, startSpan: () => startSpans(batches) };
     const options = { ...receivers, lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS, onRead: assumptions.learn };
-    const assumed = assumptions.about(batches.flatMap(({ batch }) => batch.events));
-    if (assumed !== undefined) {
-      try {
-        const results = await commitNewEvents(traced, store, batches, { ...options, assumed });
-        return results ?? (await commitBatches(traced, store, await withErasures(batches), options));
-      } catch (error) {
-        if (!isWrongAssumption(error)) throw error;
-        assumptions.failed();
-      }
+    try {
+      // One round trip, if the events are new and nothing has changed since the last transaction.
+      const assumed = assumptions.about(batches.flatMap(({ batch }) => batch.events));
+      let outcome = assumed
+        ? await commitNewEvents(traced, store, batches, { ...options, assumed })
+        : ("nothing-assumed" as const);
+      if (outcome === "stored") return batches.map(allWritten);
+      if (outcome === "wrong-assumption") assumptions.failed();
+
+      // Two round trips, if the events are new.
+      const checked = await withErasures(batches);
+      if (outcome !== "maybe-not-new") outcome = await commitNewEvents(traced, store, checked, options);
+      if (outcome === "stored") return batches.map(allWritten);
+
+      // Step by step, which also accounts for repeated events.
+      return await commitBatches(traced, store, checked, options);
+    } catch (error) {
+      if (classify(error) === "unavailable") throw error;
+      return batches.map(() => RETRY_ALONE);
     }
-    const checked = await withErasures(batches);
-    const results = await commitNewEvents(traced, store, checked, options);
-    return results ?? commitBatches(traced, store, checked, options);
   }
 
-  async function commitQueued(): Promise<void> {
+  async function commitNextGroup(): Promise<void> {
     // Lets the partitions of the previous transaction queue their next batches, which would otherwise miss this one.
     await setImmediate();
     let events = 0;
     const end = queue.findIndex(({ batch }) => (events += batch.events.length) > MAX_SHARED_EVENTS);
     const batches = end === -1 ? queue : queue.slice(0, end);
     queue = end === -1 ? [] : queue.slice(end);
-    const results = commitTogether(batches).catch((error: unknown) => {
-      if (classify(error) === "unavailable") throw error;
-      // Nothing was written. Retrying each batch on its own shows which one caused the error.
-      return undefined;
-    });
-    for (const [index, each] of batches.entries()) each.result = results.then((all) => all?.[index]);
+    const results = commitCheapestWay(batches);
+    for (const [index, each] of batches.entries()) each.result = results.then((all) => all[index]!);
     await Promise.allSettled(batches.map(async ({ result }) => result));
   }
 
   return {
-    async persist(claim, batch) {
+    async commit(claim, batch) {
       if (!canShareTransaction(claim, batch)) return commitAlone({ claim, batch });
       const startSpan = db.startSpan && AsyncResource.bind(db.startSpan);
-      const queued: Queued = { claim, batch, result: undefined, startSpan };
+      const queued: Queued = { claim, batch, startSpan };
       queue.push(queued);
-      lastCommit = lastCommit.then(() => (queued.result === undefined ? commitQueued() : undefined));
+      lastCommit = lastCommit.then(() => (queued.result === undefined ? commitNextGroup() : undefined));
       await lastCommit;
-      return (await queued.result) ?? commitAlone({ claim, batch });
+      const result = await queued.result!;
+      return result.outcome === "retry-alone" ? commitAlone({ claim, batch }) : result;
     },
   };
+}
+
+function allWritten({ batch }: ClaimedBatch): PersistResult {
+  return { outcome: "stored", written: batch.events.length, duplicates: 0, conflicts: 0, redelivered: 0 };
 }
 
 /** A shared transaction appears in the trace of each of its batches. */

@@ -1,11 +1,9 @@
-import type pg from "pg";
-
 import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventWriter, type Written } from "#core/store/writer.ts";
 
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
 import { bulkRows } from "../db/bulk-rows.ts";
-import { isUniqueViolation } from "../db/errors.ts";
+import { isUniqueViolation, isWrongAssumption } from "../db/errors.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import {
@@ -16,12 +14,12 @@ import {
   type TransactionSource,
   type Tx,
 } from "../db/tx.ts";
-import { beginFanOut, type FanOut, type LocalReceivers } from "../deliveries/fan-out.ts";
+import { fanOut, type LocalReceivers } from "../deliveries/fan-out.ts";
 import { RUNNING_ERASURES, withholdErased } from "../erasures/running.ts";
 import { findPastOutcomes, hasOldEvents, type PastOutcomes } from "../retention/rereads.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
 import { type Claim } from "../consumers/claims.ts";
-import { lockRecipients } from "../subscriptions/recipients.ts";
+import { type LockedRecipients, lockRecipients, readRecipients } from "../subscriptions/recipients.ts";
 import { countSourceRepeats } from "../sources/repeats.ts";
 import { type Assumed, type Assumptions } from "./assumptions.ts";
 import { insertDuplicates } from "./duplicates.ts";
@@ -94,6 +92,12 @@ export interface NewEventsOptions extends CommitOptions {
   readonly onRead?: Assumptions["learn"];
 }
 
+/** The locked subscriptions, and the events that no erasure keeps from being delivered. */
+interface Locked {
+  readonly locked: LockedRecipients;
+  readonly kept: readonly StoredEvent[];
+}
+
 const BATCHES = bulkRows<ClaimedBatch>(
   {
     partition: ["int4", ({ claim }) => claim.partition],
@@ -155,8 +159,6 @@ export async function commitBatches(
       },
     })),
   );
-  let fanOut: FanOut | undefined;
-  let created: readonly pg.QueryResult[] = [];
   const work = async (tx: Tx): Promise<readonly PersistResult[]> => {
     if (!(await advanceCheckpoints(tx, batches))) {
       if (batches.length === 1) return [{ outcome: "fenced" }];
@@ -179,57 +181,54 @@ export async function commitBatches(
     if (events.length === 0) return results;
     const [locked, erasures] = await tx.pipeline([lockRecipients(events), RUNNING_ERASURES]);
     const kept = await withholdErased(tx, events, erasures!);
-    fanOut = await beginFanOut(tx, kept, locked!, { ...options, db });
-    if (fanOut.statements.length > 0) created = await tx.pipeline(fanOut.statements);
+    await fanOut(tx, kept, await readRecipients(tx, kept, locked!), { ...options, db });
+    await tx.flush();
     return results;
   };
-  const committed = await transaction(db, work, options).catch((error: unknown) => {
-    fanOut?.failed();
-    throw error;
-  });
-  fanOut?.committed(created);
-  return committed;
+  return transaction(db, work, options);
 }
 
 /**
  * Like {@link commitBatches} in one or two round trips, for batches that have only events and are read for the first time.
- * Returns undefined, with nothing written, if an event may not be new or the store cannot do this. It throws if any claim is
- * fenced or an assumption is wrong.
+ * It writes every event, or nothing. A fenced claim is a wrong assumption if anything is assumed, and otherwise an error.
  */
 export async function commitNewEvents(
   db: TransactionSource & Pick<Database, "notifierOf">,
   { insertNew }: EventWriter<Tx>,
   batches: readonly ClaimedBatch[],
   { assumed, onRead, ...options }: NewEventsOptions,
-): Promise<readonly PersistResult[] | undefined> {
+): Promise<"stored" | "wrong-assumption" | "maybe-not-new"> {
   const events = batches.flatMap(({ batch }) => batch.events);
-  if (insertNew === undefined || hasOldEvents(events)) return undefined;
+  if (insertNew === undefined || hasOldEvents(events)) return "maybe-not-new";
   const [inserts, delivered] = [insertNew(events), toDeliver(events)];
-  let fanOut: FanOut | undefined;
-  const results = await pipelinedTransaction(
-    db,
-    assumed ? [] : [advancing(batches), lockRecipients(delivered), RUNNING_ERASURES],
-    async (tx, [advanced, locked, erasures]) => {
-      if (assumed) {
-        tx.defer({ ...advancing(batches), name: "claims.advance-or-fail", text: ADVANCE_OR_FAIL });
-        for (const check of assumed.checks) tx.defer(check);
-      } else {
-        if (advanced!.rowCount !== batches.length) throw fencedError();
-        onRead?.(delivered, locked!, erasures!);
-      }
-      const kept = assumed ? delivered : await withholdErased(tx, delivered, erasures!);
-      fanOut = await beginFanOut(tx, kept, assumed?.locked ?? locked!, { ...options, db });
-      return [...inserts, ...fanOut.statements];
-    },
-    options,
-  ).catch((error: unknown) => {
-    fanOut?.failed();
-    if (!isUniqueViolation(error)) throw error;
-  });
-  if (results === undefined) return undefined;
-  fanOut!.committed(results.slice(inserts.length));
-  const counts = { duplicates: 0, conflicts: 0, redelivered: 0 };
-  return batches.map(({ batch }) => ({ outcome: "stored", written: batch.events.length, ...counts }));
+
+  function lockAndAssume(tx: Tx, { checks, locked }: Assumed): Locked {
+    tx.defer({ ...advancing(batches), name: "claims.advance-or-fail", text: ADVANCE_OR_FAIL });
+    for (const check of checks) tx.defer(check);
+    return { locked, kept: delivered };
+  }
+  async function lockAndRead(tx: Tx): Promise<Locked> {
+    const advanced = tx.defer(advancing(batches));
+    const [locked, erasures] = await tx.pipeline([lockRecipients(delivered), RUNNING_ERASURES]);
+    if (advanced().rowCount !== batches.length) throw fencedError();
+    onRead?.(delivered, locked!, erasures!);
+    return { locked: locked!, kept: await withholdErased(tx, delivered, erasures!) };
+  }
+  async function work(tx: Tx): Promise<void> {
+    const { locked, kept } = assumed ? lockAndAssume(tx, assumed) : await lockAndRead(tx);
+    const matcher = await readRecipients(tx, kept, locked);
+    for (const insert of inserts) tx.defer(insert);
+    await fanOut(tx, kept, matcher, { ...options, db });
+  }
+
+  try {
+    await pipelinedTransaction(db, work, options);
+    return "stored";
+  } catch (error) {
+    if (isUniqueViolation(error)) return "maybe-not-new";
+    if (isWrongAssumption(error)) return "wrong-assumption";
+    throw error;
+  }
 }
 
 /** Throwing it rolls back the checkpoints that did advance. */

@@ -164,7 +164,7 @@ export const CHANGE = {
   retryCancelling: (ids: string): string => update(ids, IS.cancelling, `${UNCANCEL}, queued_at = now()`),
 
   /**
-   * Finishes deliveries, or makes them wait for a retry. Each of `rows` has a delivery as it was read, and its `Transition`.
+   * Finishes deliveries, or makes them wait for a retry. `rows` has the columns of `TRANSITIONS` in deliveries/transitions.ts.
    * It does not apply if the delivery was finished, attempted or queued again since. A success does apply after a
    * cancellation, an expiry or an undo, because the receiver has the event.
    */

@@ -241,7 +241,7 @@ test.each([
   const claim = await join(previous);
   const batch = { events: eventsOf(claim, from, 60), deadLetters: [], skips: [], nextOffset: 60n };
   // Use the batch writer, as workers do: a small batch of new records may share a transaction.
-  await createBatchWriter(suite.db, createEventStore(suite.db)).persist(claim, batch);
+  await createBatchWriter(suite.db, createEventStore(suite.db)).commit(claim, batch);
   expect(await audit(claim)).toEqual({ stored: 60n, skipped: 0n });
   expect(await skips(claim)).toEqual([{ kind: "RESTART", from: 60, to: 100 }]);
 });

@@ -41,14 +41,20 @@ test("a pipelined transaction commits all its statements or none, and can be rep
     values: [n],
   });
   const run = (second: string) =>
-    pipelinedTransaction(db, [insert("first", "70")], async (_, [first]) => [
-      insert("second", String(first!.rows[0].n + 1)),
-      insert("third", second),
-      insert("fourth", "73"),
-    ]);
+    pipelinedTransaction(db, async (tx) => {
+      const [first] = await tx.pipeline([insert("first", "70")]);
+      const rest = [
+        insert("second", String(first!.rows[0].n + 1)),
+        insert("third", second),
+        insert("fourth", "73"),
+      ];
+      const results = rest.map((statement) => tx.defer(statement));
+      expect(results[0]).toThrow("has not run yet");
+      return results;
+    });
   await expect(run("no number")).rejects.toMatchObject({ code: "22P02" });
   expect((await written()).filter((n) => n >= 70 && n <= 73)).toEqual([]);
-  expect((await run("72")).map(({ rows }) => rows)).toEqual([[{ n: 71 }], [{ n: 72 }], [{ n: 73 }]]);
+  expect((await run("72")).map((result) => result().rows)).toEqual([[{ n: 71 }], [{ n: 72 }], [{ n: 73 }]]);
   expect(await written()).toEqual(expect.arrayContaining([70, 71, 72, 73]));
 });
 

@@ -120,7 +120,7 @@ describe("fan-out", () => {
     await store(event("before", 0));
     const key = await subscribe();
     await store(event("alone", 1), event("other", 2, { source: "/other" }));
-    await createBatchWriter(suite.db, createEventStore(suite.db)).persist(claim, batch(event("shared", 3)));
+    await createBatchWriter(suite.db, createEventStore(suite.db)).commit(claim, batch(event("shared", 3)));
     expect(await eventIdsOf(key)).toEqual(["alone", "shared"]);
   });
 
@@ -314,7 +314,7 @@ describe("while an erasure runs", () => {
     await start(request, "filter" in request ? [] : [alone, shared]);
     await store(alone);
     const writer = createBatchWriter(suite.db, createEventStore(suite.db));
-    await writer.persist(claim, batch(shared, event("other", 2), event("later", 4, dave)));
+    await writer.commit(claim, batch(shared, event("other", 2), event("later", 4, dave)));
     expect(await eventIdsOf(subscription)).toEqual(expected);
   });
 

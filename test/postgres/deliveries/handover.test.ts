@@ -4,12 +4,12 @@ import { type StoredEvent } from "#core/event.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { transaction } from "#postgres/db/tx.ts";
-import { beginFanOut } from "#postgres/deliveries/fan-out.ts";
+import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { fanOut } from "#postgres/deliveries/fan-out.ts";
 import { pull } from "#postgres/deliveries/pull/pull.ts";
 import { readAttempts } from "#postgres/deliveries/read.ts";
 import { commitBatches, commitNewEvents } from "#postgres/persist/commit.ts";
-import { lockRecipients } from "#postgres/subscriptions/recipients.ts";
+import { lockRecipients, readRecipients } from "#postgres/subscriptions/recipients.ts";
 import { pauseSubscription, updateSubscription } from "#postgres/subscriptions/store.ts";
 
 import { abandonWait, createLostWaitsTask } from "../../../server/deliveries/lost-waits.ts";
@@ -50,23 +50,23 @@ async function startWaiting(options: QueueOptions = {}) {
     taken: async () => (await wait.take())?.leased.map(({ eventId }) => eventId) ?? [],
     async commit(
       events: readonly StoredEvent[] = [queue.event("a")],
-      commit: typeof commitNewEvents = commitNewEvents,
+      commit: typeof commitNewEvents | typeof commitBatches = commitNewEvents,
     ) {
       const claim = await takeOver(db, { group: "persist", topic: queue.topic, partition: 0, owner: "a" });
       const batch = { events, deadLetters: [], skips: [], nextOffset: events.at(-1)!.position.offset + 1n };
       return commit(db, store, [{ claim, batch }], { pulls });
     },
     /** Commits a delivery, but leaves it to the caller to tell the wait. */
-    fanOut: (beforeCommit?: () => Promise<unknown>) =>
+    fanOut: (beforeCommit?: (tx: Tx) => Promise<unknown>) =>
       transaction(db, async (tx) => {
         const events = [queue.event("a")];
-        const fanOut = await beginFanOut(tx, events, await tx.query(lockRecipients(events)), {
-          db,
-          pulls,
-        });
-        const results = await tx.pipeline(fanOut.statements);
-        await beforeCommit?.();
-        return { committed: () => fanOut.committed(results), failed: () => fanOut.failed() };
+        const matcher = await readRecipients(tx, events, await tx.query(lockRecipients(events)));
+        const listeners: ((isCommitted: boolean) => void)[] = [];
+        await fanOut({ ...tx, onEnd: (each) => void listeners.push(each) }, events, matcher, { db, pulls });
+        await tx.flush();
+        await beforeCommit?.(tx);
+        const end = (isCommitted: boolean) => listeners.forEach((each) => each(isCommitted));
+        return { committed: () => end(true), failed: () => end(false) };
       }),
     leaseCount: async () => {
       const text = "select from delivery.delivery where subscription = $1 and leased_at is not null";
@@ -140,6 +140,13 @@ it.each<[string, (queue: Waiting) => Promise<unknown>]>([
   expect(await queue.leaseCount()).toBe(0);
 });
 
+it.each([false, true])("no statement can follow the fan-out (ordered: %s)", async (ordered) => {
+  const queue = await startWaiting({ ordered });
+  await expect(queue.fanOut(async (tx) => tx.defer({ text: "select" }))).rejects.toThrow(
+    "planner's settings",
+  );
+});
+
 it("storing does not wait for a busy queue", async () => {
   const queue = await startWaiting();
   await queue.locked(() => queue.commit());
@@ -161,7 +168,9 @@ it("a pause returns only after a handover in progress has committed", async () =
 it("a wait whose transaction is rolled back ends without deliveries", async () => {
   const queue = await startWaiting();
   const repeated = queue.event("a");
-  expect(await queue.commit([repeated, { ...queue.event("a"), event: repeated.event }])).toBeUndefined();
+  expect(await queue.commit([repeated, { ...queue.event("a"), event: repeated.event }])).toBe(
+    "maybe-not-new",
+  );
   expect([queue.wait.isOver(), await queue.taken()]).toEqual([true, []]);
 });
 

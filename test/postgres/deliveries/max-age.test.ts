@@ -4,7 +4,7 @@ import { type Destination } from "#core/subscriptions/subscription.ts";
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { beginCreating, createDeliveries } from "#postgres/deliveries/create.ts";
+import { createDeliveries, deferDeliveries } from "#postgres/deliveries/create.ts";
 import { recordDispatches } from "#postgres/deliveries/push/dispatch.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
 import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
@@ -104,17 +104,12 @@ it.each(["pull", "pass"])(
 it.each([
   [0, 1],
   [2 * MAX_AGE, 0],
-])("of an event that is %i ms old, storing hands over %i deliveries", async (ageMs, count) => {
+])("of an event that is %i ms old, storing gives the scheduler %i deliveries", async (ageMs, count) => {
   const queue = await subscribe(MAX_AGE, { destination: WEBHOOK });
-  const created = await queue.locked(async ({ tx, subscription }) => {
-    const insert = await beginCreating(
-      tx,
-      [{ stored: queue.event("a", ageMs), recipients: [subscription] }],
-      1,
-    );
-    return insert.created(await tx.pipeline(insert.statements));
-  });
-  expect(created).toHaveLength(count);
+  const created = await queue.locked(({ tx, subscription }) =>
+    deferDeliveries(tx, [{ stored: queue.event("a", ageMs), recipients: [subscription] }], 1),
+  );
+  expect(created()).toHaveLength(count);
 });
 
 it("a lease that began in time can be acknowledged, but is not retried", async () => {

@@ -42,7 +42,7 @@ async function setUp(url = suite.url) {
   async function store(stored: StoredEvent) {
     cost = { roundTrips: 0, errors: 0 };
     const batch = { events: [stored], deadLetters: [], skips: [], nextOffset: stored.position.offset + 1n };
-    return { ...(await writer.persist(claim, batch)), ...cost };
+    return { ...(await writer.commit(claim, batch)), ...cost };
   }
   async function subscribe(id: string): Promise<void> {
     const values = {

@@ -68,7 +68,7 @@ async function checkpointsOf({ topic }: Claim): Promise<readonly (number | null)
 test("small batches from several partitions share one transaction", async () => {
   const claims = await takePartitions(4);
   const writer = createBatchWriter(suite.db, createEventStore(suite.db));
-  const results = await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim))));
+  const results = await Promise.all(claims.map((claim) => writer.commit(claim, batchOf(claim))));
   expect(results).toEqual(claims.map(() => stored(2)));
   expect(await rowsOf(claims[0]!)).toEqual({ transactions: 1, partitions: [0, 1, 2, 3], rows: 8 });
   expect(await checkpointsOf(claims[0]!)).toEqual([2, 2, 2, 2]);
@@ -80,16 +80,16 @@ test("a small batch of new events, with or without a time, is stored in one roun
   let roundTrips = 0;
   db.pool.on("connect", (client) => client.connection.on("readyForQuery", () => (roundTrips += 1)));
   const writer = createBatchWriter(db, createEventStore(db));
-  await writer.persist(warmUp!, batchOf(warmUp!));
+  await writer.commit(warmUp!, batchOf(warmUp!));
   const batch = batchOf(claim!);
   const [timed, other] = batch.events;
   const timeless = { ...other!, acceptTime: Date.now(), event: { ...other!.event, time: undefined } };
   roundTrips = 0;
-  expect(await writer.persist(claim!, { ...batch, events: [timed!, timeless] })).toEqual(stored(2));
+  expect(await writer.commit(claim!, { ...batch, events: [timed!, timeless] })).toEqual(stored(2));
   expect(roundTrips).toBe(1);
 
   const retry = { ...timeless, acceptTime: Date.now() + 1, position: { ...timeless.position, offset: 2n } };
-  expect(await writer.persist(claim!, { ...batch, events: [retry], nextOffset: 3n })).toEqual(stored(0, 1));
+  expect(await writer.commit(claim!, { ...batch, events: [retry], nextOffset: 3n })).toEqual(stored(0, 1));
 });
 
 test("a small batch claims its idempotency keys", async () => {
@@ -101,7 +101,7 @@ test("a small batch claims its idempotency keys", async () => {
       ...each,
       event: { ...each.event, extensions: new Map([["weiridempotencykey", keys[index]!]]) },
     }));
-    return writer.persist(claim, { ...batch, events });
+    return writer.commit(claim, { ...batch, events });
   }
   expect(await persist(claims[0]!, "a", "b")).toEqual(stored(2));
   expect(await persist(claims[1]!, "c", "a")).toEqual(stored(1, 1));
@@ -111,7 +111,7 @@ test("a small batch claims its idempotency keys", async () => {
 test("a batch that follows one transaction at once joins the batches that waited for it", async () => {
   const [first, waiting, following] = await takePartitions(3);
   const writer = createBatchWriter(suite.db, createEventStore(suite.db));
-  const persist = (claim: Claim): Promise<PersistResult> => writer.persist(claim, batchOf(claim));
+  const persist = (claim: Claim): Promise<PersistResult> => writer.commit(claim, batchOf(claim));
   const chained = persist(first!).then(() => persist(following!));
   await once(suite.db.pool, "acquire");
   await Promise.all([chained, persist(waiting!)]);
@@ -121,7 +121,7 @@ test("a batch that follows one transaction at once joins the batches that waited
 test("a large batch gets its own transaction", async () => {
   const claims = await takePartitions(3);
   const writer = createBatchWriter(suite.db, createEventStore(suite.db));
-  await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim, 300))));
+  await Promise.all(claims.map((claim) => writer.commit(claim, batchOf(claim, 300))));
   expect(await rowsOf(claims[0]!)).toEqual({ transactions: 3, partitions: [0, 1, 2], rows: 900 });
 });
 
@@ -129,7 +129,7 @@ test("a partition that was taken over is fenced, and the others are stored", asy
   const claims = await takePartitions(3);
   await takeOver(suite.db, { ...claims[1]!, owner: "b" });
   const writer = createBatchWriter(suite.db, createEventStore(suite.db));
-  const results = await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim))));
+  const results = await Promise.all(claims.map((claim) => writer.commit(claim, batchOf(claim))));
   expect(results).toEqual([stored(2), { outcome: "fenced" }, stored(2)]);
   expect(await checkpointsOf(claims[0]!)).toEqual([2, null, 2]);
 });
@@ -141,7 +141,7 @@ test("an event that appears twice in one transaction is stored once and recorded
     claims.map(({ topic, ...claim }) => {
       const event = sketchEvent({ topic, partition: claim.partition, offset: 0n, id: topic, time: TIME });
       const batch = { events: [event], deadLetters: [], skips: [], nextOffset: 1n };
-      return writer.persist({ ...claim, topic }, batch);
+      return writer.commit({ ...claim, topic }, batch);
     }),
   );
   expect(results).toContainEqual(stored(1));
@@ -158,7 +158,7 @@ test("a lock on one partition does not block the others", async () => {
       values: [claims[0]!.topic],
     });
     const writer = createBatchWriter(suite.db, createEventStore(suite.db));
-    const results = claims.map((claim) => writer.persist(claim, batchOf(claim)));
+    const results = claims.map((claim) => writer.commit(claim, batchOf(claim)));
     expect(await Promise.all([results[0], results[2]])).toEqual([stored(2), stored(2)]);
     expect(await checkpointsOf(claims[0]!)).toEqual([2, null, 2]);
     await other.query("commit");
@@ -183,7 +183,7 @@ test("a shared transaction appears in the trace of each of its batches", async (
   };
   const writer = createBatchWriter({ ...suite.db, startSpan }, createEventStore(suite.db));
   await Promise.all(
-    claims.map((claim) => within.run(claim.partition, () => writer.persist(claim, batchOf(claim)))),
+    claims.map((claim) => within.run(claim.partition, () => writer.commit(claim, batchOf(claim)))),
   );
   expect(begun).toEqual([0, 1, 2]);
   expect(ended).toEqual([undefined, undefined, undefined]);

@@ -1,12 +1,10 @@
-import type pg from "pg";
-
 import { isLastAttempt } from "#core/deliveries/delivery.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 
 import { bulkRows } from "../../db/bulk-rows.ts";
 import { encodeArray } from "../../db/encoding/binary-format.ts";
-import { type Statement } from "../../db/pipeline.ts";
+import { type Tx } from "../../db/tx.ts";
 import { IS_HELD } from "../../restores/hold.ts";
 import { isDeliveryOf } from "../../schema/delivery-lookups.ts";
 import { CHANGE, IS_DUE, unindexed } from "../../schema/delivery-states.ts";
@@ -30,15 +28,6 @@ export interface ReservedWait extends HandoverTerms {
   /** Gives it what was leased, which may be nothing. */
   committed(leased: readonly LeasedDelivery[], isMoreDue: boolean): void;
   /** Whatever may have been leased to it must be released. */
-  failed(): void;
-}
-
-/** The handovers of one transaction. */
-export interface Handover {
-  /** They must follow the insert of the deliveries, and come last, because they change the planner's settings. */
-  readonly statements: readonly Statement[];
-  /** Answers the waits, and returns the subscriptions that have no new delivery left. */
-  committed(results: readonly pg.QueryResult[]): ReadonlySet<number>;
   failed(): void;
 }
 
@@ -93,40 +82,42 @@ with offered as materialized (
 ), leased as (${CHANGE.handOver("offered")})
 select * from offered`;
 
+type OfferRow = GateRow & { readonly number: number };
+
+const MUST_BE_LAST = "A handover changes the planner's settings. Run this statement before it.";
+
 /**
- * Prepares to lease the deliveries of these events, by subscription key, to the waits that `reserve` finds.
- * Returns undefined if it finds none.
+ * Leases the deliveries of these events, by subscription key, to the waits that `reserve` finds, and answers those waits when
+ * `tx` ends. Seals `tx`. After the commit, it calls `onEmptied` for each subscription that has no new delivery left.
  */
-export function beginHandover(
+export function handOver(
+  tx: Tx,
   events: ReadonlyMap<number, readonly StoredEvent[]>,
   reserve: (key: number) => ReservedWait | undefined,
-): Handover | undefined {
+  onEmptied: (key: number) => void,
+): void {
   const offers = [...events].flatMap(([key, all]) => {
     const wait = reserve(key);
     return wait === undefined ? [] : fitting(all, wait.count).map((stored) => ({ key, wait, stored }));
   });
-  if (offers.length === 0) return undefined;
+  // Sealing without offers too makes a misplaced statement fail every time.
+  if (offers.length === 0) return tx.seal(MUST_BE_LAST);
   const waits = new Map(offers.map(({ key, wait }) => [key, wait]));
-  return {
-    statements: [
-      { name: "handover.lock", text: LOCK, values: [encodeArray("int4", [...waits.keys()])] },
-      { name: "handover.lease", text: LEASE, values: OFFERS.values(offers) },
-    ],
-    committed([, result]) {
-      const rows: readonly (GateRow & { readonly number: number })[] = result!.rows;
-      const rowsByKey = Map.groupBy(rows, ({ number }) => offers[number - 1]!.key);
-      const emptied = new Set<number>();
-      for (const [key, wait] of waits) {
-        const leased = (rowsByKey.get(key) ?? []).map((row) => toLeased(row, offers[row.number - 1]!));
-        if (leased.every((each) => each !== undefined)) {
-          if (leased.length === events.get(key)!.length) emptied.add(key);
-          wait.committed(leased, !emptied.has(key));
-        } else wait.failed();
-      }
-      return emptied;
-    },
-    failed: () => waits.forEach((wait) => wait.failed()),
-  };
+  tx.defer({ name: "handover.lock", text: LOCK, values: [encodeArray("int4", [...waits.keys()])] });
+  const result = tx.defer<OfferRow>({ name: "handover.lease", text: LEASE, values: OFFERS.values(offers) });
+  tx.seal(MUST_BE_LAST);
+  tx.onEnd((isCommitted) => {
+    if (!isCommitted) return waits.forEach((wait) => wait.failed());
+    const rowsByKey = Map.groupBy(result().rows, ({ number }) => offers[number - 1]!.key);
+    for (const [key, wait] of waits) {
+      const leased = (rowsByKey.get(key) ?? []).map((row) => toLeased(row, offers[row.number - 1]!));
+      if (leased.every((each) => each !== undefined)) {
+        const isMoreDue = leased.length < events.get(key)!.length;
+        if (!isMoreDue) onEmptied(key);
+        wait.committed(leased, isMoreDue);
+      } else wait.failed();
+    }
+  });
 }
 
 /** The first events, within the limits of one response. */

@@ -96,16 +96,12 @@ export async function withPullQueue<T>(
   first: readonly Statement[],
   work: (locked: LockedPullQueue, results: readonly pg.QueryResult[]) => Promise<T>,
 ): Promise<T> {
-  const locking = [
-    { name: "pull.lock", text: LOCK, values: [key] },
-    { name: "pull.subscription", text: SUBSCRIPTION, values: [key, uid] },
-  ];
-  let value: T;
-  await pipelinedTransaction(db, [...locking, ...first], async (tx, [, found, ...results]) => {
-    const [subscription] = found!.rows as LockedPullQueue["subscription"][];
+  return pipelinedTransaction(db, async (tx) => {
+    tx.defer({ name: "pull.lock", text: LOCK, values: [key] });
+    const found = tx.defer({ name: "pull.subscription", text: SUBSCRIPTION, values: [key, uid] });
+    const results = await tx.pipeline(first);
+    const [subscription] = found().rows as LockedPullQueue["subscription"][];
     if (subscription === undefined) throw new QueueGoneError("The subscription has been deleted.");
-    value = await work({ tx, subscription }, results);
-    return [];
+    return work({ tx, subscription }, results);
   });
-  return value!;
 }
