@@ -10,6 +10,7 @@ import {
   IngestService,
 } from "#gen/weir/v1/ingest_pb.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
+import { type BatchRequest, readValidBatch } from "./batch-request.ts";
 import { callerOf } from "../auth/auth.ts";
 import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
@@ -20,13 +21,7 @@ import { publisherOf } from "./publisher.ts";
 import { waitTime } from "./receipts.ts";
 import { type StageWatch } from "./stage-watch.ts";
 import { streamResponses } from "./stream-events.ts";
-import {
-  type Batch,
-  readValidBatch,
-  traceCountViolations,
-  traceOfEvent,
-  traceOfRequest,
-} from "./trace-contexts.ts";
+import { traceCountViolations, traceOfEvent, traceOfRequest } from "./trace-contexts.ts";
 import { type Validate } from "./validate.ts";
 import { fromCloudEventMessage, type Reached, readValidEvents, toReceipt } from "../rpc/mappers.ts";
 
@@ -79,8 +74,9 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
     return { $typeName: "weir.v1.CreateEventResponse", receipt };
   }
 
+  /** Serves every BatchCreateEvents call, once it is decoded. */
   async function createBatch(
-    { events, traceContexts }: Batch,
+    { events, traceContexts }: BatchRequest,
     waitFor: Stage,
     context: HandlerContext,
   ): Promise<BatchCreateEventsResponse> {
@@ -99,6 +95,19 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
     return response;
   }
 
+  const createEventFromBytes: FromBytes = (body, context) => {
+    const [decoded] = readValidEvents(body, 1) ?? [];
+    return decoded && createOne(submissionOf(decoded, context), Stage.UNSPECIFIED, context);
+  };
+
+  const batchCreateEventsFromBytes: FromBytes = (body, context) => {
+    // The limit applies to the size that protobuf-es would encode. That is less than twice the received size,
+    // even if negative integers arrived truncated.
+    const isSmall = body.length * 2 <= limits.batchBytes;
+    const batch = isSmall ? readValidBatch(body, limits.batchEvents) : undefined;
+    return batch && createBatch(batch, Stage.UNSPECIFIED, context);
+  };
+
   const service: ServiceImpl<typeof IngestService> = {
     async createEvent({ event, waitFor }, context) {
       const submission = submissionOf(fromCloudEventMessage(event), context);
@@ -113,6 +122,7 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
       return createOne(submission, waitFor, context);
     },
 
+    // Most calls go to batchCreateEventsFromBytes. This gets the rest, such as JSON, gRPC, invalid events and `wait_for`.
     async batchCreateEvents({ events, waitFor, traceContexts }, context) {
       const bytes = events.reduce((sum, event) => sum + messageSize(event), 0);
       const sizeViolations = batchSizeViolations({ events: events.length, bytes }, limits, "events");
@@ -141,23 +151,8 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
   return {
     service,
     fromBytes: new Map<DescMethod, FromBytes>([
-      [
-        IngestService.method.createEvent,
-        (body, context) => {
-          const [decoded] = readValidEvents(body, 1) ?? [];
-          return decoded && createOne(submissionOf(decoded, context), Stage.UNSPECIFIED, context);
-        },
-      ],
-      [
-        IngestService.method.batchCreateEvents,
-        (body, context) => {
-          // The limit applies to the size that protobuf-es would encode. That is less than twice the received size,
-          // even if negative integers arrived truncated.
-          const isSmall = body.length * 2 <= limits.batchBytes;
-          const batch = isSmall ? readValidBatch(body, limits.batchEvents) : undefined;
-          return batch && createBatch(batch, Stage.UNSPECIFIED, context);
-        },
-      ],
+      [IngestService.method.createEvent, createEventFromBytes],
+      [IngestService.method.batchCreateEvents, batchCreateEventsFromBytes],
     ]),
   };
 }

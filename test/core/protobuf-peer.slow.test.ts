@@ -10,7 +10,7 @@ import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "#core/cloude
 import { CloudEventBatchSchema, CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { BatchCreateEventsRequestSchema, CreateEventRequestSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { messageSize } from "../../server/rpc/message-size.ts";
-import { readValidBatch } from "../../server/ingest/trace-contexts.ts";
+import { readValidBatch } from "../../server/ingest/batch-request.ts";
 import { fromCloudEventMessage, readValidEvents, toCloudEventMessage } from "../../server/rpc/mappers.ts";
 import { events } from "./events.ts";
 
