@@ -14,7 +14,7 @@ const TRACE_PARENT = "traceparent";
 const TRACE_STATE = "tracestate";
 
 /**
- * Encodes an accepted event in binary mode (CloudEvents Kafka binding). The key and partition come from
+ * Encodes an accepted event for either log, in the binary mode of the CloudEvents Kafka binding. The key and partition come from
  * lib/core/partition-key.ts, the timestamp is the accept time, and Weir's metadata goes in extra headers.
  */
 export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions: number): OutgoingRecord {

@@ -8,7 +8,7 @@ import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 import { type Finding } from "./finding.ts";
 import { ago, formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
-/** Time for a worker to claim a backlog that was just resumed, or that another worker has just handed over. */
+/** Time for a worker to claim a backlog that was just resumed, or that another worker has just released. */
 const CLAIM_MS = 2_000;
 
 /** Finds due webhooks that no worker is sending. */

@@ -239,7 +239,7 @@ describe("reading", () => {
   });
 });
 
-describe("deliveries that storing hands over", () => {
+describe("deliveries that come straight from storing", () => {
   it("are sent at once, and only once if a read that is under way finds them too", () => {
     const { dispatcher, sent } = start();
     dispatcher.beginRead(100);

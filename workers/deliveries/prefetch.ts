@@ -36,7 +36,7 @@ export interface Prefetch {
   release(id: bigint, delayMs: number | undefined): void;
   /** Puts back everything that is ready. */
   discard(): void;
-  /** The last read chose a probe, and nothing was taken or handed over since. */
+  /** The last read chose a probe, and nothing was taken or received from storing since. */
   readonly hasProbe: boolean;
 }
 

@@ -4,7 +4,7 @@ import { SAFE_SEARCH_PATH } from "./sql-parts.ts";
 import { hasPermit, permitOf, SETTINGS_IN_VERSION_1 } from "./watches-sql.ts";
 
 /** The setting in which `weir_convert` leaves a change for `weir_watch`, and the label that says which change it is. */
-const HANDOVER = "'weir.change_' || pg_trigger_depth()";
+const CHANGE_SETTING = "'weir.change_' || pg_trigger_depth()";
 const LABEL = "concat(tg_relid, tg_op, old.ctid, new.ctid)";
 
 /** Creates a trigger function that records a change with the rights of the outbox's owner, so it runs no user's code. */
@@ -17,11 +17,11 @@ declare
   change text[];
 begin${firstStatements}
   if tg_nargs > ${SETTINGS_IN_VERSION_1} then
-    handed := nullif(current_setting(${HANDOVER}, true), '');
+    handed := nullif(current_setting(${CHANGE_SETTING}, true), '');
   end if;
   if handed[1] = ${LABEL} then
     change := nullif(handed[2:], '{}');
-    handed := nullif(set_config(${HANDOVER}, '', true), '');
+    handed := nullif(set_config(${CHANGE_SETTING}, '', true), '');
   else
     change := weir.describe_change(tg_relid, tg_op, old, new, settings, use_casts => false);
   end if;
@@ -59,7 +59,7 @@ declare
   change text[];
 begin
 ${DESCRIBE_CHANGE_SQL}
-perform set_config(${HANDOVER}, (${LABEL} || change)::text, true);
+perform set_config(${CHANGE_SETTING}, (${LABEL} || change)::text, true);
 return null;
 end
 $function$;

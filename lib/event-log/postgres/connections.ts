@@ -10,7 +10,7 @@ import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { errorText, EventLogError, publicErrorText } from "../errors.ts";
-import { type LocalReader } from "./handover.ts";
+import { type LocalReader } from "./announcer.ts";
 
 /** The log's own connections to Weir's database. */
 export interface Connections extends AsyncDisposable {

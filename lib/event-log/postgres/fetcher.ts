@@ -7,10 +7,10 @@ import { type Member, type MembershipOptions } from "../consumer/member.ts";
 import { EventLogError } from "../errors.ts";
 import { decodeBatch } from "./batch-format.ts";
 import { type Connections, request } from "./connections.ts";
-import { type Appended, type LocalReader } from "./handover.ts";
+import { type Appended, type LocalReader } from "./announcer.ts";
 import { fetchRecords } from "./read.ts";
 
-/** Fetches a member's partitions whenever they may have new records. */
+/** Fetches a member's partitions whenever they may have new records. An append in this process can save the fetch: see `offer`. */
 export interface Fetcher extends Pick<Member, "seek" | "pause" | "resume">, LocalReader {
   /** Forgets all partitions. */
   reset(): void;

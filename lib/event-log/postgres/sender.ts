@@ -10,7 +10,7 @@ import { within } from "../waiting.ts";
 import { encodeBatch } from "./batch-format.ts";
 import { type Compressor } from "./compression.ts";
 import { type Connections, describeError, describeMissing, SERVER_START } from "./connections.ts";
-import { createHandovers } from "./handover.ts";
+import { createAnnouncer } from "./announcer.ts";
 
 const APPEND = `
 select written_partition as partition, first_offset as first, ${SERVER_START}
@@ -35,7 +35,7 @@ const BUSY_INTERVAL_MS = 8;
  */
 export function createPostgresSender(connections: Connections, topic: string, compress: Compressor): Sender {
   const { appends } = connections;
-  const beginHandover = createHandovers(topic, connections.readers, connections.notifier);
+  const beginAnnouncement = createAnnouncer(topic, connections.readers, connections.notifier);
   const producer = randomBytes(8).readBigInt64BE();
   let sequence = 0;
   let isConnected = false;
@@ -58,7 +58,7 @@ export function createPostgresSender(connections: Connections, topic: string, co
     ];
     const client = await appends.pool.connect();
     onSending();
-    const handover = beginHandover(partitions);
+    const announcement = beginAnnouncement(partitions);
     let rows: readonly AppendRow[];
     try {
       client.connection.stream.cork();
@@ -68,8 +68,8 @@ export function createPostgresSender(connections: Connections, topic: string, co
         values,
       });
       // It runs as soon as the append has committed. If it fails, the readers' polls find the records.
-      if (handover.payloads.length > 0)
-        client.query(connections.notifier.notifyingOthers(handover.payloads)).catch(() => {});
+      if (announcement.payloads.length > 0)
+        client.query(connections.notifier.notifyingOthers(announcement.payloads)).catch(() => {});
       client.connection.stream.uncork();
       ({ rows } = await appended);
       client.release();
@@ -79,7 +79,7 @@ export function createPostgresSender(connections: Connections, topic: string, co
       throw error;
     }
     for (const { partition, first, serverStart } of rows)
-      handover.complete(partition, {
+      announcement.complete(partition, {
         first: BigInt(first),
         content: contents[partitions.indexOf(partition)]!,
         serverStart,

@@ -11,7 +11,7 @@ export interface StoringProgress {
 
 /** A partition's checkpoint. Its offsets are null if nothing was stored yet, or if it was cleared. */
 export interface PartitionProgress extends Omit<PartitionRange, "from" | "to"> {
-  /** Changes whenever the checkpoint is moved, cleared or handed over. */
+  /** Changes whenever the checkpoint is moved, cleared or given to another group. */
   readonly run: string;
   readonly nextOffset: string | null;
   readonly highWater: string | null;

@@ -42,7 +42,7 @@ test("a group member is offered the appends of its partitions until it leaves", 
   expect(readers.size).toBe(0);
 });
 
-test("an append whose commit fails is not handed over, although its offsets were returned", async () => {
+test("an append whose commit fails does not reach a local reader, although its offsets were returned", async () => {
   await using own = await openOneProcess(suite.url);
   await suite.db.pool.query(`
     create sequence public.commits;
@@ -91,7 +91,7 @@ test("a reader that has lost its partition is handed nothing until it has fetche
   expect(own.received).toEqual(["1 b"]);
 });
 
-test("a fetch that a handover overtakes repeats nothing and misses nothing", async () => {
+test("a fetch that a local append overtakes repeats nothing and misses nothing", async () => {
   await using own = await openOneProcess(suite.url);
   const { pool } = own.connections.requests;
   const taken = await Promise.all(Array.from({ length: pool.options.max }, () => pool.connect()));

@@ -19,7 +19,7 @@ export interface LocalReader {
 }
 
 /** Announces one append to its readers: directly to those in this process, and with NOTIFY to the others. */
-export interface Handover {
+export interface Announcement {
   /** The notifications to send right behind the append. */
   readonly payloads: readonly string[];
   /** Call it for each partition, and only after the commit. */
@@ -41,11 +41,11 @@ const MIN_GAP_MS = 4;
  * Returns the function that a sender calls as it begins an append. A partition that is read in this process then needs
  * neither a notification nor a fetch.
  */
-export function createHandovers(
+export function createAnnouncer(
   topic: string,
   readers: ReadonlySet<LocalReader>,
   notifier: Notifier,
-): (partitions: readonly number[]) => Handover {
+): (partitions: readonly number[]) => Announcement {
   let beganAt = -Infinity;
   let notifiedAt = -Infinity;
   const payloadOf = (partition: number): string => `${topic} ${partition}`;
