@@ -1,13 +1,16 @@
 import { createWeirClient as createFetchClient, type WeirClient } from "./client.ts";
 import { loadOnce } from "./lazy.ts";
-import type { ClientOptions } from "./rpc/options.ts";
+import { createNodeTransport } from "./rpc/node-transport.ts";
+import { type ClientOptions, defaultTransports } from "./rpc/transport.ts";
 
 // What `@weir/sdk` is under the export condition "node". Its types are those of index.ts, which every other runtime gets.
 
 export * from "./index.ts";
 
-/** Creates the same client as in a browser, except that `ingest.streamEvents` works. Its code is loaded on first use. */
+/** Creates the same client as in a browser, except that unary calls take less CPU time, and `ingest.streamEvents` works. */
 export const createWeirClient: typeof createFetchClient = (options: ClientOptions): WeirClient => {
+  // Invalid options get their error from the client.
+  if (Object(options) === options) defaultTransports.set(options, createNodeTransport);
   const weir = createFetchClient(options);
   // A connection of its own would bypass the user's fetch.
   if (options.fetch !== undefined) return weir;

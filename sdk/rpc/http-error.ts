@@ -32,7 +32,9 @@ const MESSAGE_TOO_LARGE = {
 };
 
 /** Returns the Connect error in the body or, if there is none, an error based on the HTTP status. */
-export async function errorOfResponse(response: Response): Promise<ConnectError> {
+export async function errorOfResponse(
+  response: Pick<Response, "status" | "headers" | "json">,
+): Promise<ConnectError> {
   const { status, headers } = response;
   const type = headers.get("content-type") ?? "no content type";
   const message = `Unexpected response: HTTP ${status} (${type}). Check baseUrl and any proxy in front of Weir.`;

@@ -11,12 +11,18 @@ import { markUnsent } from "./unsent.ts";
 export { type ClientOptions, type WeirClientOptions };
 
 /**
+ * The transport that node.ts has chosen instead of `fetch`, by a client's options. The parts of a client that are loaded later
+ * share those options, and so find it here.
+ */
+export const defaultTransports: WeakMap<ClientOptions, typeof createFetchTransport> = new WeakMap();
+
+/**
  * Creates a transport that adds the token and the timeout to every call. Unless the options have a transport, the calls go
  * through the one from `createDefault`. Throws a TypeError for an invalid option.
  */
 export function createTransport(
   options: ClientOptions,
-  createDefault: typeof createFetchTransport = createFetchTransport,
+  createDefault: typeof createFetchTransport = defaultTransports.get(options) ?? createFetchTransport,
 ): Transport {
   checkOptions(options);
   const { baseUrl, token, fetch } = options;

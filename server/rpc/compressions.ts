@@ -22,6 +22,9 @@ export const COMPRESSIONS: Compression[] = [
   },
 ];
 
+/** A smaller response fits into TCP's initial window, so compressing it would cost time on both sides and save no round trip. */
+export const COMPRESS_MIN_BYTES = 12_000;
+
 /** The headers in which Connect, its streams, gRPC and gRPC-Web name the compression of a request. */
 const ENCODING_HEADERS = ["content-encoding", "connect-content-encoding", "grpc-encoding"];
 

@@ -18,7 +18,7 @@ import { codeToHttpStatus, contentTypeUnaryRegExp } from "@connectrpc/connect/pr
 import { type Authorize, type Caller, callerKey, denyViewer } from "../auth/auth.ts";
 import { type BodyBudget } from "../http/body-budget.ts";
 import { type WithDeadline } from "./call-deadlines.ts";
-import { COMPRESSIONS } from "./compressions.ts";
+import { COMPRESS_MIN_BYTES, COMPRESSIONS } from "./compressions.ts";
 import { asInputError } from "./error-mapper.ts";
 import { toHttpResponse, JSON_OPTIONS } from "./errors.ts";
 import { type HttpResponse, type ServerRequest, type ServerResponse } from "../http/exchange.ts";
@@ -37,8 +37,6 @@ import { type Exceptions, type Scope } from "../auth/scopes.ts";
 
 /** Requests that declare a larger body go through connect-node. */
 const MAX_BODY_BYTES = 256 * 1024;
-/** Responses of at least this size are compressed, as in connect-node. */
-const COMPRESS_BYTES = 1024;
 
 /** Options of {@link serveFastPath}. */
 export interface UnaryOptions extends MeasureOptions {
@@ -182,7 +180,7 @@ async function compressed(
   { headers: { "accept-encoding": accepted } }: ServerRequest,
 ): Promise<HttpResponse> {
   const plain = { status: 200, headers, body };
-  if (body.byteLength < COMPRESS_BYTES || accepted === undefined) return plain;
+  if (body.byteLength < COMPRESS_MIN_BYTES || accepted === undefined) return plain;
   const { response } = compressionNegotiate(COMPRESSIONS, null, String(accepted), "accept-encoding");
   if (response === null) return plain;
   const bytes = await response.compress(body);

@@ -12,7 +12,7 @@ import { type AnyCaller, type Authorize, callerKey, shareOf } from "../auth/auth
 import { endsWithToken } from "../auth/call-watch.ts";
 import { type BodyBudget, createBodyBudget } from "../http/body-budget.ts";
 import { createCallDeadlines } from "./call-deadlines.ts";
-import { COMPRESSIONS, rejectBrotli } from "./compressions.ts";
+import { COMPRESS_MIN_BYTES, COMPRESSIONS, rejectBrotli } from "./compressions.ts";
 import { abortable, deadlineExceeded, type DeadlineLimits, MAX_TIMER_MS } from "../http/deadlines.ts";
 import { type ErrorMapper } from "./error-mapper.ts";
 import { JSON_OPTIONS } from "./errors.ts";
@@ -162,6 +162,7 @@ export function createRpc(options: RpcOptions): Rpc {
 
   const router = createConnectRouter({
     acceptCompression: COMPRESSIONS,
+    compressMinBytes: COMPRESS_MIN_BYTES,
     readMaxBytes: options.readLimitBytes,
     jsonOptions: JSON_OPTIONS,
     // Nothing reads unknown fields, and each would cost an allocation.

@@ -6,7 +6,7 @@ import { gzipSync } from "node:zlib";
 
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { type CallOptions, Code, ConnectError, createClient } from "@connectrpc/connect";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { ErrorInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
@@ -14,6 +14,8 @@ import { ExportEventsResponseSchema, GetEventResponseSchema, SearchService } fro
 import { TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
 
 import { createWeirClient, weirErrorOf } from "../../sdk/node.ts";
+import { createFetchTransport } from "../../sdk/rpc/fetch-transport.ts";
+import { createNodeTransport } from "../../sdk/rpc/node-transport.ts";
 import { createTransport } from "../../sdk/rpc/transport.ts";
 import { createWeirTailClient } from "../../sdk/tail.ts";
 
@@ -36,7 +38,9 @@ afterAll(() => {
 
 type Kind = "unary" | "stream";
 
-const connect = (timeoutMs = 30_000) => createTransport({ baseUrl, token: "token", timeoutMs });
+let createDefault = createFetchTransport;
+const connect = (timeoutMs = 30_000) =>
+  createTransport({ baseUrl, token: "token", timeoutMs }, createDefault);
 
 /** Makes a call and reads the whole response. Returns its error, if it fails. */
 async function errorOf(kind: Kind, options?: CallOptions): Promise<ConnectError | undefined> {
@@ -83,137 +87,177 @@ const reply =
 const message = (body: Uint8Array, headers?: object) => reply(200, "application/proto", body, headers);
 const stream = (...parts: Uint8Array[]) => reply(200, "application/connect+proto", Buffer.concat(parts));
 
-test.each<[what: string, Kind, typeof respond, end: string]>([
-  ["a message", "unary", message(EVENT, { "trailer-x-after": "2" }), "completed"],
-  ["an empty message", "unary", message(Buffer.of()), "completed"],
-  ["a message in gzip", "unary", message(gzipSync(EVENT), { "content-encoding": "gzip" }), "completed"],
-  ["an invalid message", "unary", message(Buffer.of(0xff)), "Internal"],
-  ["an error", "unary", reply(404, "application/json", JSON.stringify(ERROR)), "NotFound: no such event"],
-  [
-    "an error with an unknown code",
-    "unary",
-    reply(503, "application/json", '{"code": "new"}'),
-    "Unavailable: ",
-  ],
-  ["a proxy's error", "unary", reply(502, "text/html", "<html>"), "Unavailable"],
-  ["an HTML page", "unary", reply(200, "text/html", "<html>"), "Unknown"],
-  ["a redirect", "unary", reply(302, "text/html", "", { location: "/elsewhere" }), "Unknown"],
-  ["a connection that is cut", "unary", (response) => void response.destroy(), "Unknown"],
-  ["messages", "stream", stream(PAGE, PAGE, END), "completed"],
-  ["no messages", "stream", stream(END), "completed"],
-  [
-    "a message, then an error",
-    "stream",
-    stream(PAGE, envelope(2, JSON.stringify({ error: ERROR }))),
-    "NotFound: no such event",
-  ],
-  ["an invalid end-of-stream message", "stream", stream(PAGE, envelope(2, "<html>")), "Unknown"],
-  ["a compressed message", "stream", stream(envelope(1, gzipSync("")), END), "Internal"],
-  ["a stream without an end-of-stream message", "stream", stream(PAGE), "Unknown"],
-  ["a proxy's error for a stream", "stream", reply(503, "text/html", "<html>"), "Unavailable"],
-  [
-    "a stream that is cut within a message",
-    "stream",
-    (response) => {
-      response.writeHead(200, { "content-type": "application/connect+proto" });
-      response.write(Buffer.concat([PAGE, PAGE.subarray(0, 7)]), () => response.destroy());
-    },
-    "Unknown",
-  ],
-  ["a stream that ends cleanly in mid-message", "stream", stream(PAGE, PAGE.subarray(0, 7)), "Unknown"],
-  [
-    "an INVALID_ARGUMENT at the end of a stream",
-    "stream",
-    stream(envelope(2, '{"error": {"code": "invalid_argument", "message": "bad filter"}}')),
-    "InvalidArgument: bad filter",
-  ],
-])("handles %s", async (_, kind, responder, end) => {
-  respond = responder;
-  expect(await call(kind)).toBe(end);
-});
+describe.each([
+  ["fetch", createFetchTransport],
+  ["the transport of Node.js", createNodeTransport],
+])("%s", (_name, transport) => {
+  beforeAll(() => {
+    createDefault = transport;
+    return () => void (createDefault = createFetchTransport);
+  });
 
-test("sends binary protobuf with the token under the base URL's path, and returns headers and trailers", async () => {
-  respond = message(EVENT, { "trailer-x-after": "2" });
-  const received = once(server, "request") as Promise<[IncomingMessage]>;
-  const seen: unknown[] = [];
-  const { event } = await createClient(SearchService, connect()).getEvent(
-    {},
-    {
-      headers: { "x-own": "1" },
-      onHeader: (header) => seen.push(header.get("x-before")),
-      onTrailer: (trailer) => seen.push(trailer.get("x-after")),
-    },
-  );
-  expect([event?.name, ...seen]).toEqual(["events/a:1", "1", "2"]);
-  const [{ method, url, headers }] = await received;
-  expect([method, url]).toEqual(["POST", "/base/weir.v1.SearchService/GetEvent"]);
-  expect(headers).toMatchObject({
-    authorization: "Bearer token",
-    "content-type": "application/proto",
-    "connect-timeout-ms": "30000",
-    "x-own": "1",
+  test.each<[what: string, Kind, typeof respond, end: string]>([
+    ["a message", "unary", message(EVENT, { "trailer-x-after": "2" }), "completed"],
+    ["an empty message", "unary", message(Buffer.of()), "completed"],
+    ["a message in gzip", "unary", message(gzipSync(EVENT), { "content-encoding": "gzip" }), "completed"],
+    ["an invalid message", "unary", message(Buffer.of(0xff)), "Internal"],
+    ["an error", "unary", reply(404, "application/json", JSON.stringify(ERROR)), "NotFound: no such event"],
+    [
+      "an error with an unknown code",
+      "unary",
+      reply(503, "application/json", '{"code": "new"}'),
+      "Unavailable: ",
+    ],
+    ["a proxy's error", "unary", reply(502, "text/html", "<html>"), "Unavailable"],
+    ["an HTML page", "unary", reply(200, "text/html", "<html>"), "Unknown"],
+    ["a redirect", "unary", reply(302, "text/html", "", { location: "/elsewhere" }), "Unknown"],
+    ["a connection that is cut", "unary", (response) => void response.destroy(), "Unknown"],
+    ["messages", "stream", stream(PAGE, PAGE, END), "completed"],
+    ["no messages", "stream", stream(END), "completed"],
+    [
+      "a message, then an error",
+      "stream",
+      stream(PAGE, envelope(2, JSON.stringify({ error: ERROR }))),
+      "NotFound: no such event",
+    ],
+    ["an invalid end-of-stream message", "stream", stream(PAGE, envelope(2, "<html>")), "Unknown"],
+    ["a compressed message", "stream", stream(envelope(1, gzipSync("")), END), "Internal"],
+    ["a stream without an end-of-stream message", "stream", stream(PAGE), "Unknown"],
+    ["a proxy's error for a stream", "stream", reply(503, "text/html", "<html>"), "Unavailable"],
+    [
+      "a stream that is cut within a message",
+      "stream",
+      (response) => {
+        response.writeHead(200, { "content-type": "application/connect+proto" });
+        response.write(Buffer.concat([PAGE, PAGE.subarray(0, 7)]), () => response.destroy());
+      },
+      "Unknown",
+    ],
+    ["a stream that ends cleanly in mid-message", "stream", stream(PAGE, PAGE.subarray(0, 7)), "Unknown"],
+    [
+      "an INVALID_ARGUMENT at the end of a stream",
+      "stream",
+      stream(envelope(2, '{"error": {"code": "invalid_argument", "message": "bad filter"}}')),
+      "InvalidArgument: bad filter",
+    ],
+  ])("handles %s", async (_, kind, responder, end) => {
+    respond = responder;
+    expect(await call(kind)).toBe(end);
+  });
+
+  test("sends binary protobuf with the token under the base URL's path, and returns headers and trailers", async () => {
+    respond = message(EVENT, { "trailer-x-after": "2" });
+    const received = once(server, "request") as Promise<[IncomingMessage]>;
+    const seen: unknown[] = [];
+    const { event } = await createClient(SearchService, connect()).getEvent(
+      {},
+      {
+        headers: { "x-own": "1" },
+        onHeader: (header) => seen.push(header.get("x-before")),
+        onTrailer: (trailer) => seen.push(trailer.get("x-after")),
+      },
+    );
+    expect([event?.name, ...seen]).toEqual(["events/a:1", "1", "2"]);
+    const [{ method, url, headers }] = await received;
+    expect([method, url]).toEqual(["POST", "/base/weir.v1.SearchService/GetEvent"]);
+    expect(headers).toMatchObject({
+      authorization: "Bearer token",
+      "content-type": "application/proto",
+      "connect-timeout-ms": "30000",
+      "x-own": "1",
+    });
+  });
+
+  test.each<[where: string, Kind, typeof respond]>([
+    ["a unary response", "unary", reply(404, "application/json", JSON.stringify(ERROR))],
+    ["the response to a stream request", "stream", reply(404, "application/json", JSON.stringify(ERROR))],
+    ["the end of a stream", "stream", stream(PAGE, envelope(2, JSON.stringify({ error: ERROR })))],
+  ])("keeps the details and metadata of an error in %s", async (_, kind, responder) => {
+    respond = responder;
+    const error = await errorOf(kind);
+    expect(weirErrorOf(error)).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
+    expect(error?.metadata.get("x-before")).toBe("1");
+  });
+
+  test.each([
+    ["text/html", "<html>"],
+    ["application/json", '{"message": "Too long"}'],
+  ])("reports a proxy's HTTP 413 in %s as MESSAGE_TOO_LARGE", async (type, body) => {
+    respond = reply(413, type, body);
+    const error = weirErrorOf(await errorOf("unary"));
+    expect(error).toMatchObject({ code: Code.ResourceExhausted, reason: "MESSAGE_TOO_LARGE" });
+  });
+
+  test.each<[what: string, Kind, options: () => CallOptions, end: string]>([
+    ["its deadline", "unary", () => ({ timeoutMs: 50 }), "DeadlineExceeded"],
+    ["its deadline within a stream", "stream", () => ({ timeoutMs: 50 }), "DeadlineExceeded"],
+    ["its caller", "unary", () => ({ signal: AbortSignal.timeout(50) }), "Canceled"],
+    ["its caller within a stream", "stream", () => ({ signal: AbortSignal.timeout(50) }), "Canceled"],
+  ])("a call is ended by %s", async (_, kind, options, end) => {
+    respond = (response) => {
+      if (kind === "stream")
+        response.writeHead(200, { "content-type": "application/connect+proto" }).write(PAGE);
+    };
+    expect(await call(kind, options())).toBe(end);
+  });
+
+  test.each([
+    [30_000.5, "30001"],
+    [2 ** 31, "2147483647"],
+    [Infinity, undefined],
+    [0, undefined],
+  ])("a deadline of %d ms is sent as %s, and does not expire immediately", async (timeoutMs, sent) => {
+    const deadlines: unknown[] = [];
+    respond = (response) => {
+      const { headers } = response.req;
+      // A request that an earlier test abandoned may arrive only now.
+      if (headers["x-own"] !== undefined) deadlines.push(headers["connect-timeout-ms"]);
+      message(EVENT)(response);
+    };
+    expect(await call("unary", { timeoutMs, headers: { "x-own": "1" } })).toBe("completed");
+    expect(deadlines).toEqual([sent]);
+  });
+
+  test("rejects a timeout of NaN, for a call and for the client", async () => {
+    const { getEvent } = createClient(SearchService, connect());
+    await expect(getEvent({}, { timeoutMs: Number.NaN })).rejects.toThrow(/^timeoutMs must be a number/);
+    expect(() => connect(Number.NaN)).toThrow(TypeError);
+  });
+
+  test.each(["[]", "{}", "null", "<html>"])("uses the HTTP status if the error body is %s", async (body) => {
+    respond = reply(401, "application/json", body);
+    expect(await call("unary")).toBe("Unauthenticated");
+  });
+
+  test("cancelling a unary call closes its connection, so that the server stops waiting", async () => {
+    const cancel = new AbortController();
+    const closed = new Promise((resolve) => {
+      respond = (response) => {
+        response.on("close", resolve);
+        cancel.abort();
+      };
+    });
+    expect(await call("unary", { signal: cancel.signal })).toBe("Canceled");
+    await closed;
   });
 });
 
-test.each<[where: string, Kind, typeof respond]>([
-  ["a unary response", "unary", reply(404, "application/json", JSON.stringify(ERROR))],
-  ["the response to a stream request", "stream", reply(404, "application/json", JSON.stringify(ERROR))],
-  ["the end of a stream", "stream", stream(PAGE, envelope(2, JSON.stringify({ error: ERROR })))],
-])("keeps the details and metadata of an error in %s", async (_, kind, responder) => {
-  respond = responder;
-  const error = await errorOf(kind);
-  expect(weirErrorOf(error)).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
-  expect(error?.metadata.get("x-before")).toBe("1");
-});
-
-test.each([
-  ["text/html", "<html>"],
-  ["application/json", '{"message": "Too long"}'],
-])("reports a proxy's HTTP 413 in %s as MESSAGE_TOO_LARGE", async (type, body) => {
-  respond = reply(413, type, body);
-  const error = weirErrorOf(await errorOf("unary"));
-  expect(error).toMatchObject({ code: Code.ResourceExhausted, reason: "MESSAGE_TOO_LARGE" });
-});
-
-test.each<[what: string, Kind, options: () => CallOptions, end: string]>([
-  ["its deadline", "unary", () => ({ timeoutMs: 50 }), "DeadlineExceeded"],
-  ["its deadline within a stream", "stream", () => ({ timeoutMs: 50 }), "DeadlineExceeded"],
-  ["its caller", "unary", () => ({ signal: AbortSignal.timeout(50) }), "Canceled"],
-  ["its caller within a stream", "stream", () => ({ signal: AbortSignal.timeout(50) }), "Canceled"],
-])("a call is ended by %s", async (_, kind, options, end) => {
+test("on Node.js, unary calls bypass fetch, except while a program has replaced it", async () => {
+  // Only fetch sends this header.
+  const modes: unknown[] = [];
   respond = (response) => {
-    if (kind === "stream")
-      response.writeHead(200, { "content-type": "application/connect+proto" }).write(PAGE);
+    modes.push(response.req.headers["sec-fetch-mode"]);
+    message(Buffer.of())(response);
   };
-  expect(await call(kind, options())).toBe(end);
-});
-
-test.each([
-  [30_000.5, "30001"],
-  [2 ** 31, "2147483647"],
-  [Infinity, undefined],
-  [0, undefined],
-])("a deadline of %d ms is sent as %s, and does not expire immediately", async (timeoutMs, sent) => {
-  const deadlines: unknown[] = [];
-  respond = (response) => {
-    const { headers } = response.req;
-    // A request that an earlier test abandoned may arrive only now.
-    if (headers["x-own"] !== undefined) deadlines.push(headers["connect-timeout-ms"]);
-    message(EVENT)(response);
-  };
-  expect(await call("unary", { timeoutMs, headers: { "x-own": "1" } })).toBe("completed");
-  expect(deadlines).toEqual([sent]);
-});
-
-test("rejects a timeout of NaN, for a call and for the client", async () => {
-  const { getEvent } = createClient(SearchService, connect());
-  await expect(getEvent({}, { timeoutMs: Number.NaN })).rejects.toThrow(/^timeoutMs must be a number/);
-  expect(() => connect(Number.NaN)).toThrow(TypeError);
-});
-
-test.each(["[]", "{}", "null", "<html>"])("uses the HTTP status if the error body is %s", async (body) => {
-  respond = reply(401, "application/json", body);
-  expect(await call("unary")).toBe("Unauthenticated");
+  const weir = createWeirClient({ baseUrl, token: "token" });
+  await weir.search.getEvent({});
+  {
+    using stub = vi.spyOn(globalThis, "fetch");
+    await weir.search.getEvent({});
+    expect(stub).toHaveBeenCalledOnce();
+  }
+  await weir.deliveries.pullDeliveries({});
+  expect(modes).toEqual([undefined, "cors", undefined]);
 });
 
 test("leaving the loop closes the stream", async () => {

@@ -160,10 +160,10 @@ describe("the fast path responds exactly like connect-node to", () => {
     expect(own.status).toBe(status);
   });
 
-  it("a client that accepts compression, which starts at 1 KiB", async () => {
+  it("a client that accepts compression, which starts at 12 kB", async () => {
     for (const [type, encoding] of [
-      ["10", null],
-      ["2000", "gzip"],
+      ["2000", null],
+      ["20000", "gzip"],
     ] as const) {
       for (const viaConnectNode of [false, true]) {
         const reply = await post(

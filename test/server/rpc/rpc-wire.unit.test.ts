@@ -68,7 +68,7 @@ describe("the wire protocol", () => {
     const { url } = await start({
       routes: (router) =>
         router.service(IngestService, {
-          validateEvent: () => ({ valid: false, violations: [{ description: "x".repeat(5_000) }] }),
+          validateEvent: () => ({ valid: false, violations: [{ description: "x".repeat(20_000) }] }),
         }),
     });
     for (const coding of ["gzip", "br"]) {

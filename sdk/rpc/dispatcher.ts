@@ -1,0 +1,115 @@
+// Node.js's `fetch` is a layer of web streams on top of undici's global dispatcher, and that layer takes most of the CPU time
+// of a small call. Proxies, private CAs, MockAgent and OpenTelemetry all work on the dispatcher, so they also apply here.
+// Node.js does not export the dispatcher. Its interface is described at https://undici.nodejs.org.
+
+/** A complete HTTP response. Its body is still compressed if the headers say so. */
+export interface BufferedResponse {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly body: Uint8Array<ArrayBuffer>;
+}
+
+/** The part of an undici dispatcher that the SDK uses. */
+export interface Dispatcher {
+  dispatch(request: object, handler: object): unknown;
+}
+
+declare const Buffer: { concat(chunks: Uint8Array[]): Uint8Array<ArrayBuffer> };
+
+const globals = globalThis as { process?: { versions?: { undici?: string } }; [key: symbol]: unknown };
+
+/** The version of the dispatcher's interface, by the major version of the undici in Node.js. */
+const INTERFACE_VERSIONS: Readonly<Record<number, 1 | 2>> = { 6: 1, 7: 1, 8: 2 };
+const interfaceVersion = INTERFACE_VERSIONS[parseInt(globals.process?.versions?.undici ?? "")];
+
+/**
+ * Returns the dispatcher that the global `fetch` would use now. Returns undefined if a program has replaced `fetch`, and on
+ * every runtime that this code does not know.
+ */
+export function findDispatcher(): Dispatcher | undefined {
+  const { fetch } = globalThis;
+  // A sandbox such as Jest's has its own `Function`, and its globals are not the ones that `fetch` reads.
+  if (interfaceVersion === undefined || !(fetch instanceof Function)) return undefined;
+  // `fetch` may have been replaced before the SDK was loaded, so only its source identifies it. Some wrappers override `toString`.
+  if (!Function.prototype.toString.call(fetch).includes("internal/deps/undici")) return undefined;
+  return globals[Symbol.for(`undici.globalDispatcher.${interfaceVersion}`)] as Dispatcher | undefined;
+}
+
+/** Sends a POST request and reads its whole response. It follows no redirect. It rejects as soon as the signal aborts. */
+export function post(
+  dispatcher: Dispatcher,
+  url: URL,
+  request: { readonly headers: Record<string, string>; readonly body: Uint8Array },
+  signal: AbortSignal | undefined,
+): Promise<BufferedResponse> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    let head: Omit<BufferedResponse, "body">;
+    const chunks: Uint8Array[] = [];
+    let abortRequest: ((reason: unknown) => void) | undefined;
+    const onAbort = (): void => {
+      reject(signal!.reason as Error);
+      abortRequest?.(signal!.reason);
+    };
+    signal?.addEventListener("abort", onAbort);
+    const handler = toUndiciHandler({
+      // A request can be aborted only once it has a connection.
+      onStart: (abort) => (signal?.aborted ? abort(signal.reason) : (abortRequest = abort)),
+      onHeaders: (status, headers) => (head = { status, headers: new Headers(headers) }),
+      onData: (chunk) => chunks.push(chunk),
+      onEnd() {
+        signal?.removeEventListener("abort", onAbort);
+        // Messages keep slices of the body, which must be neither Buffers nor parts of Node.js's shared pool.
+        resolve({ ...head, body: new Uint8Array(Buffer.concat(chunks)) });
+      },
+      onError(cause) {
+        signal?.removeEventListener("abort", onAbort);
+        // The error of `fetch`, so that callers see no difference.
+        reject(new TypeError("fetch failed", { cause }));
+      },
+    });
+    const path = url.pathname + url.search;
+    dispatcher.dispatch(
+      { origin: url.origin, path, method: "POST", maxRedirections: 0, ...request },
+      handler,
+    );
+  });
+}
+
+interface Listener {
+  readonly onStart: (abort: (reason: unknown) => void) => void;
+  readonly onHeaders: (status: number, headers: [string, string][]) => void;
+  readonly onData: (chunk: Uint8Array) => void;
+  readonly onEnd: () => void;
+  readonly onError: (error: unknown) => void;
+}
+
+function toUndiciHandler({ onStart, onHeaders, onData, onEnd, onError }: Listener): object {
+  if (interfaceVersion === 1)
+    return {
+      onConnect: onStart,
+      onHeaders(status: number, raw: readonly { toString(encoding: string): string }[]) {
+        const texts = raw.map((part) => part.toString("latin1"));
+        onHeaders(
+          status,
+          texts.flatMap((name, index) => (index % 2 === 0 ? [[name, texts[index + 1]!]] : [])),
+        );
+      },
+      onData,
+      onComplete: onEnd,
+      onError,
+    };
+  return {
+    onRequestStart: (controller: Pick<AbortController, "abort">) =>
+      onStart((reason) => controller.abort(reason)),
+    onResponseStart(_: unknown, status: number, headers: Record<string, string | string[]>) {
+      onHeaders(
+        status,
+        Object.entries(headers).map(([name, value]) => [name, [value].flat().join(", ")]),
+      );
+    },
+    onResponseData: (_: unknown, chunk: Uint8Array) => onData(chunk),
+    onResponseEnd: onEnd,
+    onResponseError: (_: unknown, error: unknown) => onError(error),
+  };
+}
