@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { parseExact, parseJson } from "./exact-json.ts";
-import { formatYaml, parseYaml, updateYaml } from "./yaml.ts";
+import { createLineFinder, formatYaml, parseYaml, updateYaml } from "./yaml.ts";
 
 test.each([
   ["[9007199254740993, 1.10, 1e2, 0x10]", "[9007199254740993,1.10,1e2,16]"],
@@ -200,4 +200,11 @@ test.each([
 
 test("an update that would be read differently is an error", () => {
   expect(() => updateYaml("a: 1", { "<<": { b: 1 } })).toThrow("cannot be updated");
+});
+
+test("lines can end in CR alone", () => {
+  const text = "# Note\ra:\r  b: c\rd: e\r";
+  expect(parseYaml(text)).toEqual({ a: { b: "c" }, d: "e" });
+  expect(createLineFinder(text)(["d"])).toBe(4);
+  expect(updateYaml(text, { a: { b: "c" }, d: "f" })).toBe(text.replace("d: e", "d: f"));
 });

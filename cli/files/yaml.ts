@@ -78,7 +78,8 @@ const LAYOUTS: readonly ToStringOptions[] = [2, 4].flatMap((indent) =>
  *
  * @param mayQuote false if the text can have a secret in it, which the error must then not repeat.
  */
-export function parseYaml(text: string, mayQuote = true): unknown {
+export function parseYaml(source: string, mayQuote = true): unknown {
+  const text = withLineFeeds(source);
   const { document } = parse(text, mayQuote);
   const rejected = (node: Node, problem: string): Error =>
     new Error(`The value at line ${lineAt(text, node.range![0])} ${problem}`);
@@ -106,7 +107,8 @@ export function parseYaml(text: string, mayQuote = true): unknown {
 }
 
 /** For a valid YAML text, returns what finds the line of a key or item. If there is none, it gives the nearest above it. */
-export function createLineFinder(text: string): (path: readonly string[]) => number {
+export function createLineFinder(source: string): (path: readonly string[]) => number {
+  const text = withLineFeeds(source);
   const { document } = parse(text);
   return (path) => {
     let node: unknown = document.contents;
@@ -136,8 +138,8 @@ export function updateYaml(
   value: unknown,
   { inlineLists = false }: { readonly inlineLists?: boolean } = {},
 ): string {
-  const { document, before, after } = parse(text);
-  const lines = new Set(text.split(/\r?\n/));
+  const { document, before, after } = parse(withLineFeeds(text));
+  const lines = new Set(text.split(/\r\n?|\n/));
   const changedLines = (layout: ToStringOptions): number =>
     document
       .toString(layout)
@@ -149,12 +151,17 @@ export function updateYaml(
   document.contents = update(edit, document.contents, value) as Document["contents"];
   if (inlineLists) inlineNewLists(document);
   quoteInvisible(document);
-  const ending = text.includes("\r\n") ? "\r\n" : "\n";
+  const ending = ["\r\n", "\n", "\r"].find((each) => text.includes(each)) ?? "\n";
   const updated = (before + document.toString(layout) + after).replace(/\r?\n/g, ending);
   // For example, a new key "<<" would be read as a merge.
   if (!isDeepStrictEqual(parseYaml(updated), value))
     throw new Error("It cannot be updated in place. Delete it, and run the command again.");
   return updated;
+}
+
+/** YAML allows a line to end in CR alone, but the library does not. */
+function withLineFeeds(text: string): string {
+  return text.replace(/\r(?!\n)/g, "\n");
 }
 
 /** Returns the one document that is not empty, and the text of the empty ones around it. */
