@@ -30,3 +30,11 @@ test("a dictionary gives each value one code as it grows, and orders and searche
     { numRuns: 50 },
   );
 });
+
+test("values with the same hash get different codes", () => {
+  // The seed is random, but about 18 pairs among this many values share a 32-bit hash.
+  const values = Array.from({ length: 400_000 }, (_, index) => `${index}-${Math.imul(index, 0x85ebca6b)}`);
+  const dictionary = new Dictionary();
+  dictionary.add(Buffer.from(values.join("\0")));
+  expect(dictionary.size).toBe(values.length);
+});
