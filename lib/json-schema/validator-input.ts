@@ -47,6 +47,9 @@ export function acceptValidatorInput(root: Schema): (key: string, value: unknown
       const type = takesListAsObject && names.length === 0 ? ["object", "array"] : "object";
       return { ...schema, type, required: names };
     }
+    // zod does not use the patterns that it writes for these formats, and they reject an address such as ::ffff:10.0.0.1.
+    if (root[VALIDATOR] === "zod" && (schema["format"] === "ipv6" || schema["format"] === "cidrv6"))
+      return { ...schema, allOf: undefined, pattern: "^[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:./]*$" };
     // Alternatives that were exclusive can overlap once they accept more.
     return Array.isArray(oneOf) ? { ...schema, oneOf: undefined, anyOf: oneOf } : schema;
   };

@@ -62,6 +62,13 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       z.tuple([z.string(), z.number().optional()])
       z.tuple([z.string()], z.number())
       z.record(z.string(), z.number())
+      z.record(z.enum(["x"]), z.number().default(1))
+      z.partialRecord(z.enum(["x"]), z.number().default(1))
+      z.object({ x: z.number().default(1) })
+      z.object({ x: z.number().default(1) }).partial()
+      z.object({ x: z.number().default(1).exactOptional() })
+      z.ipv6()
+      z.cidrv6()
       z.object({ x: z.number() })
       z.looseObject({ x: z.number() })`),
     others: lines(`
@@ -150,6 +157,9 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       v.pipe(v.string(), v.regex(/^..$/))
       v.object({ x: v.number(), constructor: v.optional(v.string()) })
       v.record(v.string(), v.number())
+      v.object({ x: v.optional(v.number(), 1) })
+      v.partial(v.object({ x: v.optional(v.number(), 1) }))
+      v.exactOptional(v.optional(v.number(), 1))
       v.tuple([v.string()])
       v.strictTuple([v.string(), v.number()])
       v.tupleWithRest([v.string()], v.number())
@@ -186,6 +196,8 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
       v.array(v.lazy(() => v.pipe(v.string(), v.toNumber())))
       v.union([v.number(), v.pipe(v.string(), v.toNumber())])
       v.record(v.string(), v.pipe(v.number(), v.toString()))
+      v.object({ x: v.fallback(v.optional(v.number()), 1) })
+      v.partial(v.object({ x: v.fallback(v.optional(v.number()), 1) }))
       v.record(v.picklist(["x"]), v.number())
       v.tuple([v.pipe(v.string(), v.toNumber())])
       v.looseTuple([v.string()])
@@ -261,6 +273,6 @@ export const VALUES: readonly unknown[] = [
   ["a@example.com", " a@example.com ", "A@example.com", "a@localhost", "a!b@example.com"],
   ["https://example.com/?a[]=1", "https://bücher.example", "0b0f8d2e-3c1a-4e0b-9d57-6a1c2f3e4d5b"],
   ["2026-01-31", "2026-02-30", "2026-01-31T09:30", "2026-01-31 09:30:00 +01", "2026-01-31T09:30:00Z"],
-  ["09:30", "Jan 31, 2026", "PT1.5S"],
+  ["09:30", "Jan 31, 2026", "PT1.5S", "::ffff:10.0.0.1", "::ffff:10.0.0.0/120"],
   [[], [" 1"], [" a", 1], ["a", "b"], ["a", 1, 2], {}, { x: 1 }, { x: 2 }, { 3: 1 }],
 ].flat();

@@ -146,6 +146,7 @@ test.each([
 test.each([
   ["zod", "z.url()", "example.com"],
   ["zod", "z.coerce.date()", "soon"],
+  ["zod", "z.ipv6()", "10.0.0.1:80"],
   ["zod", "z.iso.duration()", "1.5S"],
   ["zod", "z.string().trim().email()", 1],
   ["Valibot", "v.pipe(v.string(), v.uuid())", "17"],

@@ -80,6 +80,13 @@ export function convertValibot(convert: Convert, omissions: Omissions): Json {
     if (target !== undefined) lazy.set(known.referenceMap.get(target)!, target);
     for (const [child, converted] of childrenOf(schema, json)) if (converted) examine(child, converted);
     if (schema.type === "union") hashOrder(schema["options"] as readonly Step[], json);
+    // The converter shows an inner default, although a missing member never reaches it, as after `v.partial`.
+    if (
+      /optional|nullish/.test(schema.type) &&
+      schema.default === undefined &&
+      readersOf(schema).some(hasDefault)
+    )
+      addToHash(json, "unused default");
     // The converter requires every item of a tuple.
     if ((schema["items"] as readonly Step[] | undefined)?.slice(-1).some(mayBeMissing))
       json[ACCEPTS] = { ...json, minItems: 0 };
@@ -132,7 +139,7 @@ function hashOrder(options: readonly Step[], json: Json): void {
   const has = (types: RegExp): boolean => all.some(({ type }) => types.test(type));
   // Valibot reads a list as an object too.
   const sharesLists = has(/object|record/) && has(/array|tuple/);
-  if (sharesLists || all.some((step) => "fallback" in step || step.default !== undefined))
+  if (sharesLists || all.some(hasDefault))
     addToHash(
       json,
       readers.map((steps) => steps.map(({ type, expects }) => [type, expects])),
@@ -146,6 +153,10 @@ function readersOf(schema: Step): readonly Step[] {
     step.getter?.(undefined),
     ...(/^(union|variant|intersect)$/.test(step.type) ? (step["options"] as readonly Step[]) : []),
   ]);
+}
+
+function hasDefault(step: Step): boolean {
+  return "fallback" in step || step.default !== undefined;
 }
 
 function mayBeMissing(schema: Step): boolean {

@@ -30,6 +30,8 @@ interface Definition {
   readonly catchValue?: () => unknown;
   readonly in?: Part;
   readonly keyType?: Part;
+  readonly valueType?: Part;
+  readonly partial?: boolean;
   readonly mode?: string;
   readonly when?: () => boolean;
   readonly innerType?: Part;
@@ -149,13 +151,15 @@ function detailsOf(def: Definition, checks: readonly Definition[]): readonly unk
   if (!varies(() => def.defaultValue) && !isJson(def.defaultValue)) details.push(def.defaultValue);
   // The first option that matches wins. A comparison sees the order only among options of the same JSON type.
   const options = def.options?.map(readersOf) ?? [];
-  if (
-    options
-      .flat()
-      .some(({ type, coerce }) => coerce || /^(catch|default|prefault|transform|success)$/.test(type!))
-  )
+  if (options.flat().some(suppliesValue))
     details.push(options.map((all) => all.map(({ type, values, entries }) => [type, values, entries])));
+  // Unlike `z.record`, `z.partialRecord` gives a missing key no default.
+  if (def.partial && readersOf(def.valueType!).some(suppliesValue)) details.push("partial");
   return details;
+}
+
+function suppliesValue({ type, coerce }: Definition): boolean {
+  return coerce || /^(catch|default|prefault|transform|success)$/.test(type!);
 }
 
 /** The definitions of a schema and of those to which it hands the whole value. */
