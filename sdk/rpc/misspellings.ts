@@ -1,5 +1,4 @@
 import type { DescField, DescMessage, DescOneof } from "@bufbuild/protobuf";
-import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
 import { nearest, simplified } from "../../lib/core/filter/suggest.ts";
 import { isTime } from "./times.ts";
 
@@ -19,8 +18,6 @@ export interface Candidate {
   readonly name: string;
   /** Where it goes, such as `request.subscription.filter`. */
   readonly path: string;
-  /** Whether it is a field of the request that has no value. */
-  readonly isUnset?: boolean;
 }
 
 /** Finds the known key that an unknown one resembles, in the same object or one level deeper or higher. */
@@ -56,7 +53,7 @@ function candidatesIn({ schema, value, path }: Place, isDeep = false): Candidate
   if (schema.kind === "oneof") {
     const selected = members?.["case"];
     return schema.fields.flatMap((field) => [
-      { name: field.localName, path: `${path} = { case: "${field.localName}", value }`, isUnset: !selected },
+      { name: field.localName, path: `${path} = { case: "${field.localName}", value }` },
       ...(!selected || selected === field.localName ? inside(field, "value") : []),
     ]);
   }
@@ -64,16 +61,10 @@ function candidatesIn({ schema, value, path }: Place, isDeep = false): Candidate
     const name = member.localName;
     const child = { value: members?.[name], path: `${path}.${name}` };
     return [
-      { name, path: child.path, isUnset: isUnset(member, child.value) },
+      { name, path: child.path },
       ...(member.kind === "oneof"
         ? candidatesIn({ ...child, schema: member }, isDeep)
         : inside(member, name)),
     ];
   });
-}
-
-function isUnset(member: DescField | DescOneof, value: unknown): boolean {
-  if (member.kind === "oneof") return !(value as Members)?.["case"];
-  if (member.presence === FeatureSet_FieldPresence.EXPLICIT) return value === undefined || value === null;
-  return !value || (value as Members)!["length"] === 0;
 }

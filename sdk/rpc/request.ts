@@ -11,7 +11,7 @@ type Members = Record<string, unknown>;
  * that protobuf-es would drop.
  *
  * Throws a TypeError that names the field if any other time or duration is not of the form `{ seconds, nanos }`, or if the
- * method cannot be undone and a key seems to be misspelt.
+ * method cannot be undone and a key is unknown.
  */
 export function normalizeRequest<T>(
   { localName, input }: Pick<DescMethod, "localName" | "input">,
@@ -32,8 +32,10 @@ function normalizeMessage(place: Place<DescMessage>, ignored: Ignored[]): unknow
   if (message === undefined || message === null || schema.typeName === "google.protobuf.Struct")
     return message;
   const { keys, nested } = layoutOf(schema);
-  // The keys of another type of message are no mistake. A program may pass a subscription for the sake of its name.
-  if ((message["$typeName"] ?? schema.typeName) === schema.typeName) findUnknownKeys(place, keys, ignored);
+  // A program may pass a resource, such as a subscription, for the sake of its name. Its other keys are no mistake.
+  const type = (message["$typeName"] ?? schema.typeName) as string;
+  const isResource = type !== schema.typeName && keys.includes("name") && !type.endsWith("Request");
+  if (!isResource) findUnknownKeys(place, keys, ignored);
   let result = message;
   for (const member of nested) {
     const key = member.localName;

@@ -25,7 +25,7 @@ export function findUnknownKeys(place: Place, keys: readonly string[], ignored: 
 
 /**
  * Warns once of each thing that a call ignores, and never logs a value. Throws a TypeError instead if the call cannot be
- * undone, and the caller seems to have meant a field that is unset.
+ * undone, because any key but a misspelt call option may have been meant to narrow it.
  */
 export function reportIgnored(call: string, ignored: readonly Ignored[], options: LoggerOptions): void {
   for (const { place, key } of ignored) {
@@ -34,7 +34,8 @@ export function reportIgnored(call: string, ignored: readonly Ignored[], options
     const what = key === undefined ? path : `the unknown key ${childPath(path, key)}`;
     const problem = `${what}. ${meant ? `Did you mean ${meant.path}?` : expectationOf(schema)}`;
     const losesFields = key === undefined && "kind" in schema && schema.fields.length > 0;
-    if ((losesFields || meant?.isUnset) && IRREVERSIBLE.test(call))
+    const mayNarrow = key !== undefined && !meant?.path.startsWith("options.");
+    if ((losesFields || mayNarrow) && IRREVERSIBLE.test(call))
       throw new TypeError(`${call} was not sent, because it would ignore ${problem}`);
     // All the items of a list or map share one warning.
     warnOnce(options, `${call} ignores ${problem}`, `${call} ${what.replaceAll(/\[.*?\]/g, "")}`);

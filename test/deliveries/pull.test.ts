@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { getOption } from "@bufbuild/protobuf";
+import { type DescMethod, getOption } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import pg from "pg";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
@@ -337,14 +337,14 @@ it("the scope deliveries.pull:ID allows the pull methods on that subscription, a
   const [own, other] = [await fixture.pull(), await fixture.pull()];
   const token = await fixture.weir.token({ scope: own.name.replace("subscriptions/", "deliveries.pull:") });
   const { deliveries } = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
-  const call = (method: string, subscription: string): Promise<unknown> =>
-    deliveries[method as "pullDeliveries"]({ subscription }).then(
+  const call = ({ localName, input }: DescMethod, subscription: string): Promise<unknown> =>
+    deliveries[localName as "pullDeliveries"]("subscription" in input.field ? { subscription } : {}).then(
       () => "OK",
       (error: unknown) => weirErrorOf(error)?.reason,
     );
   for (const method of DeliveryService.methods) {
     const names = [own.name, other.name, `${own.name}-2`];
-    const results = await Promise.all(names.map((name) => call(method.localName, name)));
+    const results = await Promise.all(names.map((name) => call(method, name)));
     const onOwn = getOption(method, scope) === "deliveries.pull" ? "OK" : "SCOPE_MISSING";
     expect([method.name, ...results]).toEqual([method.name, onOwn, "SCOPE_MISSING", "SCOPE_MISSING"]);
   }

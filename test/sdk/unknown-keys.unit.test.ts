@@ -3,6 +3,7 @@ import { create, type DescMessage, type DescMethod, type DescService } from "@bu
 import { MethodOptions_IdempotencyLevel } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError, createRouterTransport } from "@connectrpc/connect";
 import { beforeEach, describe, expect, test } from "vitest";
+import { RetrySelectedDeliveriesRequestSchema } from "../../sdk/gen/weir/v1/delivery_pb.ts";
 import { SubscriptionSchema, type SubscriptionService } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import { cloudEvent, createWeirClient, IngestService } from "../../sdk/node.ts";
 import { createTransport } from "../../sdk/rpc/transport.ts";
@@ -159,20 +160,7 @@ describe("a call is sent, with one warning", () => {
           event: cloudEvent({ ...EVENT, idempotency_key: "a" } as never, { logger: options.logger }),
         }),
     ],
-    // These calls cannot be undone, but the key is harmless.
-    [
-      "request.comment. Expected an object with any of: subscription, ",
-      () => weir.deliveries.cancelDeliveries({ comment: "a" }),
-    ],
-    [
-      "request.filters. Did you mean request.filter?",
-      () => weir.deliveries.cancelDeliveries({ filter: "a", filters: "a" }),
-    ],
-    [
-      "request.dry_run. Did you mean request.dryRun?",
-      () => weir.deliveries.cancelDeliveries({ dryRun: false, dry_run: false }),
-    ],
-    ["request.dryRun. Expected", () => weir.subscriptions.deleteSubscription({ name: "a", dryRun: false })],
+    // This call cannot be undone, but the key is harmless.
     [
       "options.timeout. Did you mean options.timeoutMs?",
       () => weir.deliveries.cancelDeliveries({}, { timeout: 5 }),
@@ -247,6 +235,7 @@ test("a warning never has the key's value", async () => {
 });
 
 describe("a call that cannot be undone is not sent", () => {
+  const selection = { consumerVersion: "bad" };
   const restart = async (request: object): Promise<unknown> =>
     (await weir.admin()).consumers.restartConsumer(request);
 
@@ -254,6 +243,20 @@ describe("a call that cannot be undone is not sent", () => {
     [
       "cancelDeliveries was not sent, because it would ignore the unknown key request.filters. Did you mean request.filter?",
       () => weir.deliveries.cancelDeliveries({ filters: "a" }),
+    ],
+    ["request.selection.", () => weir.deliveries.recoverDeliveries({ selection })],
+    ["request.selection.", () => weir.deliveries.cancelDeliveries({ all: true, selection })],
+    ["request.overdue.", () => weir.deliveries.cancelDeliveries({ all: true, overdue: true })],
+    [
+      "request.selection.version.",
+      () => weir.deliveries.recoverSelectedDeliveries({ selection: { version: "a" } }),
+    ],
+    ["options.selection.", () => weir.deliveries.recoverDeliveries({}, { selection })],
+    ["request.filters.", () => weir.deliveries.cancelDeliveries({ filter: "a", filters: "b" })],
+    [
+      "retryWaitingDeliveries was not sent",
+      () =>
+        weir.deliveries.retryWaitingDeliveries(create(RetrySelectedDeliveriesRequestSchema, { selection })),
     ],
     ["Did you mean request.filter?", () => weir.deliveries.cancelDeliveries({ filter: "", filters: "a" })],
     [
@@ -310,13 +313,11 @@ describe("every method of the API", async () => {
     .trim()
     .split(/\s+/);
 
-  test("refuses a misspelt key, unless it only reads or is listed as harmless", async () => {
+  test("refuses an unknown key, unless it only reads or is listed as harmless", async () => {
     const refusing: DescMethod[] = [];
     const withFields = methods.filter(({ input }) => input.fields.length > 0);
     for (const method of withFields) {
-      const error = await call(method, { [`${method.input.fields[0]!.localName}_`]: "a" }).catch(
-        (error: unknown) => error,
-      );
+      const error = await call(method, { onlyThese: "a" }).catch((error: unknown) => error);
       if (error instanceof TypeError) refusing.push(method);
     }
     const expected = withFields.filter(

@@ -48,7 +48,7 @@ class BaseClient:
             self._url,
             timeout_ms=self._timeout_ms if timeout is None else to_timeout_ms(timeout),
             send_compression=None,
-            interceptors=[self._interceptor, ClearedFields(self._log)],
+            interceptors=[self._interceptor, UnaryChecks(self._log)],
             http_client=http_class(self._transport),
         )
 
@@ -89,8 +89,23 @@ class Interceptor:
         self.on_end_sync(token, ctx, error)
 
 
-class ClearedFields:
-    """Warns of the settings that an update has cleared, for both kinds of generated client."""
+def check_request(request: Any, ctx: RequestContext[Any, Any]) -> None:  # noqa: ANN401
+    """Connect encodes any message, so the request of another method could lose the field that narrows it."""
+    expected = ctx.method.input
+    # A program may pass a resource, such as a subscription, for the sake of its name.
+    is_resource = not type(request).__name__.endswith("Request")
+    if isinstance(request, expected) or is_resource or ctx.method.idempotency_level.name == "NO_SIDE_EFFECTS":
+        return
+    known = {(field.number, field.name) for field in expected.desc().fields}
+    if lost := [field.name for field in request if (field.number, field.name) not in known]:
+        raise TypeError(
+            f"{ctx.method.name} was not sent, because it would ignore or misread {', '.join(lost)}. "
+            f"It takes {expected.__name__}, not {type(request).__name__}."
+        )
+
+
+class UnaryChecks:
+    """Checks a request's type and warns of the settings that an update has cleared, for both kinds of client."""
 
     def __init__(self, log: Log) -> None:
         self._log = log
@@ -101,6 +116,7 @@ class ClearedFields:
         request: Request,
         ctx: RequestContext[Any, Any],
     ) -> Response:
+        check_request(request, ctx)
         return self._report(ctx.method.name, request, call_next(request, ctx))
 
     async def intercept_unary(
@@ -109,6 +125,7 @@ class ClearedFields:
         request: Request,
         ctx: RequestContext[Any, Any],
     ) -> Response:
+        check_request(request, ctx)
         return self._report(ctx.method.name, request, await call_next(request, ctx))
 
     def _report(self, method: str, request: object, response: Response) -> Response:
