@@ -14,9 +14,9 @@ cycle.cause = new Error("b", { cause: cycle });
 test.each([
   [
     new TypeError("fetch failed", { cause: refused }),
-    "TypeError: fetch failed; caused by AggregateError (ECONNREFUSED); [1] Error: at ::1; caused by no IPv6; [2] Error: at 127.0.0.1",
+    "AggregateError (ECONNREFUSED); [1] no IPv6; which caused Error: at ::1; [2] Error: at 127.0.0.1; which caused TypeError: fetch failed",
   ],
-  [cycle, "Error: a; caused by Error: b"],
+  [cycle, "Error: b; which caused Error: a"],
   [new Error("a", { cause: { authorization: "secret" } }), "Error: a"],
   [{ status: 1 }, 'The handler threw {"status":1}'],
   [1n, "The handler failed."],

@@ -3,8 +3,8 @@ const MAX_BYTES = 4_096;
 const MAX_ERRORS = 10;
 
 /**
- * Describes what a handler threw, followed by its causes and the members of an AggregateError. It never throws, although any
- * value can be thrown and some cannot be converted to a string.
+ * Describes what a handler threw with its causes, the root cause first, and with the members of an AggregateError. It leaves out
+ * an ORM's query parameters. It never throws, although any value can be thrown and some cannot be converted to a string.
  */
 export function describeError(thrown: unknown): string {
   const texts: string[] = [];
@@ -12,11 +12,14 @@ export function describeError(thrown: unknown): string {
   function visit(error: unknown, prefix: string): void {
     if (seen.has(error) || seen.size === MAX_ERRORS) return;
     seen.add(error);
-    texts.push(prefix + describeOne(error));
-    if (!isDescriptive(error)) return;
+    const start = texts.length;
     // Other objects are left out: a cause can be a whole request, with its credentials.
-    const { errors, cause } = error as Partial<AggregateError>;
-    if (isDescriptive(cause)) visit(cause, "; caused by ");
+    const { errors, cause } = (isDescriptive(error) ? error : {}) as Partial<AggregateError>;
+    try {
+      if (isDescriptive(cause)) visit(cause, prefix);
+    } finally {
+      texts.push((texts.length > start ? "; which caused " : prefix) + describeOne(error));
+    }
     for (const [index, member] of [errors].flat().filter(isDescriptive).entries())
       visit(member, `; [${index + 1}] `);
   }
@@ -27,7 +30,7 @@ export function describeError(thrown: unknown): string {
   }
   const whole = texts.join("");
   if (truncate(whole, MAX_BYTES) === whole) return whole.toWellFormed();
-  // A long message must leave room for its causes.
+  // A long message must leave room for the others.
   const share = Math.floor(MAX_BYTES / texts.length);
   return texts
     .map((text) => truncate(text, share))
@@ -76,8 +79,25 @@ function truncate(text: string, maxBytes: number): string {
 
 function describeOne(error: unknown): string {
   if (!isDescriptive(error)) return `The handler threw ${JSON.stringify(error)}`;
-  const [text, { code }] = [String(error), error as { code?: unknown }];
+  const [text, { code }] = [withoutParameters(error), error as { code?: unknown }];
   return typeof code === "string" && !text.includes(code) ? `${text} (${code})` : text;
+}
+
+/** An error's text with the reason first, and without the values of a query, which can be personal data. */
+function withoutParameters(error: Error | string): string {
+  const text = String(error);
+  // Prisma prints source code and the call's arguments, and then the reason on the last line.
+  const prisma = /^(.*?) ?\nInvalid (`[^`]+`) invocation.*\n(.+)$/s.exec(text.trimEnd());
+  if (prisma && !text.startsWith("PrismaClientInitializationError"))
+    return `${prisma[1]} ${prisma[3]!.replace(/Failing row contains .*/, "…")} In ${prisma[2]}`;
+  // Knex puts the SQL before PostgreSQL's own message.
+  if ("severity" in Object(error))
+    return text.replace(
+      /^error: \s*((?:select|insert|update|delete|with)\s.*) - (.*)$/is,
+      "error: $2. Failed query: $1",
+    );
+  // Drizzle lists the parameters last.
+  return text.replace(/(Failed query: .*?)\nparams: .*/s, "$1");
 }
 
 /** Whether a value is an error or a string. Under Jest, the errors of Node.js itself are not instances of the global Error. */

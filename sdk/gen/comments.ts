@@ -1013,7 +1013,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.AttemptOutcome.ATTEMPT_OUTCOME_GONE": "The endpoint returned 410, which disables the subscription. The delivery stays queued.",
   "weir.v1.DeliveryGrouping": "What a summary groups deliveries by.",
   "weir.v1.DeliveryGrouping.DELIVERY_GROUPING_UNSPECIFIED": "Not set.",
-  "weir.v1.DeliveryGrouping.DELIVERY_GROUPING_ERROR": "The status and error of the latest attempt, for retrying and failed deliveries. Errors that differ only in ids and numbers,\nor only after about 300 characters, are one group. A response's body is not compared. Without the scope events.read, all\nthe errors that pull clients reported are one group.",
+  "weir.v1.DeliveryGrouping.DELIVERY_GROUPING_ERROR": "The status and error of the latest attempt, for retrying and failed deliveries. Errors that differ only in ids, numbers,\npaths, URL parameters or an ORM's SQL, or only after about 300 characters, are one group. An HTTP status, a SQLSTATE or a Prisma\ncode in the text keeps groups apart. A response's body is not compared. Without the scope events.read, all the errors that\npull clients reported are one group.",
   "weir.v1.DeliveryGrouping.DELIVERY_GROUPING_CONSUMER": "The consumer of the latest attempt.",
   "weir.v1.DeliveryGrouping.DELIVERY_GROUPING_VERSION": "That consumer's version.",
   "weir.v1.NoDeliveryReason": "Why an event has no delivery for a subscription.",

@@ -98,6 +98,30 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
       expect(await pullIds(queue)).toEqual(["a", "b", "c"]);
     });
 
+    it("tells the statuses in a handler's errors apart", async () => {
+      const queue = await fixtureOf().pull();
+      for (const [index, status] of [422, 422, 503].entries())
+        await handle(queue, `e${index}`, { reject: `Request failed with status code ${status}` });
+      expect((await summarize(queue)).map(({ count }) => count)).toEqual([2, 1]);
+    });
+
+    it.each([
+      ["RecoverDeliveries", { selection: { error: "a" } }, "selection"],
+      ["CancelDeliveries", { all: true, overdue: true }, "overdue"],
+      ["RecoverSelectedDeliveries", { selection: { consumer: "a", version: "b" } }, "version"],
+    ])("cannot be acted on by %s with the JSON %j", async (method, fields, key) => {
+      const { weir: server } = fixtureOf();
+      const response = await fetch(`${server.baseUrl}/weir.v1.DeliveryService/${method}`, {
+        method: "POST",
+        headers: { authorization: `Bearer ${await server.token()}`, "content-type": "application/json" },
+        body: JSON.stringify({ subscription: "subscriptions/a", ...fields }),
+      });
+      expect(await response.json()).toMatchObject({
+        code: "invalid_argument",
+        message: expect.stringContaining(`"${key}"`),
+      });
+    });
+
     it("tells a webhook's statuses apart, and retries only the waiting deliveries of one", async () => {
       await using receiver = await startReceiver(({ eventId }) => Number(eventId.slice(0, 3)));
       const hook = await fixtureOf().webhook({ url: receiver.url }, RETRY_IN_AN_HOUR);

@@ -236,14 +236,14 @@ def test_an_attempt_has_the_causes_of_its_error(client: weir.Client, consuming: 
 
     with consuming(name := subscribe(client, source, "a"), handle):
         until(lambda: last_error(by_id(client, name)["a"]))
-    causes = last_error(by_id(client, name)["a"]).split("; caused by ")
-    assert causes == ["TimeoutError: a", "ExceptionGroup: b (2 sub-exceptions); [1] OSError: c; [2] OSError: d"]
+    causes = last_error(by_id(client, name)["a"]).split("; which caused ")
+    assert causes == ["ExceptionGroup: b (2 sub-exceptions); [1] OSError: c; [2] OSError: d", "TimeoutError: a"]
 
 
 def test_a_context_survives_a_long_message_and_a_cycle_unless_it_is_suppressed() -> None:
     error, context = ValueError("€" * 5000), OSError("refused")
     error.__context__, context.__context__ = context, error
-    assert describe(error).endswith("€; caused by OSError: refused")
+    assert describe(error).startswith("OSError: refused; which caused ValueError: €")
     assert len(describe(error).encode()) <= 4096
     context.__suppress_context__ = True
     assert describe(context) == "OSError: refused"

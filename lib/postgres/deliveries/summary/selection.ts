@@ -8,6 +8,7 @@ import { type Tx } from "../../db/tx.ts";
 import { ITS_SUBSCRIPTION } from "../../schema/delivery-lookups.ts";
 import { deliveries, subscriptions } from "../../schema/tables/deliveries.ts";
 import { MAX_RETRIED_AT_ONCE, waitsForRetry } from "../../subscriptions/queue.ts";
+import { normalizedError } from "./error-text.ts";
 
 // Summaries, lists, retries and recoveries all select deliveries with the expressions here, so a group's key means the same
 // to each. Nothing of a group is stored, and an erasure that removes an error therefore leaves no trace of it.
@@ -24,17 +25,10 @@ export interface CallerSelection extends DeliverySelection {
 export const LATEST_ATTEMPT = `left join lateral (
   select * from delivery.attempt where attempt.delivery = delivery.id order by time desc limit 1) as latest on true`;
 
-// A word with a digit or an @, or with a prefix and mixed case: 17, 1,024.5, a UUID, ada@example.com or cus_NffrFeUfNV.
-const ID_OR_NUMBER = "[A-Za-z0-9_.,+@-]*(?:[0-9@]|_[A-Za-z]*[a-z][A-Z])[A-Za-z0-9_.,+@-]*";
-
-/** SQL: the error of `latest` without its ids and numbers, or why the delivery failed if no attempt says so. */
+/** SQL: the normalized error of `latest`, or why the delivery failed if no attempt says so. */
 export function errorPattern({ hidesErrors }: CallerSelection): string {
   const isHidden = `subscription.destination ->> 'kind' = 'pull' and latest.error <> '${LEASE_EXPIRED}'`;
-  const withoutIds = (error: string): string =>
-    `regexp_replace(${error} collate "C", '${ID_OR_NUMBER}', '*', 'g')`;
-  // A long text is cut again afterwards, because ids of different lengths move the first cut. Cutting a short one only costs time.
-  const text = `case when octet_length(latest.error) <= 300 then ${withoutIds("latest.error")}
-    else left(${withoutIds("left(latest.error, 600)")}, 300) end`;
+  const text = normalizedError("latest.error");
   return `case when latest.outcome <> 'SUCCEEDED'
     then concat(latest.http_status, ' ', ${hidesErrors ? `case when ${isHidden} then '*' else ${text} end` : text})
     else delivery.failure_reason end`;

@@ -2554,9 +2554,10 @@ export const DeliveryGrouping = {
   UNSPECIFIED: 0,
 
   /**
-   * The status and error of the latest attempt, for retrying and failed deliveries. Errors that differ only in ids and numbers,
-   * or only after about 300 characters, are one group. A response's body is not compared. Without the scope events.read, all
-   * the errors that pull clients reported are one group.
+   * The status and error of the latest attempt, for retrying and failed deliveries. Errors that differ only in ids, numbers,
+   * paths, URL parameters or an ORM's SQL, or only after about 300 characters, are one group. An HTTP status, a SQLSTATE or a Prisma
+   * code in the text keeps groups apart. A response's body is not compared. Without the scope events.read, all the errors that
+   * pull clients reported are one group.
    *
    * @generated from enum value: DELIVERY_GROUPING_ERROR = 1;
    */

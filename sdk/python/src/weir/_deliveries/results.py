@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import re
 import time
 import traceback
 from collections import Counter, defaultdict
@@ -25,6 +26,8 @@ MAX_CARRY = 1
 # What Weir keeps of an error.
 MAX_ERROR_BYTES = 4096
 MAX_ERRORS = 10
+# SQLAlchemy's parameters, and the values of a row that psycopg and asyncpg quote. They can be personal data.
+QUERY_VALUES = re.compile(r"\n\[parameters: .*|\nDETAIL: +(?:Key \(|Failing row ).*?(?=\n\[SQL: |\Z)", re.DOTALL)
 # Failures with different errors need a call each, and a batch can have thousands.
 MAX_CALLS = 16
 # The longest backoff that Weir accepts.
@@ -63,7 +66,7 @@ def skipped_ids(acks: Iterable[Lease]) -> list[str]:
 
 
 def describe(error: BaseException) -> str:
-    """The error, followed by the causes and group members that its traceback would show."""
+    """The errors that a traceback would show, the root cause first, without an ORM's query parameters."""
     seen: list[BaseException] = []
     texts: list[bytes] = []
 
@@ -72,13 +75,15 @@ def describe(error: BaseException) -> str:
             return
         seen.append(each)
         text = "".join(traceback.format_exception_only(each)).strip().removeprefix(f"{RejectDelivery.__module__}.")
-        texts.append((prefix + text).encode(errors="replace"))
-        visit(each.__cause__ if each.__suppress_context__ else each.__context__, "; caused by ")
+        start = len(texts)
+        visit(each.__cause__ if each.__suppress_context__ else each.__context__, prefix)
+        separator = "; which caused " if len(texts) > start else prefix
+        texts.append((separator + QUERY_VALUES.sub("", text)).encode(errors="replace"))
         for number, member in enumerate(each.exceptions if isinstance(each, BaseExceptionGroup) else (), 1):
             visit(member, f"; [{number}] ")
 
     visit(error, "")
-    # A long message must leave room for its causes.
+    # A long message must leave room for the others.
     share = MAX_ERROR_BYTES // len(texts) if sum(map(len, texts)) > MAX_ERROR_BYTES else None
     return b"".join(text[:share] for text in texts).decode(errors="ignore")
 

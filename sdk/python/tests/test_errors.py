@@ -1,0 +1,41 @@
+"""What an attempt records of a database error, and the requests that are not sent."""
+
+import asyncio
+import os
+from typing import Any
+
+import psycopg
+import pytest
+import sqlalchemy
+
+import weir
+from weir._deliveries.results import describe
+from weir.gen.weir.v1 import delivery_pb as pb
+from weir.gen.weir.v1.delivery_connect import DeliveryServiceClient, DeliveryServiceClientSync
+
+
+@pytest.mark.parametrize(("rule", "cause"), [("unique", "UniqueViolation"), ("check (name = '')", "CheckViolation")])
+def test_a_database_error_starts_with_its_cause_and_has_no_parameters(rule: str, cause: str) -> None:
+    engine = sqlalchemy.create_engine(
+        "postgresql+psycopg://",
+        creator=lambda: psycopg.connect(os.environ["DATABASE_URL"]),
+        poolclass=sqlalchemy.NullPool,
+    )
+    with engine.connect() as connection:
+        connection.execute(sqlalchemy.text(f"create table people (name text {rule})"))
+        with pytest.raises(sqlalchemy.exc.IntegrityError, match="Lovelace") as raised:
+            connection.execute(sqlalchemy.text("insert into people values (:name), (:name)"), {"name": "Ada\nLovelace"})
+    text = describe(raised.value)
+    assert text.startswith(f"psycopg.errors.{cause}: ")
+    assert "insert into people" in text
+    assert "Lovelace" not in text
+
+
+def test_a_call_does_not_drop_the_selection_of_another_methods_request(client: weir.Client) -> None:
+    request: Any = pb.RetrySelectedDeliveriesRequest(
+        subscription="subscriptions/a", selection=pb.DeliverySelection(consumer_version="bad")
+    )
+    with pytest.raises(TypeError, match="would ignore or misread selection"):
+        client.service(DeliveryServiceClientSync).retry_waiting_deliveries(request)
+    with pytest.raises(TypeError, match="would ignore or misread selection"):
+        asyncio.run(client.service(DeliveryServiceClient).retry_waiting_deliveries(request))
