@@ -3,7 +3,7 @@ import { ignoredParameters, ignoredVariables } from "#core/database-url.ts";
 import { weirCommand } from "./installation.ts";
 import { type ExportConfig, resolveExportConfig } from "./telemetry/export-config.ts";
 import { SETTINGS } from "./settings.ts";
-import { type AnyGroup, type Report, type Setting } from "./settings/setting.ts";
+import { type AnyGroup, type ConfigOf, type Report, type Setting } from "./settings/setting.ts";
 
 /** Environment variables by name, as in `process.env`. */
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -12,7 +12,7 @@ export type { JwtKeySource } from "./settings/jwt.ts";
 
 /** All settings, validated and typed, by group. Durations are in milliseconds and sizes in bytes. */
 export type Config = {
-  readonly [G in keyof typeof SETTINGS]: NonNullable<ReturnType<(typeof SETTINGS)[G]["build"]>>;
+  readonly [G in keyof typeof SETTINGS]: ConfigOf<(typeof SETTINGS)[G]>;
 };
 
 /** What is wrong with one variable. Never contains the value of a secret. */
@@ -151,7 +151,8 @@ function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
   for (const rule of group.rules ?? []) {
     if (!rule.keys.some((key) => unreadable.has(key))) rule.check(values as never, report);
   }
-  return unreadable.size === 0 ? group.build(values as never, report, given) : undefined;
+  if (unreadable.size > 0) return undefined;
+  return group.build === undefined ? values : group.build(values as never, report, given);
 }
 
 /** Returns a warning for each WEIR_ variable that is not a setting, with a suggestion if one is close, and the {@link ignoredDatabaseOptions}. */

@@ -24,35 +24,10 @@ import { WEBHOOKS } from "./settings/webhooks.ts";
 import { WORKERS } from "./settings/workers.ts";
 
 /**
- * Every group of settings, in display order. To add a setting, define it in its group's file with its type, default and
+ * Every group of settings, in display order. To add a setting, define it in its group's file with its schema, default and
  * description, then run `npm run config -- --markdown`.
  */
-export const SETTINGS: {
-  readonly process: typeof PROCESS;
-  readonly tracing: typeof TRACING;
-  readonly http: typeof HTTP;
-  readonly jwt: typeof JWT;
-  readonly limits: typeof LIMITS;
-  readonly kafka: typeof KAFKA;
-  readonly topics: typeof TOPICS;
-  readonly producer: typeof PRODUCER;
-  readonly database: typeof DATABASE;
-  readonly opensearch: typeof OPENSEARCH;
-  readonly progress: typeof PROGRESS;
-  readonly search: typeof SEARCH;
-  readonly facets: typeof FACETS;
-  readonly tail: typeof TAIL;
-  readonly admin: typeof ADMIN;
-  readonly console: typeof CONSOLE;
-  readonly tenants: typeof TENANTS;
-  readonly portal: typeof PORTAL;
-  readonly workers: typeof WORKERS;
-  readonly maintenance: typeof MAINTENANCE;
-  readonly webhooks: typeof WEBHOOKS;
-  readonly delivery: typeof DELIVERY;
-  readonly deliveryTopics: typeof DELIVERY_TOPICS;
-  readonly outbox: typeof OUTBOX;
-} = {
+export const SETTINGS = {
   process: PROCESS,
   tracing: TRACING,
   http: HTTP,
@@ -77,4 +52,4 @@ export const SETTINGS: {
   delivery: DELIVERY,
   deliveryTopics: DELIVERY_TOPICS,
   outbox: OUTBOX,
-};
+} as const;

@@ -1,19 +1,8 @@
 import { duration, integer, text } from "./schemas.ts";
-import { buildWithPool, type Group, type WithPool } from "./setting.ts";
+import { buildWithPool, defineGroup } from "./setting.ts";
 
 /** The admin key, and the limits of the admin services. Times are in milliseconds. */
-export interface AdminConfig {
-  readonly key: string | undefined;
-  readonly poolSize: number;
-  readonly statementTimeoutMs: number;
-  readonly concurrency: number;
-  readonly queue: number;
-  readonly queueWaitMs: number;
-  readonly deadLetterScanMs: number;
-}
-
-/** The settings behind {@link AdminConfig}. */
-export const ADMIN: Group<AdminConfig, WithPool<AdminConfig>> = {
+export const ADMIN = defineGroup({
   title: "Server: administration",
   settings: {
     key: {
@@ -76,4 +65,4 @@ export const ADMIN: Group<AdminConfig, WithPool<AdminConfig>> = {
     },
   },
   build: buildWithPool,
-};
+});

@@ -1,19 +1,8 @@
 import { flag, listOf, origin, text, url } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 /** The web console and how people sign in to it. */
-export interface ConsoleConfig {
-  readonly enabled: boolean;
-  readonly oidcIssuer: string | undefined;
-  readonly oidcClientId: string | undefined;
-  readonly oidcScope: string | undefined;
-  readonly oidcAudience: string | undefined;
-  readonly oidcOrigins: readonly string[] | undefined;
-  readonly traceUrl: string | undefined;
-}
-
-/** The settings behind {@link ConsoleConfig}. */
-export const CONSOLE: Group<ConsoleConfig> = {
+export const CONSOLE = defineGroup({
   title: "Server: console",
   settings: {
     enabled: {
@@ -68,4 +57,4 @@ export const CONSOLE: Group<ConsoleConfig> = {
       report("WEIR_CONSOLE_OIDC_CLIENT_ID", "is required with WEIR_CONSOLE_OIDC_ISSUER");
     return values;
   },
-};
+});

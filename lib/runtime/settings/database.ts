@@ -1,22 +1,10 @@
 import { skipsVerification } from "#core/tls.ts";
 
 import { certificates, databaseUrl, diskSize, duration, integer } from "./schemas.ts";
-import { buildWithPool, type Group, type WithPool } from "./setting.ts";
+import { buildWithPool, type ConfigOf, defineGroup } from "./setting.ts";
 
 /** The primary database. Times are in milliseconds. */
-export interface DatabaseConfig {
-  readonly url: string;
-  readonly ca: string | undefined;
-  /** In bytes. */
-  readonly capacity: number | undefined;
-  readonly connections: number | undefined;
-  readonly poolSize: number;
-  readonly connectTimeoutMs: number;
-  readonly statementTimeoutMs: number;
-}
-
-/** The settings behind {@link DatabaseConfig}. */
-export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
+export const DATABASE = defineGroup({
   title: "PostgreSQL",
   settings: {
     url: {
@@ -35,6 +23,7 @@ export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
       description:
         "One or more certificate authorities, as PEM text. It turns on TLS and counts like sslrootcert in every PostgreSQL URL, including those of the replica and the outboxes.",
     },
+    /** In bytes. */
     capacity: {
       name: "WEIR_DATABASE_CAPACITY",
       schema: diskSize,
@@ -87,4 +76,7 @@ export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
     },
   ],
   build: buildWithPool,
-};
+});
+
+/** The values of {@link DATABASE}. */
+export type DatabaseConfig = ConfigOf<typeof DATABASE>;

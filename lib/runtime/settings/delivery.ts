@@ -1,24 +1,8 @@
 import { duration, integer } from "./schemas.ts";
-import { buildWithPool, type Group, type WithPool } from "./setting.ts";
+import { buildWithPool, defineGroup } from "./setting.ts";
 
 /** The settings of the deliver role. Times are in milliseconds. */
-export interface DeliveryConfig {
-  readonly poolSize: number;
-  readonly leaseMs: number;
-  readonly fastSlots: number;
-  readonly slowSlots: number;
-  readonly slowRequestMs: number;
-  readonly slowPerSecond: number;
-  readonly probeDelayMs: number;
-  readonly maxProbeDelayMs: number;
-  readonly disableAfterMs: number;
-  readonly expiryMs: number;
-  readonly deliveredMs: number;
-  readonly failedMs: number;
-}
-
-/** The settings behind {@link DeliveryConfig}. */
-export const DELIVERY: Group<DeliveryConfig, WithPool<DeliveryConfig>> = {
+export const DELIVERY = defineGroup({
   title: "Workers: delivery",
   settings: {
     poolSize: {
@@ -113,4 +97,4 @@ export const DELIVERY: Group<DeliveryConfig, WithPool<DeliveryConfig>> = {
     },
   },
   build: buildWithPool,
-};
+});

@@ -1,18 +1,13 @@
 import { attributeName, listOf } from "./schemas.ts";
-import { type Group } from "./setting.ts";
-
-/** Facets in addition to the built-in ones. */
-export interface FacetsConfig {
-  /** Distinct names of extension attributes. */
-  readonly extensions: readonly string[];
-}
+import { defineGroup } from "./setting.ts";
 
 const MAX_EXTENSIONS = 8;
 
-/** The settings behind {@link FacetsConfig}. */
-export const FACETS: Group<FacetsConfig> = {
+/** Facets in addition to the built-in ones. */
+export const FACETS = defineGroup({
   title: "Server and workers: facets",
   settings: {
+    /** Distinct names of extension attributes. */
     extensions: {
       name: "WEIR_SEARCH_FACET_EXTENSIONS",
       schema: listOf(attributeName)
@@ -23,5 +18,4 @@ export const FACETS: Group<FacetsConfig> = {
       description: `Up to ${MAX_EXTENSIONS} extension attributes that get a search facet, such as tenant,region. Set the same value on the workers, or facets over many events will be slower.`,
     },
   },
-  build: (values) => values,
-};
+});

@@ -1,33 +1,8 @@
 import { reloadableFile, duration, integer, listOf, origin, port, size } from "./schemas.ts";
-import { type Group } from "./setting.ts";
-
-interface Values {
-  readonly processes: number;
-  readonly port: number;
-  readonly metricsPort: number | undefined;
-  readonly tlsCertificate: (() => string) | undefined;
-  readonly tlsKey: (() => string) | undefined;
-  readonly corsOrigins: readonly string[];
-  readonly headerTimeoutMs: number;
-  readonly requestTimeoutMs: number;
-  readonly requestTimeoutMaxMs: number;
-  readonly readLimitBytes: number;
-  readonly bodyMemoryBytes: number;
-  readonly maxHeaderBytes: number;
-  readonly maxConnections: number;
-  readonly maxStreams: number;
-  readonly maxStreamDurationMs: number;
-  readonly stopDelayMs: number;
-}
+import { defineGroup } from "./setting.ts";
 
 /** How the server listens. Times are in milliseconds and sizes in bytes. */
-export interface HttpConfig extends Omit<Values, "tlsCertificate" | "tlsKey"> {
-  /** Returns the current certificate chain and private key, in PEM. */
-  readonly tls: (() => { readonly certificate: string; readonly key: string }) | undefined;
-}
-
-/** The settings behind {@link HttpConfig}. */
-export const HTTP: Group<Values, HttpConfig> = {
+export const HTTP = defineGroup({
   title: "Server: listening",
   settings: {
     processes: {
@@ -197,10 +172,11 @@ export const HTTP: Group<Values, HttpConfig> = {
     },
   ],
   build({ tlsCertificate, tlsKey, ...values }) {
+    // Returns the current certificate chain and private key, in PEM.
     const tls =
       tlsCertificate === undefined || tlsKey === undefined
         ? undefined
         : () => ({ certificate: tlsCertificate(), key: tlsKey() });
     return { ...values, tls };
   },
-};
+});

@@ -1,7 +1,7 @@
 import { DEFAULT_SCOPE_CLAIMS, type ScopeClaims } from "#core/scope-claims.ts";
 
 import { duration, file, listOf, oneOf, pem, text, url } from "./schemas.ts";
-import { type Group, type Report } from "./setting.ts";
+import { defineGroup, type Report } from "./setting.ts";
 
 /** The supported signature algorithms. */
 export type JwtAlgorithm = `${"HS" | "RS" | "ES"}${256 | 384 | 512}` | "EdDSA";
@@ -24,24 +24,11 @@ export interface JwtConfig {
   readonly leewayMs: number;
 }
 
-interface Values {
-  readonly algorithm: JwtAlgorithm;
-  readonly secret: string | undefined;
-  readonly publicKey: string | undefined;
-  readonly publicKeyFile: string | undefined;
-  readonly jwksUrl: string | undefined;
-  readonly issuer: string | undefined;
-  readonly audience: string | undefined;
-  readonly scopeClaims: readonly string[];
-  readonly scopePrefix: string | undefined;
-  readonly leewayMs: number;
-}
-
 /** RFC 7518 section 3.2: the key must be at least as long as the hash output. */
 const MIN_BYTES = { HS256: 32, HS384: 48, HS512: 64 } as const;
 
 /** The settings behind {@link JwtConfig}. */
-export const JWT: Group<Values, JwtConfig> = {
+export const JWT = defineGroup({
   title: "Server: tokens",
   settings: {
     algorithm: {
@@ -135,13 +122,13 @@ export const JWT: Group<Values, JwtConfig> = {
   build(
     { algorithm, issuer, audience, scopeClaims: names, scopePrefix: prefix = "", leewayMs, ...keys },
     report,
-  ) {
+  ): JwtConfig | undefined {
     const key = keySource(algorithm, keys, issuer, report);
     return key && { algorithm, key, issuer, audience, scopeClaims: { names, prefix }, leewayMs };
   },
-};
+});
 
-type Keys = Pick<Values, "secret" | "publicKey" | "publicKeyFile" | "jwksUrl">;
+type Keys = Readonly<Record<"secret" | "publicKey" | "publicKeyFile" | "jwksUrl", string | undefined>>;
 type Source = readonly [variable: `WEIR_${string}`, JwtKeySource];
 
 /** Returns every configured key source, with its variable. */

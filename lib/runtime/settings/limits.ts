@@ -1,15 +1,8 @@
-import { type Limits } from "#core/cloudevents/admission.ts";
 import { duration, flag, integer, size } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 /** The limits on one event and on a batch of events. */
-export interface LimitsConfig extends Limits {
-  readonly batchEvents: number;
-  readonly batchBytes: number;
-}
-
-/** The settings behind {@link LimitsConfig}. */
-export const LIMITS: Group<LimitsConfig> = {
+export const LIMITS = defineGroup({
   title: "Event and batch limits",
   settings: {
     eventBytes: {
@@ -108,5 +101,4 @@ export const LIMITS: Group<LimitsConfig> = {
         "The maximum size of a batch: its protobuf-encoded events for RPC, or the decompressed body for HTTP. Keep WEIR_READ_LIMIT above it.",
     },
   },
-  build: (values) => values,
-};
+});

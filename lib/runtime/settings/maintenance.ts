@@ -1,17 +1,8 @@
-import { flag, integer, period, type Period } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { flag, integer, period } from "./schemas.ts";
+import { defineGroup } from "./setting.ts";
 
 /** The optional work of the maintain role. */
-export interface MaintenanceConfig {
-  readonly retention: Period | undefined;
-  readonly retentionDrop: boolean;
-  readonly accountingRetention: Period | undefined;
-  readonly auditLogRetention: Period | undefined;
-  readonly maxTablePartitions: number;
-}
-
-/** The settings behind {@link MaintenanceConfig}. */
-export const MAINTENANCE: Group<MaintenanceConfig> = {
+export const MAINTENANCE = defineGroup({
   title: "Workers: maintenance",
   settings: {
     retention: {
@@ -51,5 +42,4 @@ export const MAINTENANCE: Group<MaintenanceConfig> = {
         "Workers create no table partition for imported history once this many partitions exist. Further months go to the default partition. A search without a time range locks every partition, so raise PostgreSQL's max_locks_per_transaction with it.",
     },
   },
-  build: (values) => values,
-};
+});

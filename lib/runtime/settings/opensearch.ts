@@ -1,5 +1,5 @@
 import { awsRegion, file, integer, listOf, text, url } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 /** The OpenSearch cluster that keeps the events. */
 export interface OpenSearchConfig {
@@ -17,12 +17,8 @@ export interface OpenSearchConfig {
   readonly indexDays: number | undefined;
 }
 
-interface Values extends Omit<OpenSearchConfig, "urls"> {
-  readonly urls: readonly string[] | undefined;
-}
-
 /** The settings behind {@link OpenSearchConfig}. `cluster` is undefined if PostgreSQL keeps the events. */
-export const OPENSEARCH: Group<Values, { readonly cluster: OpenSearchConfig | undefined }> = {
+export const OPENSEARCH = defineGroup({
   title: "OpenSearch",
   settings: {
     urls: {
@@ -109,5 +105,7 @@ export const OPENSEARCH: Group<Values, { readonly cluster: OpenSearchConfig | un
       },
     },
   ],
-  build: ({ urls, ...rest }) => ({ cluster: urls && { urls, ...rest } }),
-};
+  build: ({ urls, ...rest }): { cluster: OpenSearchConfig | undefined } => ({
+    cluster: urls && { urls, ...rest },
+  }),
+});

@@ -4,23 +4,12 @@ import { hasSeveralHosts, ONE_HOST_RULE } from "#core/database-url.ts";
 import { isOutboxId } from "#core/outbox/name.ts";
 
 import { duration, flag, integer, listOf, type Schema, text } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 /** An application's database that has an outbox. */
 export interface OutboxLocation {
   readonly id: string;
   readonly url: string;
-}
-
-/** The outboxes, and how they are relayed. Times are in milliseconds. */
-export interface OutboxConfig {
-  /** In order of id. */
-  readonly outboxes: readonly OutboxLocation[];
-  readonly batchSize: number;
-  readonly listen: boolean;
-  readonly pollMs: number;
-  readonly retryDelayMs: number;
-  readonly retentionMs: number;
 }
 
 const MAX_OUTBOXES = 32;
@@ -45,11 +34,8 @@ const locations: Schema<readonly OutboxLocation[]> = z
   .refine((list) => list.length <= MAX_OUTBOXES, `must name at most ${MAX_OUTBOXES} outboxes`)
   .refine((list) => new Set(list.map(({ id }) => id)).size === list.length, "must not repeat an id");
 
-/** The settings behind {@link OutboxConfig}. */
-export const OUTBOX: Group<
-  Omit<OutboxConfig, "outboxes"> & { readonly outboxes: OutboxConfig["outboxes"] | undefined },
-  OutboxConfig
-> = {
+/** The outboxes, and how they are relayed. Times are in milliseconds. */
+export const OUTBOX = defineGroup({
   title: "Outboxes",
   settings: {
     outboxes: {
@@ -103,4 +89,4 @@ export const OUTBOX: Group<
     ...values,
     outboxes: outboxes.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
   }),
-};
+});

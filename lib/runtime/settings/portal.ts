@@ -1,15 +1,6 @@
 import { z } from "zod";
 import { listOf, text, url } from "./schemas.ts";
-import { type Group } from "./setting.ts";
-
-/** How the portal looks, and where it may be embedded. */
-export interface PortalConfig {
-  readonly name: string;
-  readonly logoUrl: string | undefined;
-  readonly color: string | undefined;
-  readonly returnUrl: string | undefined;
-  readonly frameOrigins: readonly string[] | undefined;
-}
+import { type ConfigOf, defineGroup } from "./setting.ts";
 
 const hexColor = z
   .string()
@@ -24,8 +15,8 @@ const frameOrigin = z
     "must be an origin such as https://app.example.com, https://*.example.com or http://localhost:* (no path, no slash at the end)",
   );
 
-/** The settings behind {@link PortalConfig}. */
-export const PORTAL: Group<PortalConfig> = {
+/** How the portal looks, and where it may be embedded. */
+export const PORTAL = defineGroup({
   title: "Server: portal",
   settings: {
     name: {
@@ -64,5 +55,7 @@ export const PORTAL: Group<PortalConfig> = {
         "The origins that may embed the portal in a frame. A subdomain or port may be *. Unset: none, but `weir start` allows localhost.",
     },
   },
-  build: (values) => values,
-};
+});
+
+/** The values of {@link PORTAL}. */
+export type PortalConfig = ConfigOf<typeof PORTAL>;

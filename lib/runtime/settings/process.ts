@@ -1,20 +1,11 @@
 import { duration, oneOf, text } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 /** The log levels, most verbose first. */
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
 /** Settings that every process reads. Times are in milliseconds. */
-export interface ProcessConfig {
-  readonly logLevel: LogLevel;
-  readonly logFormat: "auto" | "json" | "pretty";
-  readonly host: string;
-  readonly drainTimeoutMs: number;
-  readonly stopTimeoutMs: number;
-}
-
-/** The settings behind {@link ProcessConfig}. */
-export const PROCESS: Group<ProcessConfig> = {
+export const PROCESS = defineGroup({
   title: "Every process",
   settings: {
     logLevel: {
@@ -66,5 +57,4 @@ export const PROCESS: Group<ProcessConfig> = {
       },
     },
   ],
-  build: (values) => values,
-};
+});

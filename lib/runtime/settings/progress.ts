@@ -1,15 +1,8 @@
 import { duration, integer } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 /** How a server follows storage progress. Times are in milliseconds. */
-export interface ProgressConfig {
-  readonly pollMs: number;
-  readonly waits: number;
-  readonly nameWaits: number;
-}
-
-/** The settings behind {@link ProgressConfig}. */
-export const PROGRESS: Group<ProgressConfig> = {
+export const PROGRESS = defineGroup({
   title: "Server: storage progress",
   settings: {
     pollMs: {
@@ -36,5 +29,4 @@ export const PROGRESS: Group<ProgressConfig> = {
       description: "How many WaitForEvent calls may be waiting at once. Further calls fail with UNAVAILABLE.",
     },
   },
-  build: (values) => values,
-};
+});

@@ -1,21 +1,8 @@
 import { databaseUrl, duration, integer } from "./schemas.ts";
-import { buildWithPool, type Group, type WithPool } from "./setting.ts";
+import { buildWithPool, defineGroup } from "./setting.ts";
 
 /** Limits of searches and other reads. Times are in milliseconds. */
-export interface SearchConfig {
-  readonly databaseUrl: string | undefined;
-  readonly poolSize: number;
-  readonly statementTimeoutMs: number;
-  readonly partialBudgetMs: number;
-  readonly concurrency: number;
-  readonly queue: number;
-  readonly queueWaitMs: number;
-  readonly exports: number;
-  readonly exportStatementTimeoutMs: number;
-}
-
-/** The settings behind {@link SearchConfig}. */
-export const SEARCH: Group<SearchConfig, WithPool<SearchConfig>> = {
+export const SEARCH = defineGroup({
   title: "Server: reading",
   settings: {
     databaseUrl: {
@@ -97,4 +84,4 @@ export const SEARCH: Group<SearchConfig, WithPool<SearchConfig>> = {
     },
   ],
   build: buildWithPool,
-};
+});

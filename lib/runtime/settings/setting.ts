@@ -1,3 +1,5 @@
+import { type z } from "zod";
+
 import { type Schema } from "./schemas.ts";
 
 /** One setting: its variable, how to parse it, and its documentation. */
@@ -17,10 +19,14 @@ export interface Setting {
   readonly secret?: true;
 }
 
-/** A setting that parses into T. Unless T allows undefined, it must have a default or be required. */
-type SettingOf<T> = Setting & { readonly schema: Schema<Exclude<T, undefined>> } & (undefined extends T
-    ? { readonly default?: never; readonly required?: never }
-    : { readonly default: string } | { readonly required: true });
+type Settings = Readonly<Record<string, Setting>>;
+
+/** What these settings parse into. A value can be undefined, unless its setting has a default or is required. */
+export type ValuesOf<S extends Settings> = {
+  readonly [K in keyof S]:
+    | z.output<S[K]["schema"]>
+    | (S[K] extends { readonly default: string } | { readonly required: true } ? never : undefined);
+};
 
 /** Records that a variable is invalid. Parsing continues, so that every problem is found. */
 export type Report = (name: `WEIR_${string}`, problem: string) => void;
@@ -33,15 +39,26 @@ export interface Rule<V> {
   check(values: V, report: Report): void;
 }
 
-/** Settings that are read together. V is the parsed values, and C is the configuration built from them. */
-export interface Group<V, C = V> {
+/** Settings that are read together. C is the configuration that is built from their values. */
+export interface Group<S extends Settings, C> {
   readonly title: string;
-  readonly settings: { readonly [K in keyof V]: SettingOf<V[K]> };
+  readonly settings: S;
   /** Constraints across settings, apart from those that `build` reports. */
-  readonly rules?: readonly Rule<V>[];
-  /** Builds the configuration once all settings are parsed, or reports why it cannot. `given` are the settings that were set. */
-  build(values: V, report: Report, given: ReadonlySet<string>): C | undefined;
+  readonly rules?: readonly Rule<ValuesOf<NoInfer<S>>>[];
+  /**
+   * Builds the configuration once all settings are parsed, or reports why it cannot. `given` are the settings that were
+   * set. Without it, the values are the configuration.
+   */
+  build?(values: ValuesOf<NoInfer<S>>, report: Report, given: ReadonlySet<string>): C | undefined;
 }
+
+/** Infers the types of a group from the schemas of its settings. */
+export function defineGroup<S extends Settings, C = ValuesOf<S>>(group: Group<S, C>): Group<S, C> {
+  return group;
+}
+
+/** The configuration that a group builds. Durations are in milliseconds and sizes in bytes. */
+export type ConfigOf<G extends AnyGroup> = Readonly<NonNullable<ReturnType<NonNullable<G["build"]>>>>;
 
 /** A configuration with a pool, whose size raises the default budget of connections if it is set. */
 export type WithPool<V> = V & { readonly isPoolSizeSet: boolean };
@@ -54,10 +71,10 @@ export function buildWithPool<V>(values: V, _report: Report, given: ReadonlySet<
 /** A group with its value types erased. */
 export interface AnyGroup {
   readonly title: string;
-  readonly settings: Readonly<Record<string, Setting>>;
+  readonly settings: Settings;
   readonly rules?: readonly {
     readonly keys: readonly string[];
     check(values: never, report: Report): void;
   }[];
-  build(values: never, report: Report, given: ReadonlySet<string>): unknown;
+  build?(values: never, report: Report, given: ReadonlySet<string>): unknown;
 }

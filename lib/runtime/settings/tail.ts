@@ -1,16 +1,8 @@
 import { duration, integer, size } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 /** Limits of tails. Times are in milliseconds and sizes in bytes. */
-export interface TailConfig {
-  readonly streams: number;
-  readonly ringBytes: number;
-  readonly reads: number;
-  readonly statementTimeoutMs: number;
-}
-
-/** The settings behind {@link TailConfig}. */
-export const TAIL: Group<TailConfig> = {
+export const TAIL = defineGroup({
   title: "Server: tails",
   settings: {
     streams: {
@@ -45,5 +37,4 @@ export const TAIL: Group<TailConfig> = {
       description: "How long one statement of a tail, or of a wait for stored events, may run.",
     },
   },
-  build: (values) => values,
-};
+});

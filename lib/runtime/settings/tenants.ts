@@ -7,17 +7,7 @@ import {
 } from "#core/tenants/limits.ts";
 
 import { flag, listOf, text, url } from "./schemas.ts";
-import { type Group } from "./setting.ts";
-
-/** How Weir treats tenants. */
-export interface TenantsConfig {
-  readonly tenantsOnly: boolean;
-  /** Without a slash at the end. */
-  readonly publicUrl: string | undefined;
-  readonly limits: TenantLimits;
-  /** JSON, which the server checks when it starts. */
-  readonly webhookDefaults: string | undefined;
-}
+import { type ConfigOf, defineGroup } from "./setting.ts";
 
 const limitEntry = text.transform((entry, context) => {
   const [, name, value] = /^(\w+) *= *(\d+)$/.exec(entry) ?? [];
@@ -30,8 +20,8 @@ const limitEntry = text.transform((entry, context) => {
   return [limit, Number(value)] as const;
 });
 
-/** The settings behind {@link TenantsConfig}. */
-export const TENANTS: Group<TenantsConfig> = {
+/** How Weir treats tenants. */
+export const TENANTS = defineGroup({
   title: "Tenants",
   settings: {
     tenantsOnly: {
@@ -42,6 +32,7 @@ export const TENANTS: Group<TenantsConfig> = {
       description:
         "Whether the server accepts only tenant and viewer tokens, and serves only the portal and the URLs of sources, as one on the public internet should. /metrics then needs WEIR_METRICS_PORT.",
     },
+    /** Without a slash at the end. */
     publicUrl: {
       name: "WEIR_PUBLIC_URL",
       schema: url("https:", "http:")
@@ -62,6 +53,7 @@ export const TENANTS: Group<TenantsConfig> = {
       description:
         "The limits of a tenant that has none of its own. List only those that you change. Give servers and workers the same value.",
     },
+    /** JSON, which the server checks when it starts. */
     webhookDefaults: {
       name: "WEIR_TENANT_WEBHOOK_DEFAULTS",
       schema: text,
@@ -70,5 +62,7 @@ export const TENANTS: Group<TenantsConfig> = {
         "What a tenant's new webhook gets if it does not choose: a Webhook message with any of format, template, extra_signature.scheme, event_headers and user_agent. Give every server the same value.",
     },
   },
-  build: (values) => values,
-};
+});
+
+/** The values of {@link TENANTS}. */
+export type TenantsConfig = ConfigOf<typeof TENANTS>;

@@ -1,16 +1,7 @@
 import { isIP } from "node:net";
 
 import { listOf, text, url } from "./schemas.ts";
-import { type Group } from "./setting.ts";
-
-/** How servers and workers reach webhooks and protect their secrets. */
-export interface WebhooksConfig {
-  readonly secretKeys: readonly string[] | undefined;
-  readonly allowedNetworks: readonly string[] | undefined;
-  readonly tenantAllowedNetworks: readonly string[] | undefined;
-  readonly proxyUrl: string | undefined;
-  readonly origin: string;
-}
+import { type ConfigOf, defineGroup } from "./setting.ts";
 
 function isCidr(value: string): boolean {
   const [, address = "", bits = ""] = /^([^/%]+)\/(\d{1,3})$/.exec(value) ?? [];
@@ -19,8 +10,8 @@ function isCidr(value: string): boolean {
 
 const NETWORKS = listOf(text.refine(isCidr, "must be networks in CIDR notation, such as 10.1.0.0/16"));
 
-/** The settings behind {@link WebhooksConfig}. */
-export const WEBHOOKS: Group<WebhooksConfig> = {
+/** How servers and workers reach webhooks and protect their secrets. */
+export const WEBHOOKS = defineGroup({
   title: "Webhooks",
   settings: {
     secretKeys: {
@@ -68,5 +59,7 @@ export const WEBHOOKS: Group<WebhooksConfig> = {
         "The name of this installation in the CloudEvents webhook handshake (WebHook-Request-Origin).",
     },
   },
-  build: (values) => values,
-};
+});
+
+/** The values of {@link WEBHOOKS}. */
+export type WebhooksConfig = ConfigOf<typeof WEBHOOKS>;

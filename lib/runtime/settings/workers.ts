@@ -1,21 +1,8 @@
 import { duration, integer, eventLogName, listOf, oneOf, port } from "./schemas.ts";
-import { type Group } from "./setting.ts";
-
-/** The roles that a worker process may have. */
-export type WorkerRole = "persist" | "index" | "redrive" | "maintain" | "deliver" | "relay";
+import { defineGroup } from "./setting.ts";
 
 /** What a worker process does. Times are in milliseconds. */
-export interface WorkersConfig {
-  readonly roles: readonly WorkerRole[];
-  readonly port: number | undefined;
-  readonly persistGroup: string;
-  readonly persistBatchRecords: number;
-  readonly persistBatchWaitMs: number;
-  readonly consumerStuckMs: number;
-}
-
-/** The settings behind {@link WorkersConfig}. */
-export const WORKERS: Group<WorkersConfig> = {
+export const WORKERS = defineGroup({
   title: "Workers",
   settings: {
     roles: {
@@ -67,5 +54,4 @@ export const WORKERS: Group<WorkersConfig> = {
         "How long the consumer may be unresponsive, or receive nothing although records are available, before it is replaced.",
     },
   },
-  build: (values) => values,
-};
+});

@@ -1,19 +1,7 @@
 import { duration, integer, eventLogName } from "../schemas.ts";
-import { type Group } from "../setting.ts";
-
-/** The topics that report on deliveries. A topic that is turned off is null. Times are in milliseconds. */
-export interface DeliveryTopicsConfig {
-  readonly results: string | null;
-  readonly deadLetters: string | null;
-  readonly state: string | null;
-  /** The variables in which the operator has named a topic. */
-  readonly named: readonly string[];
-  readonly partitions: number;
-  readonly maxDelayMs: number;
-}
+import { defineGroup } from "../setting.ts";
 
 type Kind = "results" | "deadLetters" | "state";
-type Values = Omit<DeliveryTopicsConfig, Kind | "named"> & Readonly<Record<Kind, string | null | undefined>>;
 
 const DEFAULTS = {
   results: "weir.deliveries.v1.results",
@@ -26,8 +14,8 @@ const ifUnset = (kind: Kind): string =>
 
 const nameOrOff = eventLogName.transform((name) => (name === "off" ? null : name));
 
-/** The settings behind {@link DeliveryTopicsConfig}. */
-export const DELIVERY_TOPICS: Group<Values, DeliveryTopicsConfig> = {
+/** The topics that report on deliveries. A topic that is turned off is null. Times are in milliseconds. */
+export const DELIVERY_TOPICS = defineGroup({
   title: "Workers: delivery topics",
   settings: {
     results: {
@@ -67,9 +55,10 @@ export const DELIVERY_TOPICS: Group<Values, DeliveryTopicsConfig> = {
   },
   build(values) {
     const { results = DEFAULTS.results, deadLetters = DEFAULTS.deadLetters, state = DEFAULTS.state } = values;
-    const named = (["results", "deadLetters", "state"] as const)
+    // The variables in which the operator has named a topic.
+    const named: readonly string[] = (["results", "deadLetters", "state"] as const)
       .filter((kind) => typeof values[kind] === "string")
       .map((kind) => DELIVERY_TOPICS.settings[kind].name);
     return { ...values, results, deadLetters, state, named };
   },
-};
+});

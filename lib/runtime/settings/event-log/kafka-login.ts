@@ -2,7 +2,7 @@ import { createSecureContext } from "node:tls";
 
 import { isLoopbackHost } from "../../http.ts";
 import { awsRegion, listOf, oneOf, reloadableFile, text, url } from "../schemas.ts";
-import { type Group, type Report } from "../setting.ts";
+import { type Report, type Rule, type Setting, type ValuesOf } from "../setting.ts";
 
 /** A SASL login with a user name and password. */
 export interface PasswordLogin {
@@ -38,25 +38,8 @@ export interface ClientCertificate {
   readonly passphrase: string | undefined;
 }
 
-/** The parsed values of {@link LOGIN_SETTINGS}. */
-export interface LoginValues {
-  readonly certificateFile: (() => string) | undefined;
-  readonly keyFile: (() => string) | undefined;
-  readonly keyPassword: string | undefined;
-  readonly saslMechanism: SaslLogin["mechanism"] | undefined;
-  readonly username: string | undefined;
-  readonly password: string | undefined;
-  readonly tokenUrl: string | undefined;
-  readonly oauthClientId: string | undefined;
-  readonly oauthClientSecret: string | undefined;
-  readonly scope: string | undefined;
-  readonly audience: string | undefined;
-  readonly extensions: readonly string[] | undefined;
-  readonly region: string | undefined;
-}
-
 /** The settings that say who Weir is to the brokers. They are part of the Kafka group. */
-export const LOGIN_SETTINGS: Group<LoginValues>["settings"] = {
+export const LOGIN_SETTINGS = {
   certificateFile: {
     name: "WEIR_KAFKA_CERT_FILE",
     schema: reloadableFile,
@@ -147,7 +130,9 @@ export const LOGIN_SETTINGS: Group<LoginValues>["settings"] = {
     description:
       "For aws-msk-iam: the cluster's region. Credentials come from the AWS SDK's default provider chain.",
   },
-};
+} satisfies Record<string, Setting>;
+
+type LoginValues = ValuesOf<typeof LOGIN_SETTINGS>;
 
 type Key = keyof LoginValues;
 
@@ -163,7 +148,7 @@ const OAUTH_OPTIONS: readonly Key[] = ["scope", "audience", "extensions"];
 const SASL_KEYS = [...new Set([...Object.values(REQUIRED).flat(), ...OAUTH_OPTIONS])];
 
 /** The constraints between {@link LOGIN_SETTINGS} and WEIR_KAFKA_TLS. */
-export const LOGIN_RULES: NonNullable<Group<LoginValues & { readonly tls: boolean }>["rules"]> = [
+export const LOGIN_RULES: readonly Rule<LoginValues & { readonly tls: boolean }>[] = [
   {
     keys: ["saslMechanism", ...SASL_KEYS],
     check(values, report) {

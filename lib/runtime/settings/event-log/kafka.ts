@@ -3,12 +3,11 @@ import {
   clientCertificateOf,
   LOGIN_RULES,
   LOGIN_SETTINGS,
-  type LoginValues,
   type SaslLogin,
   saslLoginOf,
 } from "./kafka-login.ts";
 import { duration, file, flag, hostPort, eventLogName, listOf, oneOf } from "../schemas.ts";
-import { type Group } from "../setting.ts";
+import { defineGroup } from "../setting.ts";
 
 /** How to connect to the brokers. Times are in milliseconds. */
 export interface KafkaConfig {
@@ -32,14 +31,8 @@ export interface KafkaConfig {
   readonly requestTimeoutMs: number;
 }
 
-interface Values extends Omit<KafkaConfig, "brokers" | "tls" | "sasl">, LoginValues {
-  readonly brokers: readonly string[] | undefined;
-  readonly tls: boolean;
-  readonly ca: string | undefined;
-}
-
 /** The settings behind {@link KafkaConfig}. */
-export const KAFKA: Group<Values, KafkaConfig> = {
+export const KAFKA = defineGroup({
   title: "Kafka",
   settings: {
     client: {
@@ -103,9 +96,9 @@ export const KAFKA: Group<Values, KafkaConfig> = {
     },
     ...LOGIN_RULES,
   ],
-  build(values, report) {
+  build(values, report): KafkaConfig {
     const { client, brokers = [], clientId, ca, connectTimeoutMs, requestTimeoutMs } = values;
     const tls = values.tls ? { ca, clientCertificate: clientCertificateOf(values, report) } : undefined;
     return { client, brokers, clientId, tls, sasl: saslLoginOf(values), connectTimeoutMs, requestTimeoutMs };
   },
-};
+});

@@ -1,18 +1,8 @@
 import { duration, integer, oneOf, size } from "../schemas.ts";
-import { type Group } from "../setting.ts";
-
-type Compression = "none" | "gzip" | "zstd";
+import { type ConfigOf, defineGroup } from "../setting.ts";
 
 /** The producer's limits. Times are in milliseconds and sizes in bytes. */
-export interface ProducerConfig {
-  readonly queueRecords: number;
-  readonly queueBytes: number;
-  readonly publishTimeoutMs: number;
-  readonly compression: Compression;
-}
-
-/** The settings behind {@link ProducerConfig}. */
-export const PRODUCER: Group<ProducerConfig> = {
+export const PRODUCER = defineGroup({
   title: "Publishing",
   settings: {
     queueRecords: {
@@ -46,5 +36,7 @@ export const PRODUCER: Group<ProducerConfig> = {
         "How records are compressed on the way to Kafka's brokers, which decompress them: none, gzip or zstd. Compression costs CPU on both sides, so use it only if the network is the bottleneck.",
     },
   },
-  build: (values) => values,
-};
+});
+
+/** The values of {@link PRODUCER}. */
+export type ProducerConfig = ConfigOf<typeof PRODUCER>;

@@ -1,5 +1,5 @@
 import { duration, integer, eventLogName, oneOf, size } from "../schemas.ts";
-import { type Group } from "../setting.ts";
+import { type ConfigOf, defineGroup } from "../setting.ts";
 
 /**
  * A dead letter embeds a whole record as JSON, which can make it six times larger (header names made of control
@@ -10,21 +10,7 @@ const DEAD_LETTER_GROWTH = 6;
 const DEAD_LETTER_OVERHEAD = 64 * 1024;
 
 /** The events and dead-letter topics. Times are in milliseconds and sizes in bytes. */
-export interface TopicsConfig {
-  readonly management: "manage" | "verify";
-  readonly replication: number | undefined;
-  readonly events: string;
-  readonly eventsPartitions: number;
-  readonly eventsRetentionMs: number | undefined;
-  readonly eventsMaxBytes: number;
-  readonly deadLetters: string;
-  readonly deadLettersPartitions: number;
-  readonly deadLettersRetentionMs: number | undefined;
-  readonly deadLettersMaxBytes: number;
-}
-
-/** The settings behind {@link TopicsConfig}. */
-export const TOPICS: Group<TopicsConfig> = {
+export const TOPICS = defineGroup({
   title: "Topics",
   settings: {
     management: {
@@ -116,5 +102,7 @@ export const TOPICS: Group<TopicsConfig> = {
       },
     },
   ],
-  build: (values) => values,
-};
+});
+
+/** The values of {@link TOPICS}. */
+export type TopicsConfig = ConfigOf<typeof TOPICS>;
