@@ -6,7 +6,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { writeEvents } from "#event-store/postgres/write/events.ts";
-import { subscriptionList, subscriptions } from "#postgres/schema/tables/deliveries.ts";
+import { subscriptions } from "#postgres/schema/tables/deliveries.ts";
 import { WORKERS } from "#runtime/settings/workers.ts";
 
 import { createEvents, LOG_PARTITIONS } from "../persist/events.ts";
@@ -129,6 +129,6 @@ async function subscribe(db: Database, filters: readonly string[]): Promise<void
   }));
   await transaction(db, async (tx) => {
     if (rows.length > 0) await orm(tx).insert(subscriptions).values(rows);
-    await orm(tx).update(subscriptionList).set({ version: randomUUID() });
+    await tx.query({ text: "update delivery.subscription_list set version = $1", values: [randomUUID()] });
   });
 }

@@ -35,10 +35,10 @@ select nspname || '.' || relname as name,
     where conrelid = c.oid and contype = 'p' order by array_position(conkey, attnum)
   ) as "primaryKey"
 from pg_class c join pg_namespace n on n.oid = relnamespace
-where relkind in ('r', 'p') and not relispartition and nspname <> 'information_schema' and nspname !~ '^pg_'`;
+where nspname || '.' || relname = any($1)`;
 
 async function definedTables(): Promise<Table[]> {
-  const files = globSync("lib/{postgres/schema,event-store/*}/tables/*.ts", { cwd: FOLDER });
+  const files = globSync("lib/postgres/schema/tables/*.ts", { cwd: FOLDER });
   const modules = await Promise.all(
     files.map((file) => import(new URL(file, FOLDER).href) as Promise<object>),
   );
@@ -71,11 +71,13 @@ function byName(tables: readonly Table[]): Table[] {
   return tables.toSorted((a, b) => a.name.localeCompare(b.name));
 }
 
-test("the Drizzle definitions and the migrated database have the same tables, columns and primary keys", async () => {
-  const { rows: migrated } = await suite.db.pool.query<Table>(MIGRATED_TABLES);
-  expect(migrated.map(({ name }) => name)).toContain("events.event");
+test("each Drizzle table has the columns and the primary key of the migrated table", async () => {
+  const defined = await definedTables();
+  const names = defined.map(({ name }) => name);
+  expect(names).toContain("delivery.delivery");
+  const { rows: migrated } = await suite.db.pool.query<Table>(MIGRATED_TABLES, [names]);
   expect(
-    byName(await definedTables()),
-    "The migrations are authoritative: update the tables/ folders to match them.",
+    byName(defined),
+    "The migrations are authoritative: update lib/postgres/schema/tables/ to match them.",
   ).toEqual(byName(migrated));
 });

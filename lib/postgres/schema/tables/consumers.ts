@@ -32,23 +32,6 @@ export const checkpoints = consumer.table(
   (table) => [primaryKey({ columns: [table.group, table.topic, table.partition] })],
 );
 
-/** Offset ranges that a group passed without storing anything. `toOffset` is exclusive. */
-export const skips = consumer.table(
-  "skip",
-  {
-    group: text("group_id").notNull(),
-    topic: text().notNull(),
-    partition: integer().notNull(),
-    fromOffset: int8("from_offset").notNull(),
-    toOffset: int8("to_offset").notNull(),
-    kind: text().notNull(),
-    recordedAt: timestampMicros("recorded_at")
-      .notNull()
-      .default(sql`now()`),
-  },
-  (table) => [primaryKey({ columns: [table.group, table.topic, table.partition, table.fromOffset] })],
-);
-
 /** The desired state of each consumer group. */
 export const groupControls = consumer.table("control", {
   group: text("group_id").primaryKey(),

@@ -64,50 +64,6 @@ export const foreignRecords = consumer.table(
   (table) => [primaryKey({ columns: [table.topic, table.partition, table.offset] })],
 );
 
-/** How far reconciliation has scanned each partition of a dead-letter topic. */
-export const deadLetterScans = consumer.table(
-  "letter_scan",
-  {
-    topic: text().notNull(),
-    partition: integer().notNull(),
-    nextOffset: int8("next_offset").notNull(),
-    beganAt: timestampMicros("began_at")
-      .notNull()
-      .default(sql`now()`),
-    updatedAt: timestampMicros("updated_at")
-      .notNull()
-      .default(sql`now()`),
-  },
-  (table) => [primaryKey({ columns: [table.topic, table.partition] })],
-);
-
-/** One row per replay of a dead letter, keyed by the position of the republished record. */
-export const replays = consumer.table(
-  "replay",
-  {
-    toTopic: text("to_topic").notNull(),
-    toPartition: integer("to_partition").notNull(),
-    toOffset: int8("to_offset").notNull(),
-    group: text("group_id").notNull(),
-    topic: text().notNull(),
-    partition: integer().notNull(),
-    offset: int8().notNull(),
-    attempt: integer().notNull(),
-    principal: text().notNull(),
-    cause: text().notNull(),
-    replayedAt: timestampMicros("replayed_at")
-      .notNull()
-      .default(sql`now()`),
-  },
-  (table) => [primaryKey({ columns: [table.toTopic, table.toPartition, table.toOffset] })],
-);
-
-/** Dead letters, replays and skips of a topic from before the cutoff may have been deleted. */
-export const retentionCutoffs = consumer.table("retention", {
-  topic: text().primaryKey(),
-  cutoff: timestampMicros().notNull(),
-});
-
 /** RUNNING includes waiting for a worker. COMPLETED and CANCELLED are final. */
 export type RedriveState = "RUNNING" | "PAUSED" | "COMPLETED" | "CANCELLED";
 

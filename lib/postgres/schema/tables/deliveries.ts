@@ -62,21 +62,6 @@ export const subscriptions = schema.table("subscription", {
   filterChangedAt: timestampMicros("filter_changed_at"),
 });
 
-export const subscriptionList = schema.table("subscription_list", {
-  singleton: boolean().primaryKey().default(true),
-  version: uuid().notNull().defaultRandom(),
-});
-
-/** One row per subscription that watches for silence. */
-export const lastMatches = schema.table("last_match", {
-  subscription: integer().primaryKey(),
-  watchedSince: timestampMicros("watched_since").notNull(),
-  acceptedAt: timestampMicros("accepted_at"),
-  storedUntil: timestampMicros("stored_until")
-    .notNull()
-    .default(sql`'-infinity'`),
-});
-
 /** One row per subscription of a deleted tenant. */
 export const removals = schema.table("removal", {
   subscription: integer().primaryKey(),
@@ -205,31 +190,6 @@ export const attemptCounts = schema.table(
   (table) => [primaryKey({ columns: [table.subscription, table.time, table.durationBin] })],
 );
 
-export const finishCounts = schema.table(
-  "finish_count",
-  { subscription: integer().notNull(), time: timestampMicros().notNull(), count: integer().notNull() },
-  (table) => [primaryKey({ columns: [table.subscription, table.time] })],
-);
-
-export const queueStarts = schema.table(
-  "queue_start",
-  {
-    subscription: integer().notNull(),
-    version: int8().notNull(),
-    dueFrom: timestampMicros("due_from")
-      .notNull()
-      .default(sql`'-infinity'`),
-    backlogFrom: timestampMicros("backlog_from")
-      .notNull()
-      .default(sql`'-infinity'`),
-    positionFrom: int8("position_from").notNull().default(-9223372036854775807n),
-    proposedDueFrom: timestampMicros("proposed_due_from").notNull(),
-    proposedBacklogFrom: timestampMicros("proposed_backlog_from").notNull(),
-    proposedPositionFrom: int8("proposed_position_from").notNull(),
-  },
-  (table) => [primaryKey({ columns: [table.subscription, table.version] })],
-);
-
 /** An outbox for the log. See lib/postgres/subscriptions/notices.ts for the bodies. */
 export const notices = schema.table(
   "notice",
@@ -251,18 +211,3 @@ export const deliveryWorkers = schema.table("worker", {
   keyIds: bytea("key_ids").array(),
   clockOffsetMs: doublePrecision("clock_offset_ms").notNull().default(0),
 });
-
-export const pullConsumers = schema.table(
-  "consumer",
-  {
-    subscription: integer().notNull(),
-    name: text().notNull(),
-    client: text().notNull(),
-    firstSeenAt: timestampMicros("first_seen_at").notNull(),
-    lastSeenAt: timestampMicros("last_seen_at").notNull(),
-    stoppedAt: timestampMicros("stopped_at"),
-    hasVanished: boolean("has_vanished").notNull().default(false),
-    substituteMinutes: integer("substitute_minutes").notNull().default(0),
-  },
-  (table) => [primaryKey({ columns: [table.subscription, table.name] })],
-);
