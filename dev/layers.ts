@@ -30,7 +30,7 @@ const BACKEND = [
 
 /** The layers by folder. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
-  "lib/core": { layers: [], packages: [] },
+  "lib/core": { layers: [], packages: [], packagesIn: { testing: [PROTOBUF] } },
   "lib/runtime": { layers: ["#core/**"], packages: [NODE, "@opentelemetry/*", "pino", "pino-pretty", "zod"] },
   "lib/postgres-client": { layers: ["#core/**"], packages: [NODE, "pg"] },
   "lib/postgres": {
@@ -90,7 +90,13 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   "lib/frontend": { layers: ["#core/**", "#sdk/**", "#gen/**"], packages: [PROTOBUF, "@connectrpc/connect"] },
   // The CLI calls Weir only through the SDK. It connects to PostgreSQL only for outboxes.
   cli: {
-    layers: ["sdk/**", "lib/frontend/**", "lib/json-schema/**", "lib/postgres-client/**"],
+    layers: [
+      "sdk/**",
+      "lib/frontend/**",
+      "lib/json-schema/**",
+      "lib/postgres-client/**",
+      "lib/runtime/stdout.ts",
+    ],
     packages: [
       NODE,
       PROTOBUF,

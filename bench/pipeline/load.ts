@@ -1,4 +1,4 @@
-import { encodeBatchJson } from "#core/cloudevents/batch-json.ts";
+import { encodeBatchJson } from "#core/testing/encoders.ts";
 import { encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
 
 import { createEvents, EVENTS_PER_SECOND, type Payloads } from "../persist/events.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { buildEvent } from "./cloudevents/attributes.ts";
+import { buildEvent } from "./testing/encoders.ts";
 import { murmur2, partitionFor, partitionKey } from "./partition-key.ts";
 import { encodeUtf8 } from "./encoding/utf8.ts";
 

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { buildEvent } from "#core/cloudevents/attributes.ts";
+import { buildEvent } from "#core/testing/encoders.ts";
 import { type CloudEvent, type EventData } from "#core/event.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";

@@ -4,9 +4,10 @@ import { AnySchema, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
-import { decodeBatchProtobuf, encodeBatchProtobuf } from "#core/cloudevents/batch-protobuf.ts";
+import { decodeBatchProtobuf } from "#core/cloudevents/batch-protobuf.ts";
 import { concatBytes } from "#core/encoding/utf8.ts";
-import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
+import { decodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
+import { encodeBatchProtobuf, encodeStructuredProtobuf } from "#core/testing/encoders.ts";
 import { CloudEventBatchSchema, CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { BatchCreateEventsRequestSchema, CreateEventRequestSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { messageSize } from "../../server/rpc/message-size.ts";
@@ -122,7 +123,7 @@ describe("core decodes protobuf-es output", () => {
   });
 });
 
-describe("protobuf-es decodes core output", () => {
+describe("protobuf-es decodes the output of the tests' encoders", () => {
   test("an event decodes to the server's message and re-encodes to the same size", () => {
     fc.assert(
       fc.property(events, (event) => {

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { buildEvent } from "#core/cloudevents/attributes.ts";
+import { buildEvent } from "#core/testing/encoders.ts";
 import { type CloudEvent } from "#core/event.ts";
 
 import { type PeerData, type PeerEvent } from "./peer.ts";

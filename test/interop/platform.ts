@@ -2,14 +2,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Message as ProducerMessage, Producer } from "kafkajs";
 
 import { attributesOf } from "#core/cloudevents/attributes.ts";
-import { encodeBatchJson } from "#core/cloudevents/batch-json.ts";
 import { decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type CloudEvent } from "#core/event.ts";
 import { encodeHttpBinary } from "#core/cloudevents/http-binary.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { asReceived } from "#core/testing/record-message.ts";
 import { decodeStructuredJson, encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
-import { encodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
+import { encodeBatchJson, encodeStructuredProtobuf } from "#core/testing/encoders.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
 

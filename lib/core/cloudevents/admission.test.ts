@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { checkAdmission, DEFAULT_LIMITS, type Limits } from "./admission.ts";
-import { buildEvent } from "./attributes.ts";
+import { buildEvent } from "../testing/encoders.ts";
 import { type CloudEvent } from "../event.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 

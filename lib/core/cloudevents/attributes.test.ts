@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { attributesOf, buildEvent, decodedFrom } from "./attributes.ts";
+import { attributesOf, decodedFrom } from "./attributes.ts";
+import { buildEvent } from "../testing/encoders.ts";
 import { type CloudEvent } from "../event.ts";
 import { createViolationCollector } from "../violations.ts";
 import { type Violation } from "../reason.ts";

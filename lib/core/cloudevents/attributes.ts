@@ -1,17 +1,9 @@
 import { type CloudEvent, type EventData, type Timestamp } from "../event.ts";
-import { createViolationCollector, type ViolationCollector, quote, reject } from "../violations.ts";
+import { type ViolationCollector, quote, reject } from "../violations.ts";
 import { isMediaType } from "./media-type.ts";
 import { type Result } from "../reason.ts";
 import { readTimestamp } from "../encoding/timestamp.ts";
 import { isUri, isUriReference } from "../encoding/uri.ts";
-
-/** The input for building an event. */
-export interface EventParts {
-  /** All context attributes, including `specversion`, as CloudEvents canonical strings. A repeated name is rejected. */
-  readonly attributes: Iterable<readonly [name: string, value: string]>;
-  /** The payload, if any. */
-  readonly data: EventData | undefined;
-}
 
 /**
  * A decoded attribute. null means explicitly absent. undefined means unreadable, and the decoder has already reported
@@ -31,8 +23,9 @@ export function tooManyAttributes(): Result<never> {
   return reject("", "TOO_LARGE", description, { limit: String(MAX_ATTRIBUTES), unit: "attributes" });
 }
 
-/** `EventParts` as produced by a decoder. */
-interface PartsRead {
+/** What a decoder has read of an event. */
+export interface PartsRead {
+  /** All context attributes, including `specversion`, as CloudEvents canonical strings. A repeated name is rejected. */
   readonly attributes: Iterable<AttributeRead>;
   readonly data: EventData | undefined;
   /** The decoder has verified that all values are printable ASCII, so the character check can be skipped. */
@@ -48,15 +41,8 @@ export type Decoded = Result<CloudEvent> & { readonly draft?: CloudEvent };
 /**
  * Builds an event, or returns every violation with the attribute name as its field. All decoders share this
  * implementation of the CloudEvents 1.0 rules for names, values and required attributes. Limits and the time window are
- * checked in admission.ts.
+ * checked in admission.ts. `violations` may already hold those that the decoder has found.
  */
-export function buildEvent(parts: EventParts): Result<CloudEvent> {
-  const violations = createViolationCollector();
-  const event = eventFrom(parts, violations);
-  return violations.result(() => event);
-}
-
-/** Like `buildEvent`, but adds to the violations that a decoder has already collected. */
 export function decodedFrom(parts: PartsRead, violations: ViolationCollector): Decoded {
   const event = eventFrom(parts, violations);
   const result = violations.result(() => event);

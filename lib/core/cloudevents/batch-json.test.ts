@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { type Decoded } from "./attributes.ts";
-import { decodeBatchJson, encodeBatchJson } from "./batch-json.ts";
+import { decodeBatchJson } from "./batch-json.ts";
+import { encodeBatchJson } from "../testing/encoders.ts";
 import { type Result } from "../reason.ts";
 import { decodeStructuredJson } from "./structured-json.ts";
 import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";

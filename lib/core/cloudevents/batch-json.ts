@@ -1,13 +1,8 @@
 import { type Decoded, MAX_ATTRIBUTES } from "./attributes.ts";
-import { type CloudEvent } from "../event.ts";
 import { reject, tooManyEvents } from "../violations.ts";
 import { readJsonObjects } from "../encoding/json.ts";
 import { type Result } from "../reason.ts";
-import { decodeMembers, jsonDocument, toStructuredJson } from "./structured-json.ts";
-import { encodeUtf8 } from "../encoding/utf8.ts";
-
-/** The media type of events in the JSON batch format. */
-export const BATCH_JSON = "application/cloudevents-batch+json";
+import { decodeMembers, jsonDocument } from "./structured-json.ts";
 
 /**
  * Decodes a JSON batch (CloudEvents 1.0.2, JSON format § 4). Each event is decoded independently, as by
@@ -28,9 +23,4 @@ export function decodeBatchJson(bytes: Uint8Array, maxEvents: number): Result<re
       : decodeMembers(members, document),
   );
   return { ok: true, value: events };
-}
-
-/** Encodes events in the JSON batch format, each as `encodeStructuredJson` does. */
-export function encodeBatchJson(events: readonly CloudEvent[]): Uint8Array {
-  return encodeUtf8(`[${events.map(toStructuredJson).join(",")}]`);
 }

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { type Decoded } from "./attributes.ts";
-import { decodeBatchProtobuf, encodeBatchProtobuf } from "./batch-protobuf.ts";
+import { decodeBatchProtobuf } from "./batch-protobuf.ts";
 import { type CloudEvent } from "../event.ts";
 import { type Result } from "../reason.ts";
-import { encodeStructuredProtobuf } from "./structured-protobuf.ts";
+import { encodeBatchProtobuf, encodeStructuredProtobuf } from "../testing/encoders.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { concatBytes } from "../encoding/utf8.ts";
 

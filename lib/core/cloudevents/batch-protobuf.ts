@@ -1,14 +1,8 @@
 import { type Decoded } from "./attributes.ts";
-import { encodedSize, lengthDelimited } from "./encoded-size.ts";
-import { type CloudEvent } from "../event.ts";
 import { reject, tooManyEvents } from "../violations.ts";
 import { fieldNumber, lengthTag, readFields } from "../encoding/protobuf-reader.ts";
-import { createProtobufWriter } from "../encoding/protobuf-writer.ts";
 import { type Result } from "../reason.ts";
-import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "./structured-protobuf.ts";
-
-/** The media type of events in the protobuf batch format. */
-export const BATCH_PROTOBUF = "application/cloudevents-batch+protobuf";
+import { decodeStructuredProtobuf } from "./structured-protobuf.ts";
 
 /** The only field of io.cloudevents.v1.CloudEventBatch. */
 const EVENTS = lengthTag(1);
@@ -40,12 +34,4 @@ export function decodeBatchProtobuf(bytes: Uint8Array, maxEvents: number): Resul
     ok: true,
     value: ranges.map(([start, end]) => decodeStructuredProtobuf(bytes.subarray(start, end))),
   };
-}
-
-/** Encodes events as io.cloudevents.v1.CloudEventBatch, each as `encodeStructuredProtobuf` does. */
-export function encodeBatchProtobuf(events: readonly CloudEvent[]): Uint8Array {
-  const size = events.reduce((sum, event) => sum + lengthDelimited(encodedSize(event)), 0);
-  const writer = createProtobufWriter(size);
-  for (const event of events) writer.bytesField(EVENTS, encodeStructuredProtobuf(event));
-  return writer.bytes;
 }

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { buildEvent, type Decoded } from "./attributes.ts";
-import { BATCH_JSON, decodeBatchJson, encodeBatchJson } from "./batch-json.ts";
-import { BATCH_PROTOBUF, decodeBatchProtobuf, encodeBatchProtobuf } from "./batch-protobuf.ts";
+import { type Decoded } from "./attributes.ts";
+import { decodeBatchJson } from "./batch-json.ts";
+import { decodeBatchProtobuf } from "./batch-protobuf.ts";
 import { isCloudEventsMediaType } from "./content-mode.ts";
 import { type CloudEvent, type EventData } from "../event.ts";
 import { decodeHttp } from "./http.ts";
@@ -12,11 +12,15 @@ import { asReceived } from "../testing/record-message.ts";
 import { isJsonMediaType } from "./media-type.ts";
 import { type Result } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
+import { decodeStructuredProtobuf, STRUCTURED_PROTOBUF } from "./structured-protobuf.ts";
 import {
-  decodeStructuredProtobuf,
+  BATCH_JSON,
+  BATCH_PROTOBUF,
+  buildEvent,
+  encodeBatchJson,
+  encodeBatchProtobuf,
   encodeStructuredProtobuf,
-  STRUCTURED_PROTOBUF,
-} from "./structured-protobuf.ts";
+} from "../testing/encoders.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 

@@ -20,12 +20,12 @@ export function encodedSize(event: CloudEvent): number {
 // Every field number here is below 16, so a tag is one byte.
 
 /** The size of a length-delimited field with content of the given length. */
-export function lengthDelimited(length: number): number {
+function lengthDelimited(length: number): number {
   return 1 + varintSize(length) + length;
 }
 
 /** The size of a string field. */
-export function textField(text: string): number {
+function textField(text: string): number {
   return lengthDelimited(utf8Length(text));
 }
 
@@ -39,7 +39,7 @@ function dataField({ bytes, protoType }: EventData): number {
 }
 
 /** The size of the content of a google.protobuf.Any. */
-export function anySize(bytes: Uint8Array, typeUrl: string): number {
+function anySize(bytes: Uint8Array, typeUrl: string): number {
   const type = typeUrl === "" ? 0 : textField(typeUrl);
   return type + (bytes.length === 0 ? 0 : lengthDelimited(bytes.length));
 }

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { attributesOf, buildEvent, MAX_ATTRIBUTES } from "./attributes.ts";
-import { BATCH_JSON, decodeBatchJson, encodeBatchJson } from "./batch-json.ts";
-import { BATCH_PROTOBUF, decodeBatchProtobuf, encodeBatchProtobuf } from "./batch-protobuf.ts";
+import { attributesOf, MAX_ATTRIBUTES } from "./attributes.ts";
+import { decodeBatchJson } from "./batch-json.ts";
+import { decodeBatchProtobuf } from "./batch-protobuf.ts";
 import { decodeDeadLetter } from "../dead-letters/dead-letter.ts";
 import { type CloudEvent } from "../event.ts";
 import { parseEventName } from "../event-name.ts";
@@ -13,11 +13,15 @@ import { decodeKafkaBinding } from "./kafka-binary.ts";
 import { decodePageToken } from "../search/page-token.ts";
 import { REASONS, type Result } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
+import { decodeStructuredProtobuf, STRUCTURED_PROTOBUF } from "./structured-protobuf.ts";
 import {
-  decodeStructuredProtobuf,
+  BATCH_JSON,
+  BATCH_PROTOBUF,
+  buildEvent,
+  encodeBatchJson,
+  encodeBatchProtobuf,
   encodeStructuredProtobuf,
-  STRUCTURED_PROTOBUF,
-} from "./structured-protobuf.ts";
+} from "../testing/encoders.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
 

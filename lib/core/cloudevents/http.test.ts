@@ -1,11 +1,16 @@
 import { describe, expect, test } from "vitest";
-import { BATCH_JSON, encodeBatchJson } from "./batch-json.ts";
-import { BATCH_PROTOBUF, encodeBatchProtobuf } from "./batch-protobuf.ts";
 import { type CloudEvent } from "../event.ts";
 import { decodeHttp, type HttpEvents } from "./http.ts";
 import { type HttpHeaders } from "./http-binary.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
-import { encodeStructuredProtobuf, STRUCTURED_PROTOBUF } from "./structured-protobuf.ts";
+import { STRUCTURED_PROTOBUF } from "./structured-protobuf.ts";
+import {
+  BATCH_JSON,
+  BATCH_PROTOBUF,
+  encodeBatchJson,
+  encodeBatchProtobuf,
+  encodeStructuredProtobuf,
+} from "../testing/encoders.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
 const EVENT: CloudEvent = {

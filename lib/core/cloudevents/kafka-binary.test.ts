@@ -3,7 +3,7 @@ import { type CloudEvent } from "../event.ts";
 import { decodeKafkaBinding, encodeKafkaBinary, type RecordHeader } from "./kafka-binary.ts";
 import { asReceived } from "../testing/record-message.ts";
 import { type Result } from "../reason.ts";
-import { encodeStructuredProtobuf } from "./structured-protobuf.ts";
+import { encodeStructuredProtobuf } from "../testing/encoders.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
 function header(name: string, value: string): RecordHeader {

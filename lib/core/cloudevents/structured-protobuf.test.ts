@@ -1,7 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { encodedSize } from "./encoded-size.ts";
 import { type CloudEvent } from "../event.ts";
-import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "./structured-protobuf.ts";
+import { decodeStructuredProtobuf } from "./structured-protobuf.ts";
+import { encodeStructuredProtobuf } from "../testing/encoders.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 

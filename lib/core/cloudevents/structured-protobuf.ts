@@ -1,6 +1,4 @@
 import { type Decoded, MAX_ATTRIBUTES, tooManyAttributes } from "./attributes.ts";
-import { anySize, encodedSize, lengthDelimited, textField, timestampSize } from "./encoded-size.ts";
-import { type CloudEvent, type EventData, type Timestamp } from "../event.ts";
 import { type AttributeValue, decodeEventMessage, type MessageData } from "./event-message.ts";
 import { createViolationCollector, reject } from "../violations.ts";
 import {
@@ -12,7 +10,6 @@ import {
   readFields,
   varintTag,
 } from "../encoding/protobuf-reader.ts";
-import { createProtobufWriter, type ProtobufWriter } from "../encoding/protobuf-writer.ts";
 import { isTimestampInRange, timestampFrom } from "../encoding/timestamp.ts";
 import { decodeUtf8, decodeUtf8At, decodeUtf8Lossy } from "../encoding/utf8.ts";
 
@@ -230,54 +227,4 @@ function readAny(
     return typeUrl !== undefined;
   });
   return isAny && typeUrl !== undefined ? { case: "protoData", value: { typeUrl, value } } : undefined;
-}
-
-/**
- * Encodes an event as an io.cloudevents.v1.CloudEvent in the canonical form described at `encodedSize`. It round-trips
- * through `decodeStructuredProtobuf`, except that the time becomes UTC with nanosecond precision.
- */
-export function encodeStructuredProtobuf(event: CloudEvent): Uint8Array {
-  const writer = createProtobufWriter(encodedSize(event));
-  writer.string(ID, event.id);
-  writer.string(SOURCE, event.source);
-  writer.string(SPEC_VERSION, "1.0");
-  writer.string(TYPE, event.type);
-  writeText(writer, "subject", CE_STRING, event.subject);
-  if (event.time !== undefined) writeTime(writer, event.time);
-  writeText(writer, "datacontenttype", CE_STRING, event.datacontenttype);
-  writeText(writer, "dataschema", CE_URI, event.dataschema);
-  for (const [name, value] of event.extensions) writeText(writer, name, CE_STRING, value);
-  if (event.data !== undefined) writeData(writer, event.data);
-  return writer.bytes;
-}
-
-function writeText(writer: ProtobufWriter, name: string, tag: number, value: string | undefined): void {
-  if (value === undefined) return;
-  beginEntry(writer, name, textField(value));
-  writer.string(tag, value);
-}
-
-function writeTime(writer: ProtobufWriter, time: Timestamp): void {
-  const size = timestampSize(time);
-  beginEntry(writer, "time", lengthDelimited(size));
-  writer.message(CE_TIMESTAMP, size);
-  if (time.seconds !== 0) writer.integer(SECONDS, time.seconds);
-  if (time.nanos !== 0) writer.integer(NANOS, time.nanos);
-}
-
-/** Writes a map entry up to its value's field, which has the given size. */
-function beginEntry(writer: ProtobufWriter, name: string, size: number): void {
-  writer.message(ATTRIBUTES, textField(name) + lengthDelimited(size));
-  writer.string(KEY, name);
-  writer.message(VALUE, size);
-}
-
-function writeData(writer: ProtobufWriter, { bytes, protoType }: EventData): void {
-  if (protoType === undefined) {
-    writer.bytesField(decodeUtf8(bytes) === undefined ? BINARY_DATA : TEXT_DATA, bytes);
-    return;
-  }
-  writer.message(PROTO_DATA, anySize(bytes, protoType));
-  if (protoType !== "") writer.string(TYPE_URL, protoType);
-  if (bytes.length > 0) writer.bytesField(ANY_VALUE, bytes);
 }

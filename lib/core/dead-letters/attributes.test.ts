@@ -3,7 +3,8 @@ import { expect, test } from "vitest";
 
 import { encodeKafkaBinary } from "../cloudevents/kafka-binary.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "../cloudevents/structured-json.ts";
-import { encodeStructuredProtobuf, STRUCTURED_PROTOBUF } from "../cloudevents/structured-protobuf.ts";
+import { STRUCTURED_PROTOBUF } from "../cloudevents/structured-protobuf.ts";
+import { encodeStructuredProtobuf } from "../testing/encoders.ts";
 import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
 import { stored } from "../testing/event-sketch.ts";
 import { asReceived } from "../testing/record-message.ts";

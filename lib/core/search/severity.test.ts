@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { buildEvent } from "../cloudevents/attributes.ts";
+import { buildEvent } from "../testing/encoders.ts";
 import { severityOf } from "./severity.ts";
 import { tagsOf } from "./tags.ts";
 import { type CloudEvent } from "../event.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
-import { buildEvent } from "#core/cloudevents/attributes.ts";
+import { buildEvent } from "#core/testing/encoders.ts";
 import { type Producer } from "#event-log/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { silentLogger } from "../../support/logger.ts";
