@@ -52,6 +52,8 @@ const CHECKS: Readonly<Record<string, Check>> = {
   "sdk-build": sdkBuild,
   generated: checkGenerated,
   unused: async () => await tool("knip"),
+  // Finds the code that only tests and benchmarks use. In knip.json, the patterns that end in "!" apply to it.
+  "unused-in-production": async () => await tool("knip", "--production"),
   "sdk-types": async () => {
     await sdkBuild();
     // `npm pack` would build the SDK again, while publint reads it.
