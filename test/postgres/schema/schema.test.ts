@@ -17,6 +17,12 @@ select nspname as name from pg_namespace where nspname not in ('information_sche
 const DATED_PARTITIONS = `
 select oid::regclass::text as name from pg_class where pg_get_expr(relpartbound, oid) <> 'DEFAULT'`;
 
+// The index of a partition is described by its parent.
+const INDEXES_WITHOUT_COMMENT = `
+select oid::regclass::text as name from pg_class
+where relkind in ('i', 'I') and not relispartition and relnamespace::regnamespace::text in (${SCHEMAS})
+  and obj_description(oid, 'pg_class') is null`;
+
 /** pg_dump's random key, its versions, its session settings, and the banner above each statement. */
 const NOISE = /^(\\(un)?restrict .*|-- Dumped .*|SET .*;|SELECT pg_catalog\.set_config.*|--\n-- .*\n--)\n/gm;
 
@@ -38,6 +44,10 @@ async function dump(schema: string): Promise<string> {
     .replaceAll("\n\nCOMMENT ON", "\nCOMMENT ON");
   return `-- Generated from migrations/ for reading. To update it, run: ${UPDATE}\n\n${statements.trim()}\n`;
 }
+
+test("every index has a comment that names the query it serves", async () => {
+  expect(await selectNames(INDEXES_WITHOUT_COMMENT), "Add `comment on index` in a migration.").toEqual([]);
+});
 
 describe.skipIf(pgDump === undefined)("the DDL files", () => {
   test("match the migrated database", async () => {

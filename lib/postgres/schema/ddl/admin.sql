@@ -431,32 +431,65 @@ ALTER TABLE ONLY admin.viewer_key
 
 ALTER TABLE ONLY admin.worker_fault
     ADD CONSTRAINT worker_fault_pkey PRIMARY KEY (worker);
+COMMENT ON INDEX admin.alert_state_pkey IS 'Allows only one row.';
+COMMENT ON INDEX admin.api_key_pkey IS 'Finds an API key by id, and lists the keys.';
+COMMENT ON INDEX admin.audit_entry_pkey IS 'Finds an entry to record its result, and lists the entries, newest first.';
 
 CREATE INDEX audit_entry_unchanged_idx ON admin.audit_entry USING btree (unchanged_tenant, id) WHERE (unchanged_tenant IS NOT NULL);
+COMMENT ON INDEX admin.audit_entry_unchanged_idx IS 'Finds the oldest entries of a tenant''s calls that changed nothing, to delete them.';
+COMMENT ON INDEX admin.cursor_key_pkey IS 'Allows only one row.';
+COMMENT ON INDEX admin.database_size_pkey IS 'Finds today''s row to update it, and reads the recent days in order.';
 
 CREATE INDEX erased_item_erasure_idx ON admin.erased_item USING btree (erasure, id);
+COMMENT ON INDEX admin.erased_item_erasure_idx IS 'Finds the items that an erasure has not yet erased.';
 
 CREATE INDEX erased_item_name_idx ON admin.erased_item USING btree (name_hash);
+COMMENT ON INDEX admin.erased_item_name_idx IS 'Finds an item by source and id, for storing and for journeys.';
+COMMENT ON INDEX admin.erased_item_pkey IS 'Reads all items in order, a page at a time.';
 
 CREATE INDEX erased_item_time_idx ON admin.erased_item USING btree ("time");
+COMMENT ON INDEX admin.erased_item_time_idx IS 'Finds the items with given times, and the latest time, after which storing need not look an event up.';
 
 CREATE INDEX erasure_erased_idx ON admin.erasure USING btree (erased_at);
+COMMENT ON INDEX admin.erasure_erased_idx IS 'Finds the latest erased_at, and the erasures that erased something recently.';
 
 CREATE INDEX erasure_open_idx ON admin.erasure USING btree (id) WHERE ((state = 'RUNNING'::text) OR (erased_item < last_item));
+COMMENT ON INDEX admin.erasure_open_idx IS 'Finds the erasures that have work left.';
+COMMENT ON INDEX admin.erasure_pkey IS 'Finds an erasure by id, and lists the erasures, newest first.';
+COMMENT ON INDEX admin.event_log_pkey IS 'Allows only one row.';
+COMMENT ON INDEX admin.event_type_pkey IS 'Finds the description of an event type, and lists the descriptions.';
+COMMENT ON INDEX admin.outbox_check_pkey IS 'Finds how far an outbox has been compared with the event log.';
 
 CREATE UNIQUE INDEX redrive_open_idx ON admin.redrive USING btree (group_id) WHERE (ended_at IS NULL);
+COMMENT ON INDEX admin.redrive_open_idx IS 'Finds the unfinished redrives, and allows only one for each consumer group.';
 
 CREATE INDEX redrive_page_idx ON admin.redrive USING btree (started_at DESC, id);
+COMMENT ON INDEX admin.redrive_page_idx IS 'Lists the redrives, newest first.';
+COMMENT ON INDEX admin.redrive_pkey IS 'Finds a redrive by id.';
 
 CREATE UNIQUE INDEX restore_held_idx ON admin.restore USING btree ((true)) WHERE (released_at IS NULL);
+COMMENT ON INDEX admin.restore_held_idx IS 'Finds the current hold, and allows only one.';
+COMMENT ON INDEX admin.restore_pkey IS 'Finds the latest restore.';
+COMMENT ON INDEX admin.source_id_key IS 'Finds a source by id, and lists the sources.';
+COMMENT ON INDEX admin.source_pkey IS 'Finds a source by key, to record its activity.';
+COMMENT ON INDEX admin.source_rejection_pkey IS 'Lists a source''s latest rejections, and finds its oldest rejections to delete them.';
+COMMENT ON INDEX admin.tenant_budget_pkey IS 'Finds a tenant''s budget to charge it.';
+COMMENT ON INDEX admin.tenant_pkey IS 'Finds a tenant by id.';
 
 CREATE INDEX tenant_token_expiry_idx ON admin.tenant_token USING btree (expires_at);
+COMMENT ON INDEX admin.tenant_token_expiry_idx IS 'Finds expired tokens to delete them.';
 
 CREATE UNIQUE INDEX tenant_token_hash_idx ON admin.tenant_token USING btree (hash);
+COMMENT ON INDEX admin.tenant_token_hash_idx IS 'Finds the token that a request presents.';
+COMMENT ON INDEX admin.tenant_token_pkey IS 'Finds a token by name, and lists a tenant''s tokens.';
 
 CREATE INDEX viewer_key_age_idx ON admin.viewer_key USING btree (created_at);
+COMMENT ON INDEX admin.viewer_key_age_idx IS 'Finds expired keys to delete them.';
+COMMENT ON INDEX admin.viewer_key_pkey IS 'Finds the key that signed a viewer token.';
 
 CREATE INDEX viewer_key_tenant_idx ON admin.viewer_key USING btree (tenant);
+COMMENT ON INDEX admin.viewer_key_tenant_idx IS 'Finds a tenant''s keys, to sign a token or to revoke them.';
+COMMENT ON INDEX admin.worker_fault_pkey IS 'Finds a worker''s row to refresh or delete it.';
 
 CREATE TRIGGER require_version BEFORE UPDATE OF owner ON admin.erasure FOR EACH ROW WHEN ((new.owner IS NOT NULL)) EXECUTE FUNCTION delivery.require_version();
 

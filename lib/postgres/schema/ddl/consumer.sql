@@ -39,14 +39,14 @@ CREATE TABLE consumer.checkpoint (
     CONSTRAINT checkpoint_high_water CHECK (((next_offset IS NULL) OR ((next_offset >= 0) AND (high_water IS NOT NULL) AND (high_water >= next_offset))))
 )
 WITH (fillfactor='50');
-COMMENT ON TABLE consumer.checkpoint IS 'How far a consumer group has stored each Kafka partition, and which worker may continue.';
+COMMENT ON TABLE consumer.checkpoint IS 'How far a consumer group has stored each partition of the event log, and which worker may continue.';
 COMMENT ON COLUMN consumer.checkpoint.next_offset IS 'The next offset to read. It never decreases within a generation. Null before the first batch.';
 COMMENT ON COLUMN consumer.checkpoint.high_water IS 'The highest next_offset so far. It decreases only if the topic is recreated or truncated.';
 COMMENT ON COLUMN consumer.checkpoint.epoch IS 'The fencing token. Each takeover of the partition increments it, and each write checks it.';
 COMMENT ON COLUMN consumer.checkpoint.generation IS 'Incremented when an operator moves the group''s offsets.';
 COMMENT ON COLUMN consumer.checkpoint.records IS 'The number of records consumed, including those read more than once.';
 COMMENT ON COLUMN consumer.checkpoint.owner IS 'The worker that last took over the partition.';
-COMMENT ON COLUMN consumer.checkpoint.log_id IS 'Kafka''s topic id. If null, the next read sets it. If empty, the log ends below next_offset, and the partition is stopped until an operator acts.';
+COMMENT ON COLUMN consumer.checkpoint.log_id IS 'The id of the topic in the event log. If null, the next read sets it. If empty, the log ends below next_offset, and the partition is stopped until an operator acts.';
 COMMENT ON COLUMN consumer.checkpoint.log_since IS 'When reading the current log began. Older rows with the same offsets are from before the topic was recreated or truncated.';
 COMMENT ON COLUMN consumer.checkpoint.batches IS 'Unused, but Weir 0.5 increments it.';
 
@@ -98,10 +98,10 @@ CREATE TABLE consumer.dead_letter (
 WITH (fillfactor='50');
 COMMENT ON TABLE consumer.dead_letter IS 'An index of the records that could not be stored. The dead-letter topic has their full content.';
 COMMENT ON COLUMN consumer.dead_letter."time" IS 'When the record became a dead letter.';
-COMMENT ON COLUMN consumer.dead_letter.record_time IS 'The Kafka timestamp of the original record.';
+COMMENT ON COLUMN consumer.dead_letter.record_time IS 'The timestamp of the original record in the event log.';
 COMMENT ON COLUMN consumer.dead_letter.event_time IS 'With source, id, type and subject: the event''s attributes, if they could be read. Those are truncated to 1024, 512, 256 and 1024 bytes.';
 COMMENT ON COLUMN consumer.dead_letter.replayed_at IS 'The time of the last replay. Null if there was none.';
-COMMENT ON COLUMN consumer.dead_letter."offset" IS 'With topic and partition: the position of the original record in Kafka.';
+COMMENT ON COLUMN consumer.dead_letter."offset" IS 'With topic and partition: the position of the original record in the event log.';
 COMMENT ON COLUMN consumer.dead_letter.letter_offset IS 'With letter_topic and letter_partition: the position in the dead-letter topic. Null if unknown.';
 COMMENT ON COLUMN consumer.dead_letter.attempt IS '0 for an original record, and n for its nth replay.';
 COMMENT ON COLUMN consumer.dead_letter.replays IS 'The number of times that this dead letter was replayed.';
@@ -124,7 +124,7 @@ CREATE TABLE consumer.expired_range (
     partition integer NOT NULL,
     topic text NOT NULL COLLATE pg_catalog."C"
 );
-COMMENT ON TABLE consumer.expired_range IS 'Offsets whose events were stored, and which retention has removed or is about to. Kept while Kafka has the records.';
+COMMENT ON TABLE consumer.expired_range IS 'Offsets whose events were stored, and which retention has removed or is about to. Kept while the event log has the records.';
 COMMENT ON COLUMN consumer.expired_range.log_since IS 'Identifies the log, as in consumer.checkpoint.';
 COMMENT ON COLUMN consumer.expired_range.to_offset IS 'One past the last offset.';
 
@@ -139,7 +139,7 @@ CREATE TABLE consumer.foreign_letter (
     preview bytea
 );
 COMMENT ON TABLE consumer.foreign_letter IS 'Records in a dead-letter topic that are not in Weir''s dead-letter format.';
-COMMENT ON COLUMN consumer.foreign_letter."time" IS 'The Kafka timestamp of the record.';
+COMMENT ON COLUMN consumer.foreign_letter."time" IS 'The timestamp of the record in the event log.';
 COMMENT ON COLUMN consumer.foreign_letter.why IS 'A message that says why it could not be read as a dead letter.';
 
 CREATE TABLE consumer.letter_scan (
@@ -180,7 +180,7 @@ COMMENT ON COLUMN consumer.member.revision IS 'The revision of consumer.control 
 COMMENT ON COLUMN consumer.member.generation IS 'The generation of the checkpoints that the worker last wrote, or 0.';
 COMMENT ON COLUMN consumer.member.records IS 'The number of records that the worker has stored since it started.';
 COMMENT ON COLUMN consumer.member.worker IS 'A unique name for the process, which includes its host.';
-COMMENT ON COLUMN consumer.member.member_id IS 'Its latest Kafka member id. Empty until it joins the group.';
+COMMENT ON COLUMN consumer.member.member_id IS 'Its latest member id in the event log. Empty until it joins the group.';
 COMMENT ON COLUMN consumer.member.error IS 'Why the worker is not consuming, or its last error. Empty if there is none.';
 
 CREATE TABLE consumer.replay (
@@ -197,9 +197,9 @@ CREATE TABLE consumer.replay (
     cause text NOT NULL COLLATE pg_catalog."C"
 );
 COMMENT ON TABLE consumer.replay IS 'One row for each time that a dead letter was published again.';
-COMMENT ON COLUMN consumer.replay.replayed_at IS 'The start of the transaction that inserted this row, after Kafka had acknowledged the record.';
+COMMENT ON COLUMN consumer.replay.replayed_at IS 'The start of the transaction that inserted this row, after the event log had acknowledged the record.';
 COMMENT ON COLUMN consumer.replay."offset" IS 'With group_id, topic and partition: the key of the dead letter.';
-COMMENT ON COLUMN consumer.replay.to_offset IS 'With to_topic and to_partition: the position of the new record in Kafka.';
+COMMENT ON COLUMN consumer.replay.to_offset IS 'With to_topic and to_partition: the position of the new record in the event log.';
 COMMENT ON COLUMN consumer.replay.attempt IS '1 for the first replay of a record, 2 for the second, and so on.';
 COMMENT ON COLUMN consumer.replay.principal IS 'The subject of the token that requested the replay.';
 COMMENT ON COLUMN consumer.replay.cause IS 'What requested the replay: auditEntries/{id} or redrives/{id}.';
@@ -229,7 +229,7 @@ COMMENT ON COLUMN consumer.restart.owner IS 'The server that holds the lease. An
 COMMENT ON COLUMN consumer.restart.reason IS 'The reason code of the failure. Null unless the step failed.';
 COMMENT ON COLUMN consumer.restart.error IS 'A message that says why the step failed.';
 COMMENT ON COLUMN consumer.restart.target IS 'The requested target, from which the new offsets were computed.';
-COMMENT ON COLUMN consumer.restart.seeks IS 'For each partition: the old offset, the new offset, and Kafka''s offset range when the restart was planned.';
+COMMENT ON COLUMN consumer.restart.seeks IS 'For each partition: the old offset, the new offset, and the event log''s offset range when the restart was planned.';
 
 CREATE TABLE consumer.retention (
     cutoff timestamp with time zone NOT NULL,
@@ -249,7 +249,7 @@ CREATE TABLE consumer.skip (
 );
 COMMENT ON TABLE consumer.skip IS 'Offset ranges that a checkpoint passed without processing a record.';
 COMMENT ON COLUMN consumer.skip.to_offset IS 'The end of the range, exclusive.';
-COMMENT ON COLUMN consumer.skip.kind IS 'NO_RECORD: control records, aborted transactions or compaction. LOST: deleted from Kafka before they were read. ELSEWHERE: the group had no checkpoint, and started at Kafka''s committed offset. RESTART: skipped by a restart.';
+COMMENT ON COLUMN consumer.skip.kind IS 'NO_RECORD: control records, aborted transactions or compaction. LOST: deleted from the event log before they were read. ELSEWHERE: the group had no checkpoint, and started at the event log''s committed offset. RESTART: skipped by a restart.';
 
 CREATE TABLE consumer.watermark (
     topic text NOT NULL,
@@ -295,28 +295,52 @@ ALTER TABLE ONLY consumer.skip
 
 ALTER TABLE ONLY consumer.watermark
     ADD CONSTRAINT watermark_pkey PRIMARY KEY (topic);
+COMMENT ON INDEX consumer.checkpoint_pkey IS 'Finds the checkpoint that a batch advances, and lists the checkpoints of a consumer group.';
 
 CREATE UNIQUE INDEX checkpoint_topic_idx ON consumer.checkpoint USING btree (topic, partition);
+COMMENT ON INDEX consumer.checkpoint_topic_idx IS 'Finds the checkpoints of a topic, and allows only one consumer group to store each partition.';
+COMMENT ON INDEX consumer.control_pkey IS 'Finds the desired state of a consumer group.';
 
 CREATE INDEX dead_letter_event_idx ON consumer.dead_letter USING hash (id) WHERE (id IS NOT NULL);
+COMMENT ON INDEX consumer.dead_letter_event_idx IS 'Finds an event''s dead letters, for journeys and erasures. It is a hash index, because an id can be too long for a B-tree.';
 
 CREATE INDEX dead_letter_first_idx ON consumer.dead_letter USING btree (first_offset, first_partition) WHERE (first_offset IS NOT NULL);
+COMMENT ON INDEX consumer.dead_letter_first_idx IS 'Finds the failed replays of a record, to keep only one of its dead letters unresolved.';
 
 CREATE INDEX dead_letter_page_idx ON consumer.dead_letter USING btree (group_id, "time" DESC, topic, partition, "offset");
+COMMENT ON INDEX consumer.dead_letter_page_idx IS 'Lists the dead letters of a consumer group by time.';
+COMMENT ON INDEX consumer.dead_letter_pkey IS 'Finds a dead letter by the position of its original record.';
 
 CREATE INDEX dead_letter_position_idx ON consumer.dead_letter USING btree (letter_partition, letter_offset);
+COMMENT ON INDEX consumer.dead_letter_position_idx IS 'Finds the dead letters whose records the event log in PostgreSQL is about to delete.';
 
 CREATE INDEX dead_letter_reason_page_idx ON consumer.dead_letter USING btree (group_id, reason, "time" DESC, topic, partition, "offset");
+COMMENT ON INDEX consumer.dead_letter_reason_page_idx IS 'Lists the dead letters of a consumer group that have one reason, by time.';
+COMMENT ON INDEX consumer.expired_range_pkey IS 'Finds the expired ranges from an offset on, for the audit, journeys and rewinds. Ranges never overlap, so their ends order them.';
 
 CREATE INDEX foreign_letter_page_idx ON consumer.foreign_letter USING btree (topic, "time" DESC, partition, "offset");
+COMMENT ON INDEX consumer.foreign_letter_page_idx IS 'Lists the foreign records of a topic by time, among its dead letters.';
+COMMENT ON INDEX consumer.foreign_letter_pkey IS 'Finds a foreign record by its position.';
+COMMENT ON INDEX consumer.letter_scan_pkey IS 'Finds where the reconciliation of a partition continues.';
+COMMENT ON INDEX consumer.loss_period_pkey IS 'Lists the loss periods of a topic, and finds a period to extend it.';
+COMMENT ON INDEX consumer.member_pkey IS 'Finds a worker''s row for its heartbeat, and lists the workers of a consumer group.';
 
 CREATE INDEX replay_letter_idx ON consumer.replay USING btree (group_id, topic, partition, "offset");
+COMMENT ON INDEX consumer.replay_letter_idx IS 'Finds the replays of a dead letter, for journeys.';
+COMMENT ON INDEX consumer.replay_pkey IS 'Finds the replay that wrote the record at a position, for journeys.';
 
 CREATE INDEX restart_group_idx ON consumer.restart USING btree (group_id, started_at DESC);
+COMMENT ON INDEX consumer.restart_group_idx IS 'Finds the latest restart of a consumer group.';
 
 CREATE UNIQUE INDEX restart_open_idx ON consumer.restart USING btree (group_id) WHERE (ended_at IS NULL);
+COMMENT ON INDEX consumer.restart_open_idx IS 'Finds the unfinished restarts, and allows only one for each consumer group.';
+COMMENT ON INDEX consumer.restart_pkey IS 'Finds a restart by id.';
+COMMENT ON INDEX consumer.retention_pkey IS 'Finds the cutoff of a topic.';
+COMMENT ON INDEX consumer.skip_pkey IS 'Finds the skips that overlap a range of offsets.';
 
 CREATE INDEX skip_unread_idx ON consumer.skip USING btree (group_id) WHERE (kind <> 'NO_RECORD'::text);
+COMMENT ON INDEX consumer.skip_unread_idx IS 'Finds the ranges that a consumer group skipped although they had records, for a journey that finds no event.';
+COMMENT ON INDEX consumer.watermark_pkey IS 'Finds the watermark of a topic.';
 
 CREATE TRIGGER delete_copy AFTER UPDATE ON consumer.dead_letter FOR EACH ROW WHEN (((old.replayed_at IS NULL) AND (old.resolved_at IS NULL) AND ((new.replayed_at IS NOT NULL) OR (new.resolved_at IS NOT NULL) OR ((new.letter_topic <> old.letter_topic) OR (new.letter_partition <> old.letter_partition) OR (new.letter_offset <> old.letter_offset))))) EXECUTE FUNCTION event_log.delete_dead_letter_copy();
 

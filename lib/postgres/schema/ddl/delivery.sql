@@ -362,7 +362,7 @@ CREATE TABLE delivery.notice (
 )
 WITH (autovacuum_vacuum_scale_factor='0.02');
 ALTER TABLE ONLY delivery.notice ALTER COLUMN body SET STORAGE EXTERNAL;
-COMMENT ON TABLE delivery.notice IS 'An outbox: committed changes that are still to be published to Kafka.';
+COMMENT ON TABLE delivery.notice IS 'An outbox: committed changes that are still to be published to the event log.';
 
 ALTER TABLE delivery.notice ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME delivery.notice_id_seq
@@ -495,7 +495,7 @@ CREATE TABLE delivery.recovery_item (
 )
 WITH (autovacuum_vacuum_scale_factor='0.02');
 COMMENT ON TABLE delivery.recovery_item IS 'What a recovery has still to queue. It is found by event time and queued in the order of the primary key.';
-COMMENT ON COLUMN delivery.recovery_item.sequence IS 'The Kafka offset of the event, or the id of the failed delivery.';
+COMMENT ON COLUMN delivery.recovery_item.sequence IS 'The offset of the event in the event log, or the id of the failed delivery.';
 
 ALTER TABLE delivery.recovery_item ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME delivery.recovery_item_id_seq
@@ -610,52 +610,95 @@ ALTER TABLE ONLY delivery.unsuccessful
 
 ALTER TABLE ONLY delivery.worker
     ADD CONSTRAINT worker_pkey PRIMARY KEY (name);
+COMMENT ON INDEX delivery.attempt_count_pkey IS 'Finds the count to increment, and reads a subscription''s counts for a range of time.';
 
 CREATE INDEX attempt_count_time_idx ON delivery.attempt_count USING btree ("time");
+COMMENT ON INDEX delivery.attempt_count_time_idx IS 'Finds old counts to delete them.';
+COMMENT ON INDEX delivery.attempt_pkey IS 'Lists the attempts of a delivery, and finds its latest attempt.';
+COMMENT ON INDEX delivery.consumer_pkey IS 'Finds a consumer''s row to record its pulls, and lists the consumers of a subscription.';
 
 CREATE INDEX delivery_age_idx ON delivery.delivery USING btree (subscription, age_from) WHERE ((finished_at IS NULL) AND (age_from IS NOT NULL));
+COMMENT ON INDEX delivery.delivery_age_idx IS 'Finds the deliveries that have passed their subscription''s maximum age.';
 
 CREATE INDEX delivery_backlog_idx ON delivery.delivery USING btree (subscription, GREATEST(created_at, not_before), created_at, not_before) WHERE (num_nulls(finished_at) = 1);
+COMMENT ON INDEX delivery.delivery_backlog_idx IS 'Counts a backlog and finds its oldest deliveries, without reading scheduled deliveries. Only those queries use this form of the predicate, so the planner cannot choose the index for others.';
 
 CREATE INDEX delivery_coalesce_idx ON delivery.delivery USING btree (subscription, coalesce_key, stored_at, id) WHERE ((finished_at IS NULL) AND (coalesce_key IS NOT NULL));
+COMMENT ON INDEX delivery.delivery_coalesce_idx IS 'Finds the earlier unfinished deliveries of a subject, which coalescing replaces.';
 
 CREATE INDEX delivery_due_idx ON delivery.delivery USING btree (subscription, due_at, "position") WHERE (due_at IS NOT NULL);
+COMMENT ON INDEX delivery.delivery_due_idx IS 'Finds the deliveries of a subscription that are due next, and the subscriptions that have any.';
 
 CREATE UNIQUE INDEX delivery_event_idx ON delivery.delivery USING btree (occurred_at, event_hash, subscription);
+COMMENT ON INDEX delivery.delivery_event_idx IS 'Finds the deliveries of an event, for journeys, erasures and retention. Allows only one for each event and subscription.';
 
 CREATE INDEX delivery_failed_idx ON delivery.delivery USING btree (subscription, finished_at) WHERE (state = 'FAILED'::text);
+COMMENT ON INDEX delivery.delivery_failed_idx IS 'Counts a subscription''s failed deliveries, and finds the latest failure.';
 
 CREATE INDEX delivery_group_idx ON delivery.delivery USING btree (subscription, ((((suspicion = 'ISOLATED'::text) IS TRUE))::integer), group_key, due_at, "position") WHERE ((group_key IS NOT NULL) AND (due_at IS NOT NULL) AND (leased_at IS NULL));
+COMMENT ON INDEX delivery.delivery_group_idx IS 'Finds the next group that has waiting deliveries, so that groups take turns in a pull. Isolated deliveries are pulled separately, so they have their own part of the index.';
 
 CREATE INDEX delivery_latest_idx ON delivery.delivery USING btree (subscription, coalesce_key, stored_at, id) WHERE ((coalesce_key IS NOT NULL) AND ((finished_at IS NULL) OR (attempt_count > 0)));
+COMMENT ON INDEX delivery.delivery_latest_idx IS 'Finds the latest delivery of a subject that is unfinished or was attempted, for coalescing.';
 
 CREATE INDEX delivery_leased_idx ON delivery.delivery USING btree (subscription, due_at) WHERE (leased_at IS NOT NULL);
+COMMENT ON INDEX delivery.delivery_leased_idx IS 'Finds the leased deliveries of a subscription, in the order in which their leases expire.';
 
 CREATE INDEX delivery_order_idx ON delivery.delivery USING btree (subscription, order_key, "position") WHERE ((finished_at IS NULL) AND (order_key IS NOT NULL));
+COMMENT ON INDEX delivery.delivery_order_idx IS 'Finds the first unfinished delivery of an order key.';
+COMMENT ON INDEX delivery.delivery_pkey IS 'Finds a delivery by id.';
 
 CREATE INDEX delivery_state_idx ON delivery.delivery USING btree (subscription, state, created_at, id);
+COMMENT ON INDEX delivery.delivery_state_idx IS 'Reads a subscription''s deliveries in one state by age, for listing, expiry and retention.';
 
 CREATE INDEX delivery_type_idx ON delivery.delivery USING btree (event_type, subscription) WHERE ((finished_at IS NULL) AND (event_type IS NOT NULL));
+COMMENT ON INDEX delivery.delivery_type_idx IS 'Finds tenants'' unfinished deliveries of an event type that is no longer public.';
 
 CREATE INDEX failure_summary_pending_idx ON delivery.failure_summary USING btree (subscription) WHERE ((unreported > 0) OR (announced_at IS NOT NULL));
+COMMENT ON INDEX delivery.failure_summary_pending_idx IS 'Finds the subscriptions whose failures or recovery may need to be announced.';
+COMMENT ON INDEX delivery.failure_summary_pkey IS 'Finds the last error of a subscription.';
+COMMENT ON INDEX delivery.finish_count_pkey IS 'Finds the count to increment, and sums a subscription''s recent counts.';
+COMMENT ON INDEX delivery.held_event_pkey IS 'Finds an expired event for a delivery, or for a journey that knows only the source and id.';
+COMMENT ON INDEX delivery.last_match_pkey IS 'Finds when an event last matched a subscription.';
+COMMENT ON INDEX delivery.notice_pkey IS 'Reads the oldest notices of a kind, to publish them in order.';
+COMMENT ON INDEX delivery.publisher_pkey IS 'Finds the lease for a kind of notice.';
+COMMENT ON INDEX delivery.purged_pkey IS 'Finds how far retention has removed a subscription''s deliveries.';
+COMMENT ON INDEX delivery.queue_pkey IS 'Finds a subscription''s queue to lock or read it.';
+COMMENT ON INDEX delivery.queue_start_pkey IS 'Finds the latest start of a queue, without reading its earlier versions.';
+COMMENT ON INDEX delivery.recovery_item_pkey IS 'Reads the next items of a recovery, in the order in which they are queued.';
+COMMENT ON INDEX delivery.recovery_pkey IS 'Finds a recovery by id.';
 
 CREATE UNIQUE INDEX recovery_running_idx ON delivery.recovery USING btree (subscription) WHERE (state = 'RUNNING'::text);
+COMMENT ON INDEX delivery.recovery_running_idx IS 'Finds the running recoveries, and allows only one for each subscription.';
 
 CREATE INDEX recovery_subscription_idx ON delivery.recovery USING btree (subscription, id);
+COMMENT ON INDEX delivery.recovery_subscription_idx IS 'Lists the recoveries of a subscription, newest first.';
+COMMENT ON INDEX delivery.removal_pkey IS 'Finds whether a subscription belongs to a deleted tenant.';
 
 CREATE INDEX subscription_deleted_idx ON delivery.subscription USING btree (key) WHERE (deleted_at IS NOT NULL);
+COMMENT ON INDEX delivery.subscription_deleted_idx IS 'Finds the deleted subscriptions, to end their deliveries and remove them.';
 
 CREATE UNIQUE INDEX subscription_id_idx ON delivery.subscription USING btree (id) WHERE (deleted_at IS NULL);
+COMMENT ON INDEX delivery.subscription_id_idx IS 'Finds a subscription by id, and allows only one with that id that is not deleted.';
 
 CREATE INDEX subscription_key_id_idx ON delivery.subscription USING btree (substr(secrets, 1, 8)) WHERE ((secrets IS NOT NULL) AND (deleted_at IS NULL));
+COMMENT ON INDEX delivery.subscription_key_id_idx IS 'Lists the encryption keys that are in use, and the subscriptions that use a key.';
+COMMENT ON INDEX delivery.subscription_list_pkey IS 'Allows only one row.';
 
 CREATE INDEX subscription_max_age_idx ON delivery.subscription USING btree (key) WHERE ((retry ? 'maxAgeMs'::text) AND (deleted_at IS NULL));
+COMMENT ON INDEX delivery.subscription_max_age_idx IS 'Finds the subscriptions that have a maximum age.';
+COMMENT ON INDEX delivery.subscription_pkey IS 'Finds a subscription by its key, by which the other tables refer to it.';
 
 CREATE INDEX subscription_special_tenant_idx ON delivery.subscription USING btree (key) WHERE ((deleted_at IS NULL) AND (tenant ~ '[^A-Za-z0-9._:-]'::text));
+COMMENT ON INDEX delivery.subscription_special_tenant_idx IS 'No query of a supported release uses it. It has the subscriptions of tenants whose ids contain special characters.';
 
 CREATE INDEX subscription_tenant_idx ON delivery.subscription USING btree (tenant, id) WHERE (deleted_at IS NULL);
+COMMENT ON INDEX delivery.subscription_tenant_idx IS 'Loads and lists the subscriptions of one tenant, or of the operator.';
+COMMENT ON INDEX delivery.unsuccessful_pkey IS 'Finds an event''s rows for its journey, and the rows of expired events to delete them.';
 
 CREATE INDEX unsuccessful_subscription_idx ON delivery.unsuccessful USING btree (subscription);
+COMMENT ON INDEX delivery.unsuccessful_subscription_idx IS 'Finds the rows of a deleted subscription to delete them.';
+COMMENT ON INDEX delivery.worker_pkey IS 'Finds a worker''s row for its heartbeat.';
 
 CREATE TRIGGER keep_max_attempts BEFORE UPDATE OF retry ON delivery.subscription FOR EACH ROW WHEN (((current_setting('weir.feature_level'::text, true) = '28'::text) AND (old.retry ? 'maxAttempts'::text))) EXECUTE FUNCTION delivery.keep_max_attempts();
 

@@ -189,10 +189,20 @@ ALTER TABLE ONLY event_log.partition
 
 ALTER TABLE ONLY event_log.topic
     ADD CONSTRAINT topic_pkey PRIMARY KEY (name);
+COMMENT ON INDEX event_log.assignment_group_id_topic_partition_key IS 'Lists the partitions of a consumer group, and allows only one row for each partition.';
+COMMENT ON INDEX event_log.assignment_pkey IS 'Finds an assignment to renew or release its lease.';
 
 CREATE INDEX batch_append_idx ON event_log.batch USING btree (producer, sequence);
+COMMENT ON INDEX event_log.batch_append_idx IS 'Finds what an earlier attempt of an append has written.';
+COMMENT ON INDEX event_log.batch_pkey IS 'Reads a partition from an offset on, and finds its end.';
 
 CREATE INDEX dead_letter_copy_age_idx ON event_log.dead_letter_copy USING btree (written_at);
+COMMENT ON INDEX event_log.dead_letter_copy_age_idx IS 'Finds the copies that are older than the retention, to delete them.';
+COMMENT ON INDEX event_log.dead_letter_copy_pkey IS 'Reads the copies from a position in the dead-letter topic on.';
+COMMENT ON INDEX event_log.member_pkey IS 'Finds a member''s row for its heartbeat.';
+COMMENT ON INDEX event_log.partition_pkey IS 'Finds a partition by its id, by which batches refer to it.';
+COMMENT ON INDEX event_log.partition_topic_partition_key IS 'Finds a topic''s partitions, in the order in which an append locks them.';
+COMMENT ON INDEX event_log.topic_pkey IS 'Finds a topic by name.';
 
 CREATE TRIGGER guard_unresolved BEFORE UPDATE OF start_offset ON event_log.partition FOR EACH ROW WHEN ((current_setting('weir.feature_level'::text, true) = '13'::text)) EXECUTE FUNCTION event_log.guard_unresolved();
 

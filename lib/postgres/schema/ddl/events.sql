@@ -153,7 +153,7 @@ CREATE TABLE events.duplicate (
     first_occurred_at timestamp with time zone
 );
 COMMENT ON TABLE events.duplicate IS 'Records whose source, id and time, or whose idempotency key, were already stored from another position in the log.';
-COMMENT ON COLUMN events.duplicate."offset" IS 'With topic and partition: the position of the duplicate in Kafka.';
+COMMENT ON COLUMN events.duplicate."offset" IS 'With topic and partition: the position of the duplicate in the event log.';
 COMMENT ON COLUMN events.duplicate.differs IS 'True for a conflict: the record is another event than the stored one, and no retry of it.';
 COMMENT ON COLUMN events.duplicate.first_id IS 'If only the idempotency key was repeated, the id of the stored event that has it.';
 COMMENT ON COLUMN events.duplicate.first_occurred_at IS 'With the source and first_id: the key of the row in events.event.';
@@ -204,7 +204,7 @@ COMMENT ON TABLE events.event IS 'The stored events, with one row for each sourc
 COMMENT ON COLUMN events.event.occurred_at IS 'The time attribute, truncated to microseconds. For an event without one, receive_time.';
 COMMENT ON COLUMN events.event.receive_time IS 'When the server accepted the event, to the millisecond.';
 COMMENT ON COLUMN events.event.stored_at IS 'The start of the transaction that stored the event.';
-COMMENT ON COLUMN events.event."offset" IS 'With topic and partition: the position of the event in Kafka.';
+COMMENT ON COLUMN events.event."offset" IS 'With topic and partition: the position of the event in the event log.';
 COMMENT ON COLUMN events.event.data_size IS 'The size of the payload in bytes, or 0 if there is none.';
 COMMENT ON COLUMN events.event.severity IS 'The OpenTelemetry severity number, from 1 to 24.';
 COMMENT ON COLUMN events.event.time_text IS 'The time attribute as it was sent. Null if there was none.';
@@ -262,7 +262,7 @@ ALTER TABLE ONLY events.event_default ALTER COLUMN readable_data SET STATISTICS 
 COMMENT ON COLUMN events.event_default.occurred_at IS 'The time attribute, truncated to microseconds. For an event without one, receive_time.';
 COMMENT ON COLUMN events.event_default.receive_time IS 'When the server accepted the event, to the millisecond.';
 COMMENT ON COLUMN events.event_default.stored_at IS 'The start of the transaction that stored the event.';
-COMMENT ON COLUMN events.event_default."offset" IS 'With topic and partition: the position of the event in Kafka.';
+COMMENT ON COLUMN events.event_default."offset" IS 'With topic and partition: the position of the event in the event log.';
 COMMENT ON COLUMN events.event_default.data_size IS 'The size of the payload in bytes, or 0 if there is none.';
 COMMENT ON COLUMN events.event_default.severity IS 'The OpenTelemetry severity number, from 1 to 24.';
 COMMENT ON COLUMN events.event_default.time_text IS 'The time attribute as it was sent. Null if there was none.';
@@ -281,7 +281,7 @@ CREATE TABLE events.log_floor (
     topic text NOT NULL COLLATE pg_catalog."C",
     log_since timestamp with time zone DEFAULT '-infinity'::timestamp with time zone NOT NULL
 );
-COMMENT ON TABLE events.log_floor IS 'How far retention has removed events from each Kafka partition. Some events below next_offset are gone.';
+COMMENT ON TABLE events.log_floor IS 'How far retention has removed events from each partition of the event log. Some events below next_offset are gone.';
 COMMENT ON COLUMN events.log_floor.next_offset IS 'The offset after the last removed event.';
 COMMENT ON COLUMN events.log_floor.receive_time IS 'When the last removed event was accepted.';
 COMMENT ON COLUMN events.log_floor.log_since IS 'The checkpoint''s log_since when this row was written. The row is ignored if they differ.';
@@ -376,7 +376,7 @@ CREATE TABLE events.rollup_era (
     grouped_offset bigint DEFAULT 0 NOT NULL,
     moved_offset bigint DEFAULT 0 NOT NULL
 );
-COMMENT ON TABLE events.rollup_era IS 'How far rollups and row groups cover each Kafka partition, with one row for each generation of its checkpoint.';
+COMMENT ON TABLE events.rollup_era IS 'How far rollups and row groups cover each partition of the event log, with one row for each generation of its checkpoint.';
 COMMENT ON COLUMN events.rollup_era.next_offset IS 'This generation''s events below this offset are in events.rollup.';
 COMMENT ON COLUMN events.rollup_era.end_offset IS 'The end of this generation''s offsets, exclusive. Null for the current generation, which ends at the checkpoint.';
 COMMENT ON COLUMN events.rollup_era.since IS 'With until: the range of stored_at of this generation''s events.';
@@ -487,48 +487,76 @@ ALTER TABLE ONLY events.row_group
 
 ALTER TABLE ONLY events.timeless_key
     ADD CONSTRAINT timeless_key_pkey PRIMARY KEY (event_hash);
+COMMENT ON INDEX events.committed_offsets_pkey IS 'Finds the row that a batch extends, and the row that says whether a stored document is committed.';
 
 CREATE INDEX duplicate_event_idx ON events.duplicate USING btree (source, id);
+COMMENT ON INDEX events.duplicate_event_idx IS 'Finds the duplicates of an event by source and id, for journeys and erasures.';
 
 CREATE INDEX duplicate_first_idx ON events.duplicate USING btree (source, first_id) WHERE (first_id IS NOT NULL);
+COMMENT ON INDEX events.duplicate_first_idx IS 'Finds the records that repeated an event''s idempotency key, for journeys and erasures.';
+COMMENT ON INDEX events.duplicate_pkey IS 'Finds the duplicates at a position or in a range of offsets, for receipts and the audit.';
 
 CREATE INDEX duplicate_recorded_idx ON events.duplicate USING brin (recorded_at);
+COMMENT ON INDEX events.duplicate_recorded_idx IS 'Finds old duplicates for retention, and recent duplicates for erasures.';
 
 CREATE INDEX event_source_idx ON ONLY events.event USING btree (((source || ''::text)), events.day_of(occurred_at));
+COMMENT ON INDEX events.event_source_idx IS 'Lists the sources and finds their events, for globs on the source. It indexes an expression, so that the planner cannot choose it to find one event.';
 
 CREATE INDEX event_default_expr_day_of_idx ON events.event_default USING btree (((source || ''::text)), events.day_of(occurred_at));
 
 CREATE INDEX event_skewed_idx ON ONLY events.event USING btree (occurred_at, partition, "offset", receive_time) WHERE events.is_skewed(occurred_at, receive_time);
+COMMENT ON INDEX events.event_skewed_idx IS 'Finds the events that were received more than a minute from their time, for searches by receive_time.';
 
 CREATE INDEX event_default_occurred_at_partition_offset_receive_time_idx ON events.event_default USING btree (occurred_at, partition, "offset", receive_time) WHERE events.is_skewed(occurred_at, receive_time);
 
 CREATE INDEX event_page_idx ON ONLY events.event USING btree (occurred_at, partition, "offset", events.short_hash(type), events.short_hash(source), events.short_hash(subject), severity) WHERE (data_size >= 0);
+COMMENT ON INDEX events.event_page_idx IS 'Reads a page of a search in either order. It is partial, so a query must say data_size >= 0.';
 
 CREATE INDEX event_default_occurred_at_partition_offset_short_hash_short_idx ON events.event_default USING btree (occurred_at, partition, "offset", events.short_hash(type), events.short_hash(source), events.short_hash(subject), severity) WHERE (data_size >= 0);
 
 CREATE INDEX event_log_idx ON ONLY events.event USING btree (partition, "offset");
+COMMENT ON INDEX events.event_log_idx IS 'Reads a partition of the event log from an offset on, for tails, the audit and searches by offset.';
 
 CREATE INDEX event_default_partition_offset_idx ON events.event_default USING btree (partition, "offset");
+COMMENT ON INDEX events.event_pkey IS 'Detects a duplicate, and finds an event whose time is known.';
 
 CREATE INDEX event_shape_idx ON ONLY events.event USING btree (shape, events.day_of(occurred_at));
+COMMENT ON INDEX events.event_shape_idx IS 'Finds the events of a shape, for searches for a rare field and for globs on the type.';
 
 CREATE INDEX event_default_shape_day_of_idx ON events.event_default USING btree (shape, events.day_of(occurred_at));
 
 CREATE INDEX event_terms_idx ON ONLY events.event USING gin (terms, events.blocks_of(occurred_at, type, source, subject)) WITH (fastupdate='on', gin_pending_list_limit='2097151');
+COMMENT ON INDEX events.event_terms_idx IS 'Finds the candidates for a word or a condition with a value, and an event by source and id. The index role merges its pending list, whose limit is so high that storing never does.';
 
 CREATE INDEX event_default_terms_blocks_of_idx ON events.event_default USING gin (terms, events.blocks_of(occurred_at, type, source, subject)) WITH (fastupdate='on', gin_pending_list_limit='2097151');
 
 CREATE INDEX event_receive_idx ON ONLY events.event USING brin (((receive_time AT TIME ZONE 'UTC'::text)), ((stored_at AT TIME ZONE 'UTC'::text))) WITH (autosummarize='on');
+COMMENT ON INDEX events.event_receive_idx IS 'Finds whether a table partition has events that were accepted or stored since a given time, for retention. It indexes expressions, so that the planner cannot choose it for searches.';
 
 CREATE INDEX event_default_timezone_timezone1_idx ON events.event_default USING brin (((receive_time AT TIME ZONE 'UTC'::text)), ((stored_at AT TIME ZONE 'UTC'::text))) WITH (autosummarize='on');
+COMMENT ON INDEX events.log_floor_pkey IS 'Finds how far retention has removed the events of a partition.';
+COMMENT ON INDEX events.opensearch_index_days IS 'Rejects an OpenSearch index whose days overlap those of another.';
+COMMENT ON INDEX events.opensearch_index_pkey IS 'Finds an OpenSearch index by name.';
+COMMENT ON INDEX events.opensearch_move_pkey IS 'Allows only one row.';
+COMMENT ON INDEX events.opensearch_offsets_pkey IS 'Finds the rows that a batch extends, and the rows of the indices that a search reads.';
+COMMENT ON INDEX events.opensearch_store_pkey IS 'Allows only one row.';
+COMMENT ON INDEX events.rollup_day_pkey IS 'Finds the count to increment, and reads the counts of one value for a range of days.';
 
 CREATE INDEX rollup_era_end_idx ON events.rollup_era USING btree (topic, partition, end_offset) WHERE (end_offset IS NOT NULL);
+COMMENT ON INDEX events.rollup_era_end_idx IS 'Finds how far a partition was stored before its checkpoint was reset.';
 
 CREATE UNIQUE INDEX rollup_era_open_idx ON events.rollup_era USING btree (topic, partition) WHERE (end_offset IS NULL);
+COMMENT ON INDEX events.rollup_era_open_idx IS 'Finds the current row of a partition, and allows only one.';
+COMMENT ON INDEX events.rollup_era_pkey IS 'Finds a row to advance its offsets.';
+COMMENT ON INDEX events.rollup_pkey IS 'Finds the count to increment, and reads the counts of one kind for a range of hours.';
 
 CREATE INDEX row_group_day_idx ON events.row_group USING btree (day);
+COMMENT ON INDEX events.row_group_day_idx IS 'Finds the row groups of a range of days, for searches, erasures and retention.';
+COMMENT ON INDEX events.row_group_pkey IS 'Loads row groups by id.';
+COMMENT ON INDEX events.timeless_key_pkey IS 'Finds the stored event that has an idempotency key, or that has a source and id and no time.';
 
 CREATE INDEX timeless_key_time_idx ON events.timeless_key USING btree (occurred_at);
+COMMENT ON INDEX events.timeless_key_time_idx IS 'Finds the keys of expired or erased events.';
 
 ALTER INDEX events.event_source_idx ATTACH PARTITION events.event_default_expr_day_of_idx;
 

@@ -22,3 +22,5 @@ ALTER TABLE ONLY migration.applied
 
 ALTER TABLE ONLY migration.minimum_version
     ADD CONSTRAINT minimum_version_pkey PRIMARY KEY (is_only);
+COMMENT ON INDEX migration.applied_pkey IS 'Allows each migration to be recorded only once.';
+COMMENT ON INDEX migration.minimum_version_pkey IS 'Allows only one row.';

@@ -1,0 +1,176 @@
+-- Says which query each index serves, and says "event log" where a description also holds without Kafka.
+-- COMMENT takes no lock that conflicts with reading or writing rows.
+
+comment on index admin.alert_state_pkey is 'Allows only one row.';
+comment on index admin.api_key_pkey is 'Finds an API key by id, and lists the keys.';
+comment on index admin.audit_entry_pkey is 'Finds an entry to record its result, and lists the entries, newest first.';
+comment on index admin.audit_entry_unchanged_idx is 'Finds the oldest entries of a tenant''s calls that changed nothing, to delete them.';
+comment on index admin.cursor_key_pkey is 'Allows only one row.';
+comment on index admin.database_size_pkey is 'Finds today''s row to update it, and reads the recent days in order.';
+comment on index admin.erased_item_erasure_idx is 'Finds the items that an erasure has not yet erased.';
+comment on index admin.erased_item_name_idx is 'Finds an item by source and id, for storing and for journeys.';
+comment on index admin.erased_item_pkey is 'Reads all items in order, a page at a time.';
+comment on index admin.erased_item_time_idx is 'Finds the items with given times, and the latest time, after which storing need not look an event up.';
+comment on index admin.erasure_erased_idx is 'Finds the latest erased_at, and the erasures that erased something recently.';
+comment on index admin.erasure_open_idx is 'Finds the erasures that have work left.';
+comment on index admin.erasure_pkey is 'Finds an erasure by id, and lists the erasures, newest first.';
+comment on index admin.event_log_pkey is 'Allows only one row.';
+comment on index admin.event_type_pkey is 'Finds the description of an event type, and lists the descriptions.';
+comment on index admin.outbox_check_pkey is 'Finds how far an outbox has been compared with the event log.';
+comment on index admin.redrive_open_idx is 'Finds the unfinished redrives, and allows only one for each consumer group.';
+comment on index admin.redrive_page_idx is 'Lists the redrives, newest first.';
+comment on index admin.redrive_pkey is 'Finds a redrive by id.';
+comment on index admin.restore_held_idx is 'Finds the current hold, and allows only one.';
+comment on index admin.restore_pkey is 'Finds the latest restore.';
+comment on index admin.source_id_key is 'Finds a source by id, and lists the sources.';
+comment on index admin.source_pkey is 'Finds a source by key, to record its activity.';
+comment on index admin.source_rejection_pkey is 'Lists a source''s latest rejections, and finds its oldest rejections to delete them.';
+comment on index admin.tenant_budget_pkey is 'Finds a tenant''s budget to charge it.';
+comment on index admin.tenant_pkey is 'Finds a tenant by id.';
+comment on index admin.tenant_token_expiry_idx is 'Finds expired tokens to delete them.';
+comment on index admin.tenant_token_hash_idx is 'Finds the token that a request presents.';
+comment on index admin.tenant_token_pkey is 'Finds a token by name, and lists a tenant''s tokens.';
+comment on index admin.viewer_key_age_idx is 'Finds expired keys to delete them.';
+comment on index admin.viewer_key_pkey is 'Finds the key that signed a viewer token.';
+comment on index admin.viewer_key_tenant_idx is 'Finds a tenant''s keys, to sign a token or to revoke them.';
+comment on index admin.worker_fault_pkey is 'Finds a worker''s row to refresh or delete it.';
+
+comment on index consumer.checkpoint_pkey is 'Finds the checkpoint that a batch advances, and lists the checkpoints of a consumer group.';
+comment on index consumer.checkpoint_topic_idx is 'Finds the checkpoints of a topic, and allows only one consumer group to store each partition.';
+comment on index consumer.control_pkey is 'Finds the desired state of a consumer group.';
+comment on index consumer.dead_letter_event_idx is 'Finds an event''s dead letters, for journeys and erasures. It is a hash index, because an id can be too long for a B-tree.';
+comment on index consumer.dead_letter_first_idx is 'Finds the failed replays of a record, to keep only one of its dead letters unresolved.';
+comment on index consumer.dead_letter_page_idx is 'Lists the dead letters of a consumer group by time.';
+comment on index consumer.dead_letter_pkey is 'Finds a dead letter by the position of its original record.';
+comment on index consumer.dead_letter_position_idx is 'Finds the dead letters whose records the event log in PostgreSQL is about to delete.';
+comment on index consumer.dead_letter_reason_page_idx is 'Lists the dead letters of a consumer group that have one reason, by time.';
+comment on index consumer.expired_range_pkey is 'Finds the expired ranges from an offset on, for the audit, journeys and rewinds. Ranges never overlap, so their ends order them.';
+comment on index consumer.foreign_letter_page_idx is 'Lists the foreign records of a topic by time, among its dead letters.';
+comment on index consumer.foreign_letter_pkey is 'Finds a foreign record by its position.';
+comment on index consumer.letter_scan_pkey is 'Finds where the reconciliation of a partition continues.';
+comment on index consumer.loss_period_pkey is 'Lists the loss periods of a topic, and finds a period to extend it.';
+comment on index consumer.member_pkey is 'Finds a worker''s row for its heartbeat, and lists the workers of a consumer group.';
+comment on index consumer.replay_letter_idx is 'Finds the replays of a dead letter, for journeys.';
+comment on index consumer.replay_pkey is 'Finds the replay that wrote the record at a position, for journeys.';
+comment on index consumer.restart_group_idx is 'Finds the latest restart of a consumer group.';
+comment on index consumer.restart_open_idx is 'Finds the unfinished restarts, and allows only one for each consumer group.';
+comment on index consumer.restart_pkey is 'Finds a restart by id.';
+comment on index consumer.retention_pkey is 'Finds the cutoff of a topic.';
+comment on index consumer.skip_pkey is 'Finds the skips that overlap a range of offsets.';
+comment on index consumer.skip_unread_idx is 'Finds the ranges that a consumer group skipped although they had records, for a journey that finds no event.';
+comment on index consumer.watermark_pkey is 'Finds the watermark of a topic.';
+
+comment on index delivery.attempt_count_pkey is 'Finds the count to increment, and reads a subscription''s counts for a range of time.';
+comment on index delivery.attempt_count_time_idx is 'Finds old counts to delete them.';
+comment on index delivery.attempt_pkey is 'Lists the attempts of a delivery, and finds its latest attempt.';
+comment on index delivery.consumer_pkey is 'Finds a consumer''s row to record its pulls, and lists the consumers of a subscription.';
+comment on index delivery.delivery_age_idx is 'Finds the deliveries that have passed their subscription''s maximum age.';
+comment on index delivery.delivery_backlog_idx is 'Counts a backlog and finds its oldest deliveries, without reading scheduled deliveries. Only those queries use this form of the predicate, so the planner cannot choose the index for others.';
+comment on index delivery.delivery_coalesce_idx is 'Finds the earlier unfinished deliveries of a subject, which coalescing replaces.';
+comment on index delivery.delivery_due_idx is 'Finds the deliveries of a subscription that are due next, and the subscriptions that have any.';
+comment on index delivery.delivery_event_idx is 'Finds the deliveries of an event, for journeys, erasures and retention. Allows only one for each event and subscription.';
+comment on index delivery.delivery_failed_idx is 'Counts a subscription''s failed deliveries, and finds the latest failure.';
+comment on index delivery.delivery_group_idx is 'Finds the next group that has waiting deliveries, so that groups take turns in a pull. Isolated deliveries are pulled separately, so they have their own part of the index.';
+comment on index delivery.delivery_latest_idx is 'Finds the latest delivery of a subject that is unfinished or was attempted, for coalescing.';
+comment on index delivery.delivery_leased_idx is 'Finds the leased deliveries of a subscription, in the order in which their leases expire.';
+comment on index delivery.delivery_order_idx is 'Finds the first unfinished delivery of an order key.';
+comment on index delivery.delivery_pkey is 'Finds a delivery by id.';
+comment on index delivery.delivery_state_idx is 'Reads a subscription''s deliveries in one state by age, for listing, expiry and retention.';
+comment on index delivery.delivery_type_idx is 'Finds tenants'' unfinished deliveries of an event type that is no longer public.';
+comment on index delivery.failure_summary_pending_idx is 'Finds the subscriptions whose failures or recovery may need to be announced.';
+comment on index delivery.failure_summary_pkey is 'Finds the last error of a subscription.';
+comment on index delivery.finish_count_pkey is 'Finds the count to increment, and sums a subscription''s recent counts.';
+comment on index delivery.held_event_pkey is 'Finds an expired event for a delivery, or for a journey that knows only the source and id.';
+comment on index delivery.last_match_pkey is 'Finds when an event last matched a subscription.';
+comment on index delivery.notice_pkey is 'Reads the oldest notices of a kind, to publish them in order.';
+comment on index delivery.publisher_pkey is 'Finds the lease for a kind of notice.';
+comment on index delivery.purged_pkey is 'Finds how far retention has removed a subscription''s deliveries.';
+comment on index delivery.queue_pkey is 'Finds a subscription''s queue to lock or read it.';
+comment on index delivery.queue_start_pkey is 'Finds the latest start of a queue, without reading its earlier versions.';
+comment on index delivery.recovery_item_pkey is 'Reads the next items of a recovery, in the order in which they are queued.';
+comment on index delivery.recovery_pkey is 'Finds a recovery by id.';
+comment on index delivery.recovery_running_idx is 'Finds the running recoveries, and allows only one for each subscription.';
+comment on index delivery.recovery_subscription_idx is 'Lists the recoveries of a subscription, newest first.';
+comment on index delivery.removal_pkey is 'Finds whether a subscription belongs to a deleted tenant.';
+comment on index delivery.subscription_deleted_idx is 'Finds the deleted subscriptions, to end their deliveries and remove them.';
+comment on index delivery.subscription_id_idx is 'Finds a subscription by id, and allows only one with that id that is not deleted.';
+comment on index delivery.subscription_key_id_idx is 'Lists the encryption keys that are in use, and the subscriptions that use a key.';
+comment on index delivery.subscription_list_pkey is 'Allows only one row.';
+comment on index delivery.subscription_max_age_idx is 'Finds the subscriptions that have a maximum age.';
+comment on index delivery.subscription_pkey is 'Finds a subscription by its key, by which the other tables refer to it.';
+comment on index delivery.subscription_special_tenant_idx is 'No query of a supported release uses it. It has the subscriptions of tenants whose ids contain special characters.';
+comment on index delivery.subscription_tenant_idx is 'Loads and lists the subscriptions of one tenant, or of the operator.';
+comment on index delivery.unsuccessful_pkey is 'Finds an event''s rows for its journey, and the rows of expired events to delete them.';
+comment on index delivery.unsuccessful_subscription_idx is 'Finds the rows of a deleted subscription to delete them.';
+comment on index delivery.worker_pkey is 'Finds a worker''s row for its heartbeat.';
+
+comment on index event_log.assignment_group_id_topic_partition_key is 'Lists the partitions of a consumer group, and allows only one row for each partition.';
+comment on index event_log.assignment_pkey is 'Finds an assignment to renew or release its lease.';
+comment on index event_log.batch_append_idx is 'Finds what an earlier attempt of an append has written.';
+comment on index event_log.batch_pkey is 'Reads a partition from an offset on, and finds its end.';
+comment on index event_log.dead_letter_copy_age_idx is 'Finds the copies that are older than the retention, to delete them.';
+comment on index event_log.dead_letter_copy_pkey is 'Reads the copies from a position in the dead-letter topic on.';
+comment on index event_log.member_pkey is 'Finds a member''s row for its heartbeat.';
+comment on index event_log.partition_pkey is 'Finds a partition by its id, by which batches refer to it.';
+comment on index event_log.partition_topic_partition_key is 'Finds a topic''s partitions, in the order in which an append locks them.';
+comment on index event_log.topic_pkey is 'Finds a topic by name.';
+
+comment on index events.committed_offsets_pkey is 'Finds the row that a batch extends, and the row that says whether a stored document is committed.';
+comment on index events.duplicate_event_idx is 'Finds the duplicates of an event by source and id, for journeys and erasures.';
+comment on index events.duplicate_first_idx is 'Finds the records that repeated an event''s idempotency key, for journeys and erasures.';
+comment on index events.duplicate_pkey is 'Finds the duplicates at a position or in a range of offsets, for receipts and the audit.';
+comment on index events.duplicate_recorded_idx is 'Finds old duplicates for retention, and recent duplicates for erasures.';
+comment on index events.event_log_idx is 'Reads a partition of the event log from an offset on, for tails, the audit and searches by offset.';
+comment on index events.event_page_idx is 'Reads a page of a search in either order. It is partial, so a query must say data_size >= 0.';
+comment on index events.event_pkey is 'Detects a duplicate, and finds an event whose time is known.';
+comment on index events.event_receive_idx is 'Finds whether a table partition has events that were accepted or stored since a given time, for retention. It indexes expressions, so that the planner cannot choose it for searches.';
+comment on index events.event_shape_idx is 'Finds the events of a shape, for searches for a rare field and for globs on the type.';
+comment on index events.event_skewed_idx is 'Finds the events that were received more than a minute from their time, for searches by receive_time.';
+comment on index events.event_source_idx is 'Lists the sources and finds their events, for globs on the source. It indexes an expression, so that the planner cannot choose it to find one event.';
+comment on index events.event_terms_idx is 'Finds the candidates for a word or a condition with a value, and an event by source and id. The index role merges its pending list, whose limit is so high that storing never does.';
+comment on index events.log_floor_pkey is 'Finds how far retention has removed the events of a partition.';
+comment on index events.opensearch_index_days is 'Rejects an OpenSearch index whose days overlap those of another.';
+comment on index events.opensearch_index_pkey is 'Finds an OpenSearch index by name.';
+comment on index events.opensearch_move_pkey is 'Allows only one row.';
+comment on index events.opensearch_offsets_pkey is 'Finds the rows that a batch extends, and the rows of the indices that a search reads.';
+comment on index events.opensearch_store_pkey is 'Allows only one row.';
+comment on index events.rollup_day_pkey is 'Finds the count to increment, and reads the counts of one value for a range of days.';
+comment on index events.rollup_era_end_idx is 'Finds how far a partition was stored before its checkpoint was reset.';
+comment on index events.rollup_era_open_idx is 'Finds the current row of a partition, and allows only one.';
+comment on index events.rollup_era_pkey is 'Finds a row to advance its offsets.';
+comment on index events.rollup_pkey is 'Finds the count to increment, and reads the counts of one kind for a range of hours.';
+comment on index events.row_group_day_idx is 'Finds the row groups of a range of days, for searches, erasures and retention.';
+comment on index events.row_group_pkey is 'Loads row groups by id.';
+comment on index events.timeless_key_pkey is 'Finds the stored event that has an idempotency key, or that has a source and id and no time.';
+comment on index events.timeless_key_time_idx is 'Finds the keys of expired or erased events.';
+
+comment on index migration.applied_pkey is 'Allows each migration to be recorded only once.';
+comment on index migration.minimum_version_pkey is 'Allows only one row.';
+
+comment on table consumer.checkpoint is 'How far a consumer group has stored each partition of the event log, and which worker may continue.';
+comment on column consumer.checkpoint.log_id is 'The id of the topic in the event log. If null, the next read sets it. If empty, the log ends below next_offset, and the partition is stopped until an operator acts.';
+comment on column consumer.dead_letter.record_time is 'The timestamp of the original record in the event log.';
+comment on column consumer.dead_letter."offset" is 'With topic and partition: the position of the original record in the event log.';
+comment on table consumer.expired_range is 'Offsets whose events were stored, and which retention has removed or is about to. Kept while the event log has the records.';
+comment on column consumer.foreign_letter."time" is 'The timestamp of the record in the event log.';
+comment on column consumer.member.member_id is 'Its latest member id in the event log. Empty until it joins the group.';
+comment on column consumer.replay.replayed_at is 'The start of the transaction that inserted this row, after the event log had acknowledged the record.';
+comment on column consumer.replay.to_offset is 'With to_topic and to_partition: the position of the new record in the event log.';
+comment on column consumer.restart.seeks is 'For each partition: the old offset, the new offset, and the event log''s offset range when the restart was planned.';
+comment on column consumer.skip.kind is 'NO_RECORD: control records, aborted transactions or compaction. LOST: deleted from the event log before they were read. ELSEWHERE: the group had no checkpoint, and started at the event log''s committed offset. RESTART: skipped by a restart.';
+comment on table delivery.notice is 'An outbox: committed changes that are still to be published to the event log.';
+comment on column delivery.recovery_item.sequence is 'The offset of the event in the event log, or the id of the failed delivery.';
+comment on column events.duplicate."offset" is 'With topic and partition: the position of the duplicate in the event log.';
+comment on table events.log_floor is 'How far retention has removed events from each partition of the event log. Some events below next_offset are gone.';
+comment on table events.rollup_era is 'How far rollups and row groups cover each partition of the event log, with one row for each generation of its checkpoint.';
+
+-- The table is named moved_event during a move to OpenSearch. The existing dated partitions keep their copies of the
+-- comment, because changing one would have to wait for a vacuum of that partition.
+do $$
+declare
+  name text;
+begin
+  foreach name in array array[coalesce(to_regclass('events.moved_event')::text, 'events.event'), 'events.event_default'] loop
+    execute format('comment on column %s."offset" is %L', name, 'With topic and partition: the position of the event in the event log.');
+  end loop;
+end $$;
