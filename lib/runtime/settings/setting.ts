@@ -52,8 +52,13 @@ export interface Group<S extends Settings, C> {
   build?(values: ValuesOf<NoInfer<S>>, report: Report, given: ReadonlySet<string>): C | undefined;
 }
 
+/** Inference alone would accept a misspelled key, and a misspelled `secret` would print the value. */
+type WithoutUnknownKeys<S> = { [K in keyof S]: Record<Exclude<keyof S[K], keyof Setting>, never> };
+
 /** Infers the types of a group from the schemas of its settings. */
-export function defineGroup<S extends Settings, C = ValuesOf<S>>(group: Group<S, C>): Group<S, C> {
+export function defineGroup<S extends Settings, C = ValuesOf<S>>(
+  group: Group<S, C> & { readonly settings: NoInfer<WithoutUnknownKeys<S>> },
+): Group<S, C> {
   return group;
 }
 
