@@ -1,7 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 
-import { formatConsumerName } from "#core/consumers/name.ts";
+import { formatConsumerName, parseConsumerName } from "#core/consumers/name.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { type Admin, type LogRange } from "#event-log/log.ts";
@@ -16,10 +16,9 @@ import { type Database } from "#postgres/db/pool.ts";
 import { terminateStalledSessionsDuring } from "#postgres/consumers/stalled-sessions.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
-import { toConnectError } from "../rpc/errors.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
-import { readName } from "./request.ts";
 import { describeForeignMember } from "./restart-runner.ts";
 
 /** Options for {@link createClearCheckpoints}. */
@@ -46,7 +45,7 @@ export function createClearCheckpoints({
     { name, dryRun }: ClearCheckpointsRequest,
     context: HandlerContext,
   ): Promise<MessageInitShape<typeof ClearCheckpointsResponseSchema>> => {
-    const group = readName(name);
+    const group = valueOf(parseConsumerName(name));
     return withPermit(context, async () => {
       await requireKnownGroup(group);
       const checkpoints = (await listCheckpoints(database, group)).filter(

@@ -1,17 +1,19 @@
+import { type Duration } from "@bufbuild/protobuf/wkt";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatConsumerName, parseConsumerName } from "#core/consumers/name.ts";
 import { type DesiredState, type GroupRejection } from "#core/consumers/state.ts";
 import { quote } from "#core/violations.ts";
-import { type Violation, type Reason } from "#core/reason.ts";
+import { type Reason } from "#core/reason.ts";
 import { type GroupControl } from "#postgres/consumers/control.ts";
-import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
+import { toConnectError } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 
 const MAX_WAIT_MS = 60_000;
 
 /** The fields shared by requests that change a group. */
 export interface ControlRequest {
   readonly name: string;
-  readonly wait?: { readonly seconds: bigint; readonly nanos: number } | undefined;
+  readonly wait?: Duration | undefined;
 }
 
 /** Validates a request and returns its group and its wait in milliseconds. */
@@ -19,22 +21,11 @@ export function readControlRequest({ name, wait }: ControlRequest): {
   readonly group: string;
   readonly wait: number;
 } {
-  const group = parseConsumerName(name);
-  const violations: Violation[] = group.ok ? [] : [...group.violations];
-  const { seconds, nanos } = wait ?? { seconds: 0n, nanos: 0 };
-  const millis = Number(seconds) * 1_000 + nanos / 1e6;
-  const reject = (description: string): number =>
-    violations.push({ field: "wait", reason: "INVALID_REQUEST", description });
-  if (millis < 0 || millis > MAX_WAIT_MS)
-    reject(`Cannot wait for ${millis / 1_000} s. Use 0 to ${MAX_WAIT_MS / 1_000} s.`);
-  else if (nanos < 0 || nanos >= 1e9) reject(`nanos is ${nanos}. Use 0 to 999999999.`);
-  throwIfInvalid(violations);
-  return { group: group.ok ? group.value : "", wait: millis };
-}
-
-/** Validates a resource name and returns its group. */
-export function readName(name: string): string {
-  return readControlRequest({ name }).group;
+  const fields = createRequestFields();
+  const group = fields.take(parseConsumerName(name));
+  const waitMs = fields.duration("wait", wait, { min: 0, max: MAX_WAIT_MS }) ?? 0;
+  fields.throwIfInvalid();
+  return { group: group!, wait: waitMs };
 }
 
 /** The error for an unknown group. */

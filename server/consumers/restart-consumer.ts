@@ -1,7 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 
-import { type Violation } from "#core/reason.ts";
 import { type Admin } from "#event-log/log.ts";
 import {
   type ConsumerSchema,
@@ -14,7 +13,7 @@ import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/co
 
 import { listChoices } from "../rpc/choices.ts";
 import { callerOf } from "../auth/auth.ts";
-import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
+import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
@@ -99,11 +98,7 @@ async function resolve(
   const [log, committed] = await Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]);
   const offsetState = { topic, log, committed, checkpoints };
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
-  if (!planned.ok) {
-    throwIfInvalid(planned.violations);
-    throw new Error("A rejected plan must have violations.");
-  }
-  return { kind: typeof at === "object" ? at.kind : at, seeks: planned.value };
+  return { kind: typeof at === "object" ? at.kind : at, seeks: valueOf(planned) };
 }
 
 /** A validated target, before it is resolved to offsets. */
@@ -115,11 +110,8 @@ type RequestedTarget =
   | Extract<Target, { kind: "EXPLICIT" }>;
 
 function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
-  const reject = (field: string, description: string): never => {
-    const violation: Violation = { field, reason: "INVALID_TARGET", description };
-    throwIfInvalid([violation]);
-    throw new Error("Unreachable: the violation above throws.");
-  };
+  const invalid = (field: string, description: string): Error =>
+    invalidField(field, "INVALID_TARGET", description);
   switch (target.case) {
     case "stored":
       return "STORED";
@@ -129,9 +121,9 @@ function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
       return "LATEST";
     case "time": {
       const micros = toMicros(target.value);
-      if (micros === undefined) return reject("time", "The time must be between the years 1 and 9999.");
+      if (micros === undefined) throw invalid("time", "The time must be between the years 1 and 9999.");
       if (micros > BigInt(Date.now()) * 1_000n)
-        return reject(
+        throw invalid(
           "time",
           'The time is in the future. To skip unread records and resume at the end of the topic, use "latest".',
         );
@@ -141,7 +133,7 @@ function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
     case "explicit":
       return { kind: "EXPLICIT", offsets: target.value.offsets };
     case undefined:
-      return reject("target", `A target is required. Beside "name", add ${listChoices("target")}.`);
+      throw invalid("target", `A target is required. Beside "name", add ${listChoices("target")}.`);
   }
 }
 

@@ -1,6 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
+import { parseConsumerName } from "#core/consumers/name.ts";
 import { type DesiredState as Desired, type GroupCommand } from "#core/consumers/state.ts";
 import { type Admin } from "#event-log/log.ts";
 import { type ConsumerAdminService, type ConsumerSchema } from "#gen/weir/admin/v1/consumer_pb.ts";
@@ -12,16 +13,10 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
+import { valueOf } from "../rpc/errors.ts";
 import { type ClearOptions, createClearCheckpoints } from "./clear-checkpoints.ts";
 import { type SnapshotSources, takeSnapshot, type GroupRecord } from "./snapshot.ts";
-import {
-  type ControlRequest,
-  notFound,
-  superseded,
-  readControlRequest,
-  readName,
-  commandRejected,
-} from "./request.ts";
+import { type ControlRequest, notFound, superseded, readControlRequest, commandRejected } from "./request.ts";
 import { createDoAndWait, type DoAndWaitOptions } from "./wait.ts";
 import { DESIRED, toConsumerMessage } from "./mappers.ts";
 import { createRestartConsumer, type RestartOptions } from "./restart-consumer.ts";
@@ -94,7 +89,7 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
         consumers: await Promise.all((await knownGroups()).map((group) => describe(group, signal))),
       })),
     getConsumer({ name }, context) {
-      const group = readName(name);
+      const group = valueOf(parseConsumerName(name));
       return withPermit(context, async (signal) => {
         await requireKnownGroup(group);
         return { consumer: await describe(group, signal) };

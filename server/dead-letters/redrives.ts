@@ -3,8 +3,6 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
 import { quote } from "#core/violations.ts";
-import { decodePageToken, encodePageToken, type PageTokenQuery } from "#core/search/page-token.ts";
-import { type Violation } from "#core/reason.ts";
 import { planByIndex, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { describeStall } from "#core/stalled-job.ts";
 import { type Topic } from "#event-log/topics.ts";
@@ -29,9 +27,10 @@ import {
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
-import { type Selection, readSelection, rejectViolations } from "./selection.ts";
-import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/fields/page-size.ts";
+import { type Selection, readSelection } from "./selection.ts";
+import { invalidField, toConnectError } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
 /** Options for {@link createRedrives}. */
@@ -55,7 +54,6 @@ type RedriveMessage = MessageInitShape<typeof RedriveSchema>;
 
 const DEFAULT_RATE = 1_000;
 const MAX_RATE = 100_000;
-const PAGE_QUERY: PageTokenQuery = { filter: "", order: "redrives, started_at desc" };
 /** Dead letters counted per query. */
 const COUNTED_LETTERS = 5_000;
 
@@ -79,7 +77,7 @@ export function createRedrives(options: RedriveOptions): Methods {
     };
   return {
     startRedrive(request, context) {
-      const { choice: selection, maxPerSecond } = readStart(request);
+      const { selection, maxPerSecond } = readStart(request);
       const isDry = request.dryRun ?? true;
       return withPermit(context, async () => {
         if (isDry) return countLetters(options, selection, maxPerSecond, context);
@@ -104,23 +102,12 @@ export function createRedrives(options: RedriveOptions): Methods {
         return { redrive: toMessage(redrive) };
       });
     },
-    listRedrives({ pageSize, pageToken }, context) {
-      const size = readPageSize(pageSize);
-      const after = pageToken === "" ? undefined : decodePageToken(pageToken, PAGE_QUERY);
-      rejectViolations([...size.violations, ...(after?.ok === false ? after.violations : [])]);
-      const position = after?.ok ? { time: after.value.time, id: after.value.topic ?? "" } : undefined;
-      return withPermit(context, async () => {
-        const { group } = owner;
-        // The extra row shows whether there is a next page.
-        const found = await listRedrives(database, { group, after: position, limit: size.value + 1 });
-        const redrives = found.slice(0, size.value);
-        const last = found.length > size.value ? redrives.at(-1) : undefined;
-        const cursor = last && { time: last.startedAt, topic: last.id, partition: 0, offset: 0n };
-        return {
-          redrives: redrives.map(toMessage),
-          nextPageToken: cursor ? encodePageToken(cursor, PAGE_QUERY) : "",
-        };
-      });
+    async listRedrives(request, context) {
+      const { after, limit, toPage } = readPage(request, rowTokens("redrives, started_at desc"));
+      const query = { group: owner.group, after: after && { time: after.time!, id: after.textId! }, limit };
+      const rows = await withPermit(context, () => listRedrives(database, query));
+      const { items, nextPageToken } = toPage(rows, ({ startedAt, id }) => ({ time: startedAt, textId: id }));
+      return { redrives: items.map(toMessage), nextPageToken };
     },
     pauseRedrive: control("PAUSED"),
     resumeRedrive: control("RUNNING"),
@@ -128,18 +115,16 @@ export function createRedrives(options: RedriveOptions): Methods {
   };
 }
 
-function readStart({ filter, reason, maxPerSecond }: StartRedriveRequest): {
-  readonly choice: Selection;
-  readonly maxPerSecond: number;
-} {
-  const selection = readSelection({ filter, reason, pageToken: "", order: "oldest" });
-  const violations: Violation[] = [...selection.violations];
+function readStart(request: StartRedriveRequest): { selection: Selection; maxPerSecond: number } {
+  const { maxPerSecond } = request;
+  const fields = createRequestFields();
+  const selection = readSelection(request, "oldest", fields);
   if (maxPerSecond < 0 || maxPerSecond > MAX_RATE) {
     const description = `max_per_second is ${maxPerSecond}. Use 1 to ${MAX_RATE}, or 0 for the default of ${DEFAULT_RATE}.`;
-    violations.push({ field: "max_per_second", reason: "INVALID_REQUEST", description });
+    fields.check("max_per_second", description);
   }
-  rejectViolations(violations);
-  return { choice: selection, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
+  fields.throwIfInvalid();
+  return { selection, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
 }
 
 /** Counts the expected outcomes for a dry run, using only the index. */
@@ -196,7 +181,7 @@ function readName(name: string): string {
   if (id !== undefined) return id;
   const description =
     "A redrive's name must have the form redrives/{id}, as returned by StartRedrive and ListRedrives.";
-  throw toConnectError(failureOf([{ field: "name", reason: "INVALID_NAME", description }]));
+  throw invalidField("name", "INVALID_NAME", description);
 }
 
 const STATES: Readonly<Record<Redrive["state"], RedriveState>> = {

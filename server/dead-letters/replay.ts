@@ -8,8 +8,9 @@ import {
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
-import { type Selection, readSelection, readNames, rejectViolations } from "./selection.ts";
+import { type Selection, readSelection, readNames } from "./selection.ts";
 import { toConnectError } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { planSelected, planNamed, type Step } from "./replay-plan.ts";
 import { runPlan, type RunOptions, toMessage } from "./replay-run.ts";
 
@@ -26,7 +27,7 @@ export function createReplay(options: ReplayOptions) {
     request: ReplayDeadLettersRequest,
     context: HandlerContext,
   ): Promise<MessageInitShape<typeof ReplayDeadLettersResponseSchema>> => {
-    const { choice: selection, names, limit } = readRequest(request);
+    const { selection, names, limit } = readRequest(request);
     const isDry = request.dryRun ?? true;
     const arrivedAt = context.values.get(auditKey)?.arrivedAt ?? performance.now();
     return options.withPermit(context, async () => {
@@ -63,27 +64,22 @@ function auditOutcome(context: HandlerContext, outcome: Readonly<Record<string, 
 }
 
 function readRequest({ names, filter, reason, limit, pageToken }: ReplayDeadLettersRequest): {
-  readonly choice: Selection;
+  readonly selection: Selection;
   readonly names: readonly DeadLetterIdentity[];
   readonly limit: number;
 } {
-  const selection = readSelection({ filter, reason, pageToken, order: "oldest" });
-  const named = readNames(names);
-  const violations: Violation[] = [...selection.violations, ...named.violations];
-  if (names.length > 0 && (filter !== "" || reason !== "" || limit !== 0 || pageToken !== "")) {
-    const description = "names cannot be combined with filter, reason, limit or page_token.";
-    violations.push({ field: "names", reason: "INVALID_REQUEST", description });
-  }
-  if (limit < 0) {
-    const description = `limit is ${limit}. Use 1 to ${MAX_REPLAYS}, or 0 for the default of ${MAX_REPLAYS}.`;
-    violations.push({ field: "limit", reason: "INVALID_REQUEST", description });
-  }
-  rejectViolations(violations);
-  return {
-    choice: selection,
-    names: named.value,
-    limit: Math.min(limit === 0 ? MAX_REPLAYS : limit, MAX_REPLAYS),
-  };
+  const fields = createRequestFields();
+  const selection = readSelection({ filter, reason, pageToken }, "oldest", fields);
+  const identities = readNames(names, fields);
+  if (names.length > 0 && (filter !== "" || reason !== "" || limit !== 0 || pageToken !== ""))
+    fields.check("names", "names cannot be combined with filter, reason, limit or page_token.");
+  if (limit < 0)
+    fields.check(
+      "limit",
+      `limit is ${limit}. Use 1 to ${MAX_REPLAYS}, or 0 for the default of ${MAX_REPLAYS}.`,
+    );
+  fields.throwIfInvalid();
+  return { selection, names: identities, limit: Math.min(limit || MAX_REPLAYS, MAX_REPLAYS) };
 }
 
 /** @throws ConnectError if any named dead letter cannot be replayed. */

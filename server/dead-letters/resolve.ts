@@ -2,7 +2,6 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type HandlerContext } from "@connectrpc/connect";
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { utf8Length } from "#core/encoding/utf8.ts";
-import { type Violation } from "#core/reason.ts";
 import {
   type ResolveDeadLettersRequest,
   type ResolveDeadLettersResponseSchema,
@@ -17,10 +16,11 @@ import { dismissDeadLetters } from "#postgres/dead-letters/resolution.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { fromMicros, toMicros } from "../rpc/mappers.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { fromMicros } from "../rpc/mappers.ts";
 import { toDeadLetterMessage } from "./mappers.ts";
 import { type ReplayOptions } from "./replay.ts";
-import { readNames, readSelection, rejectViolations, type Selection } from "./selection.ts";
+import { readNames, readSelection, type Selection } from "./selection.ts";
 
 type Options = Pick<ReplayOptions, "database" | "owner" | "scanMs" | "withPermit">;
 
@@ -67,23 +67,19 @@ export function createResolve(options: Options) {
 
 function readRequest(request: ResolveDeadLettersRequest) {
   const { filter, reason, pageToken, note, all, snapshotTime } = request;
-  const selection = readSelection({ filter, reason, pageToken, order: "oldest", unresolved: true });
-  const named = readNames(request.names);
-  const violations: Violation[] = [...selection.violations, ...named.violations];
-  const invalid = (field: string, description: string): void =>
-    void violations.push({ field, reason: "INVALID_REQUEST", description });
+  const fields = createRequestFields();
+  const selection = readSelection({ ...request, unresolved: true }, "oldest", fields);
+  const names = readNames(request.names, fields);
   const isSelection = filter.trim() !== "" || reason !== "" || all;
   if (request.names.length > 0 && (isSelection || pageToken !== ""))
-    invalid("names", "names cannot be combined with filter, reason, all or page_token.");
+    fields.check("names", "names cannot be combined with filter, reason, all or page_token.");
   if (request.names.length === 0 && !isSelection)
-    invalid("names", 'Set names, filter or reason. To resolve every dead letter, set "all": true.');
+    fields.check("names", 'Set names, filter or reason. To resolve every dead letter, set "all": true.');
   if (utf8Length(note) > MAX_NOTE_BYTES || note.includes("\0"))
-    invalid("note", `The note can have at most ${MAX_NOTE_BYTES} bytes, and no NUL character.`);
-  const snapshot = snapshotTime && toMicros(snapshotTime);
-  if (snapshotTime !== undefined && snapshot === undefined)
-    invalid("snapshot_time", "snapshot_time is invalid. Use the one from an earlier response.");
-  rejectViolations(violations);
-  return { selection, names: named.value, snapshot };
+    fields.check("note", `The note can have at most ${MAX_NOTE_BYTES} bytes, and no NUL character.`);
+  const snapshot = fields.time("snapshot_time", snapshotTime);
+  fields.throwIfInvalid();
+  return { selection, names, snapshot };
 }
 
 /** @throws ConnectError if a name is not one of this group's dead letters. */

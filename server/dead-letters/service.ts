@@ -16,10 +16,11 @@ import {
 
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { type ReadRetention } from "./expiry.ts";
-import { readSelection, rejectViolations } from "./selection.ts";
+import { readSelection } from "./selection.ts";
 import { type RecordParts, toDeadLetterMessage } from "./mappers.ts";
-import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/fields/page-size.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { readPageSize } from "../rpc/fields/pages.ts";
 import { createRedrives } from "./redrives.ts";
 import { createReplay, type ReplayOptions } from "./replay.ts";
 import { createResolve } from "./resolve.ts";
@@ -44,9 +45,10 @@ export function createDeadLetterAdmin(
       withPermit(context, () => depth(options, topic === "" ? owner.topic : topic)),
 
     async listDeadLetters({ filter, reason, pageSize, pageToken, unresolved }, context) {
-      const size = readPageSize(pageSize);
-      const selection = readSelection({ filter, reason, pageToken, order: "newest", unresolved });
-      rejectViolations([...size.violations, ...selection.violations]);
+      const fields = createRequestFields();
+      const limit = readPageSize(pageSize, fields);
+      const selection = readSelection({ filter, reason, pageToken, unresolved }, "newest", fields);
+      fields.throwIfInvalid();
       return withPermit(context, async () => {
         const until = performance.now() + options.scanMs;
         const page = await selectDeadLetters(database, {
@@ -54,7 +56,7 @@ export function createDeadLetterAdmin(
           group: owner.group,
           letterTopic: unresolved ? undefined : letters.name,
           unresolved,
-          limit: size.value,
+          limit,
           until,
         });
         const retentionMs = await options.readRetention();
@@ -68,10 +70,9 @@ export function createDeadLetterAdmin(
     },
 
     async getDeadLetter({ name }, context) {
-      const identity = parseDeadLetterName(name);
-      if (!identity.ok) throw toConnectError(failureOf(identity.violations));
+      const identity = valueOf(parseDeadLetterName(name));
       return withPermit(context, async () => {
-        const [letter] = await findDeadLetters(database, [identity.value]);
+        const [letter] = await findDeadLetters(database, [identity]);
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(admin, letters, letter);
         if (typeof record === "string") throw goneFromTopic(letter, record);

@@ -1,10 +1,9 @@
 import { type HandlerContext } from "@connectrpc/connect";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type Circumstances, ERASED, explainNoDelivery, type Explanation } from "#core/deliveries/explain.ts";
-import { formatEventName, parseEventName } from "#core/event-name.ts";
+import { formatEventName } from "#core/event-name.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type Violation } from "#core/reason.ts";
 import { sourceIdIn } from "#core/sources/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
 import { selectionOf } from "#core/subscriptions/selection.ts";
@@ -23,8 +22,8 @@ import { findKeptEvent } from "#postgres/retention/kept-events.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { notStored } from "../journey/not-found.ts";
-import { throwIfInvalid, valueOf } from "../rpc/errors.ts";
-import { toMicros } from "../rpc/mappers.ts";
+import { readEventKey } from "../journey/request.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { found, requireDeliveries } from "../subscriptions/errors.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 
@@ -51,21 +50,11 @@ interface KnownEvent {
 
 /** @throws ConnectError listing every violation in the request. */
 export function readQuestion(request: ExplainDeliveryRequest, context: HandlerContext): Question {
-  const ref = readSubscriptionName(context, request.subscription, "subscription");
-  const event = parseEventName(request.event);
-  const time = request.time && toMicros(request.time);
-  const violations: Violation[] = ref.ok ? [] : [...ref.violations];
-  if (!event.ok) violations.push({ ...event.violations[0], field: "event" });
-  else if (`${event.value.source}${event.value.id}`.includes("\0")) {
-    const description = "An event name cannot contain a NUL character.";
-    violations.push({ field: "event", reason: "INVALID_NAME", description });
-  }
-  if (request.time !== undefined && time === undefined) {
-    const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
-    violations.push({ field: "time", reason: "INVALID_REQUEST", description });
-  }
-  throwIfInvalid(violations);
-  return { ref: valueOf(ref), key: { ...valueOf(event), time } };
+  const fields = createRequestFields();
+  const ref = fields.take(readSubscriptionName(context, request.subscription, "subscription"));
+  const key = readEventKey("event", request.event, request.time, fields);
+  fields.throwIfInvalid();
+  return { ref: ref!, key };
 }
 
 /**

@@ -9,7 +9,6 @@ import {
 import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
 import { MAX_DELAY_MS } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
-import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import {
   type DeliveryService,
   type PullDeliveriesRequest,
@@ -31,9 +30,8 @@ import { handsOut, type LockedPullQueue } from "#postgres/deliveries/pull/queue.
 import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { callerOf, requireScope, tenantIdOf } from "../auth/auth.ts";
-import { readDuration } from "../rpc/fields/durations.ts";
 import { valueOf } from "../rpc/errors.ts";
-import { readTimeRange } from "../rpc/fields/time-range.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { shownTo, toDuration, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { wantsJson } from "../search/service.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
@@ -66,7 +64,7 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
   /** Applies `work` to the leases of a request, and reports those that were no longer current. */
   async function withLeases(
     request: { readonly subscription: string; readonly ackIds: readonly string[] },
-    violations: ViolationCollector,
+    fields: RequestFields,
     context: HandlerContext,
     work: (
       locked: LockedPullQueue,
@@ -75,8 +73,8 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
     ) => Promise<readonly PullLease[]>,
   ): Promise<{ expiredAckIds: string[] }> {
     const ref = allowedRef(request.subscription, context);
-    const leases = readAckIds(request.ackIds, violations);
-    valueOf(violations.result(() => leases));
+    const leases = readAckIds(request.ackIds, fields);
+    fields.throwIfInvalid();
     const current = await puller.change(ref, context, (locked, store) => work(locked, leases, store));
     return { expiredAckIds: without(request.ackIds, current) };
   }
@@ -125,32 +123,33 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
 
     async ackDeliveries({ subscription, ackIds, skippedAckIds }, context) {
       const ref = allowedRef(subscription, context);
-      const violations = createViolationCollector();
-      const leases = readAcks(ackIds, skippedAckIds, violations);
-      const current = await puller.acknowledge(ref, context, valueOf(violations.result(() => leases)));
+      const fields = createRequestFields();
+      const leases = readAcks(ackIds, skippedAckIds, fields);
+      fields.throwIfInvalid();
+      const current = await puller.acknowledge(ref, context, leases);
       return { expiredAckIds: without(ackIds, current) };
     },
 
     nackDeliveries(request, context) {
-      const violations = createViolationCollector();
-      const delayMs = readDuration(request.delay, "delay", RETRY_DELAY_RANGE, violations);
-      return withLeases(request, violations, context, (locked, leases, store) => {
+      const fields = createRequestFields();
+      const delayMs = fields.duration("delay", request.delay, RETRY_DELAY_RANGE);
+      return withLeases(request, fields, context, (locked, leases, store) => {
         const error = chargeError(request.error, leases.length, context);
         return fail(locked, store, leases, { outcome: "RETRYABLE", error, delayMs });
       });
     },
 
     rejectDeliveries: (request, context) =>
-      withLeases(request, createViolationCollector(), context, (locked, leases, store) => {
+      withLeases(request, createRequestFields(), context, (locked, leases, store) => {
         const error = chargeError(request.error, leases.length, context);
         return fail(locked, store, leases, { outcome: "REJECTED", error });
       }),
 
     async releaseDeliveries(request, context) {
       const dueAt = readDueTime(request, allowedRef(request.subscription, context));
-      const violations = createViolationCollector();
-      const backoffMs = readBackoff(request, violations);
-      return withLeases(request, violations, context, async (locked, leases, store) => {
+      const fields = createRequestFields();
+      const backoffMs = readBackoff(request, fields);
+      return withLeases(request, fields, context, async (locked, leases, store) => {
         if (dueAt !== undefined) return postpone(locked, store, leases, dueAt);
         const released = await (backoffMs > 0
           ? backOff(locked, store, leases, backoffMs)
@@ -164,19 +163,20 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
 
     async reportConsumer(request, context) {
       const ref = allowedRef(request.subscription, context);
-      const violations = createViolationCollector();
-      const consumer = readConsumer(request, context, violations);
-      await puller.report(ref, context, valueOf(violations.result(() => consumer)), request.stopped);
+      const fields = createRequestFields();
+      const consumer = readConsumer(request, context, fields);
+      fields.throwIfInvalid();
+      await puller.report(ref, context, consumer, request.stopped);
       await abandonWait(ref, context, request.abandonedWaitId);
       return {};
     },
 
     async extendLeases(request, context) {
-      const violations = createViolationCollector();
-      const requestedMs = readDuration(request.lease, "lease", LEASE_RANGE, violations);
+      const fields = createRequestFields();
+      const requestedMs = fields.duration("lease", request.lease, LEASE_RANGE);
       let cancellingAckIds: string[] = [];
       let paused = false;
-      const { expiredAckIds } = await withLeases(request, violations, context, async (locked, leases) => {
+      const { expiredAckIds } = await withLeases(request, fields, context, async (locked, leases) => {
         workOf(context).charge({ bytes: leases.length * WRITTEN_BYTES.delivery });
         const extended = await extend(locked, leases, requestedMs ?? locked.subscription.destination.leaseMs);
         cancellingAckIds = extended.filter(({ isCancelling }) => isCancelling).map(formatAckId);
@@ -190,15 +190,13 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
 
 function readPull(request: PullDeliveriesRequest, context: HandlerContext): PullRequest {
   const { maxCount, prefetchCount, acceptsRuns, maxRunLength, waitOnly, waitId, consumerVersion } = request;
-  const violations = createViolationCollector();
-  if (maxCount < 0)
-    violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
-  if (prefetchCount < 0) violations.add("prefetch_count", "INVALID_REQUEST", `Use 0 to ${MAX_COUNT}.`);
-  if (maxRunLength < 0)
-    violations.add("max_run_length", "INVALID_REQUEST", "Use a positive number, or 0 for no limit.");
-  if (waitId !== 0n && !waitOnly) violations.add("wait_id", "INVALID_REQUEST", "Set it only with wait_only.");
-  const waitMs = readDuration(request.wait, "wait", { min: 0, max: MAX_WAIT_MS }, violations) ?? 0;
-  const acks = readAcks(request.ackIds, request.skippedAckIds, violations);
+  const fields = createRequestFields();
+  if (maxCount < 0) fields.check("max_count", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
+  if (prefetchCount < 0) fields.check("prefetch_count", `Use 0 to ${MAX_COUNT}.`);
+  if (maxRunLength < 0) fields.check("max_run_length", "Use a positive number, or 0 for no limit.");
+  if (waitId !== 0n && !waitOnly) fields.check("wait_id", "Set it only with wait_only.");
+  const waitMs = fields.duration("wait", request.wait, { min: 0, max: MAX_WAIT_MS }) ?? 0;
+  const acks = readAcks(request.ackIds, request.skippedAckIds, fields);
   const count = Math.min(maxCount || DEFAULT_COUNT, MAX_COUNT);
   const demand = waitOnly
     ? { count, isWaitOnly: true }
@@ -207,24 +205,24 @@ function readPull(request: PullDeliveriesRequest, context: HandlerContext): Pull
         prefetchCount: Math.min(prefetchCount, MAX_COUNT - count),
         maxRunLength: acceptsRuns ? maxRunLength || MAX_COUNT : 1,
       };
-  const consumer = readConsumer(request, context, violations);
-  if (!isConsumerText(consumerVersion))
-    violations.add("consumer_version", "INVALID_REQUEST", `Must be ${CONSUMER_TEXT_RULE}.`);
+  const consumer = readConsumer(request, context, fields);
+  if (!isConsumerText(consumerVersion)) fields.check("consumer_version", `Must be ${CONSUMER_TEXT_RULE}.`);
   const { principal } = callerOf(context);
   const holder = formatLeaseholder({ consumer: consumer.name, consumerVersion, principal });
   const handover = waitId === 0n ? undefined : { waitId, count: Math.min(count + prefetchCount, MAX_COUNT) };
-  return valueOf(violations.result(() => ({ demand, acks, waitMs, consumer, holder, handover })));
+  fields.throwIfInvalid();
+  return { demand, acks, waitMs, consumer, holder, handover };
 }
 
 function readConsumer(
   request: Pick<PullDeliveriesRequest, "consumer" | "client">,
   context: HandlerContext,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): Consumer {
   const { consumer, client } = request;
   const instance = context.requestHeader.get(INSTANCE_HEADER) ?? "";
   for (const [field, text] of Object.entries({ consumer, client, [INSTANCE_HEADER]: instance }))
-    if (!isConsumerText(text)) violations.add(field, "INVALID_REQUEST", `Must be ${CONSUMER_TEXT_RULE}.`);
+    if (!isConsumerText(text)) fields.check(field, `Must be ${CONSUMER_TEXT_RULE}.`);
   return { name: consumer, instance: consumer === "" ? "" : instance, client };
 }
 
@@ -233,30 +231,24 @@ function readDueTime(
   ref: SubscriptionRef,
 ): DueTime | undefined {
   if (dueTime === undefined && delay === undefined) return undefined;
-  const violations = createViolationCollector();
-  const delayMs = readDuration(delay, "delay", { min: 0, max: MAX_DELAY_MS }, violations);
-  const due =
-    delayMs === undefined
-      ? Number(readTimeRange({ since: dueTime }, violations, "due_time").since) / 1_000
-      : { delayMs };
+  const fields = createRequestFields();
+  const delayMs = fields.duration("delay", delay, { min: 0, max: MAX_DELAY_MS });
+  const due = delayMs === undefined ? Number(fields.time("due_time", dueTime)) / 1_000 : { delayMs };
   if (ownerOf(ref.id) !== undefined)
-    violations.add(
+    fields.check(
       delay === undefined ? "due_time" : "delay",
-      "INVALID_REQUEST",
       "A tenant's deliveries cannot be postponed. Nack with a delay instead.",
     );
   else if (typeof due === "number" && due > Date.now() + MAX_DELAY_MS + MAX_SKEW_MS)
-    violations.add("due_time", "INVALID_REQUEST", "Must be at most 90 days from now.");
-  return valueOf(violations.result(() => due));
+    fields.check("due_time", "Must be at most 90 days from now.");
+  fields.throwIfInvalid();
+  return due;
 }
 
-function readBackoff(
-  { backoff, dueTime, delay }: ReleaseDeliveriesRequest,
-  violations: ViolationCollector,
-): number {
+function readBackoff({ backoff, dueTime, delay }: ReleaseDeliveriesRequest, fields: RequestFields): number {
   if (backoff !== undefined && (dueTime ?? delay) !== undefined)
-    violations.add("backoff", "INVALID_REQUEST", "Cannot be combined with due_time or delay. Set only one.");
-  return readDuration(backoff, "backoff", { min: 0, max: MAX_BACKOFF_MS }, violations) ?? 0;
+    fields.check("backoff", "Cannot be combined with due_time or delay. Set only one.");
+  return fields.duration("backoff", backoff, { min: 0, max: MAX_BACKOFF_MS }) ?? 0;
 }
 
 /** Reads a subscription's name. Throws SCOPE_MISSING, whether or not it exists, if the token is for other ones. */
@@ -287,27 +279,22 @@ function formatAckId({ id, leasedAt }: PullLease): string {
 function readAcks(
   ackIds: readonly string[],
   skippedAckIds: readonly string[],
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): readonly Ack[] {
-  const leases = readAckIds(ackIds, violations);
+  const leases = readAckIds(ackIds, fields);
   if (skippedAckIds.length === 0) return leases;
   const [acknowledged, skipped] = [new Set(ackIds), new Set(skippedAckIds)];
   if (skippedAckIds.some((ackId) => !acknowledged.has(ackId)))
-    violations.add("skipped_ack_ids", "INVALID_REQUEST", "List each skipped id in ack_ids too.");
+    fields.check("skipped_ack_ids", "List each skipped id in ack_ids too.");
   return leases.map((lease) => ({ ...lease, skipped: skipped.has(formatAckId(lease)) }));
 }
 
-function readAckIds(ackIds: readonly string[], violations: ViolationCollector): readonly PullLease[] {
-  if (ackIds.length > MAX_COUNT)
-    violations.add("ack_ids", "INVALID_REQUEST", `Send at most ${MAX_COUNT} ack ids at once.`);
+function readAckIds(ackIds: readonly string[], fields: RequestFields): readonly PullLease[] {
+  if (ackIds.length > MAX_COUNT) fields.check("ack_ids", `Send at most ${MAX_COUNT} ack ids at once.`);
   return ackIds.slice(0, MAX_COUNT).flatMap((ackId, index) => {
     const [, id, leasedAt] = /^([1-9]\d{0,17})-([1-9]\d{0,17})$/.exec(ackId) ?? [];
     if (id !== undefined) return { id: BigInt(id), leasedAt: BigInt(leasedAt!) };
-    violations.add(
-      `ack_ids[${index}]`,
-      "INVALID_REQUEST",
-      "Invalid ack id. Pass the ack_id of a pulled delivery unchanged.",
-    );
+    fields.check(`ack_ids[${index}]`, "Invalid ack id. Pass the ack_id of a pulled delivery unchanged.");
     return [];
   });
 }

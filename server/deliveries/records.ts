@@ -146,23 +146,23 @@ export function createRecordMethods(
 
   return {
     async listDeliveries(request, context) {
-      const { parents, query, size, tokenAfter } = readListRequest(request, context, await viewerOf(context));
+      const { parents, query, page } = readListRequest(request, context, await viewerOf(context));
       const { only, ...set } = parents;
       return withPermit(context, async (signal) => {
         const subscription = only && found(await findSubscription(database, only, signal), only).key;
         const rows = await listDeliveries(
           database,
           store,
-          { ...query, ...set, subscription, limit: size + 1 },
+          { ...query, ...set, subscription, limit: page.limit },
           signal,
         ).catch(adviseOnTimeout(NARROW_SEARCH));
-        const page = rows.slice(0, size);
-        const deliveries = await describe(page, context, { limit: 1, signal });
-        const endsPeriod = rows.length <= size && subscription !== undefined && query.since !== undefined;
+        const { items, nextPageToken } = page.toPage(rows, ({ createdAt, id }) => ({ time: createdAt, id }));
+        const deliveries = await describe(items, context, { limit: 1, signal });
+        const endsPeriod = nextPageToken === "" && subscription !== undefined && query.since !== undefined;
         const coverage = endsPeriod && (await readCoverage(database, subscription, signal));
         return {
           deliveries: deliveries.map((delivery) => ({ ...delivery, attempts: [] })),
-          nextPageToken: rows.length > size ? tokenAfter(page.at(-1)!) : "",
+          nextPageToken,
           selectionApplied: query.selection !== undefined,
           ...(coverage && {
             keptSince: fromMicros(coverage.keptSince),

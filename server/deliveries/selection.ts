@@ -2,7 +2,6 @@ import { create } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
 import { type DeliverySelection } from "#core/deliveries/selection.ts";
 import { CONSUMER_TEXT_RULE, isConsumerText } from "#core/subscriptions/consumer.ts";
-import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import {
   DeliveryGrouping,
   type DeliverySelection as SelectionMessage,
@@ -14,8 +13,7 @@ import { type CallerSelection } from "#postgres/deliveries/summary/selection.ts"
 import { type SummaryQuery } from "#postgres/deliveries/summary/summary.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { hasScope } from "../auth/auth.ts";
-import { valueOf } from "../rpc/errors.ts";
-import { readTimeRange } from "../rpc/fields/time-range.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 
@@ -26,22 +24,20 @@ const MAX_SUMMARIZED_FOR_TENANT = 10_000;
 /** Reads a request's field `selection`. Returns undefined if it has no condition. */
 export function readSelection(
   message: SelectionMessage | undefined,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): DeliverySelection | undefined {
   if (message === undefined) return undefined;
   const { error, consumer, consumerVersion, finishedSince, finishedUntil } = message;
-  const invalid = (field: string, description: string): void =>
-    violations.add(`selection.${field}`, "INVALID_REQUEST", description);
+  const { check } = fields.within("selection");
   if (!/^([\da-f]{12})?$/.test(error))
-    invalid(
+    check(
       "error",
       "Must be the key of a group from SummarizeDeliveries (weir deliveries summary): 12 hex digits.",
     );
-  if (!isConsumerText(consumer)) invalid("consumer", `Must be ${CONSUMER_TEXT_RULE}.`);
-  if (!isConsumerText(consumerVersion)) invalid("consumer_version", `Must be ${CONSUMER_TEXT_RULE}.`);
-  const { since, until } = readTimeRange(
+  if (!isConsumerText(consumer)) check("consumer", `Must be ${CONSUMER_TEXT_RULE}.`);
+  if (!isConsumerText(consumerVersion)) check("consumer_version", `Must be ${CONSUMER_TEXT_RULE}.`);
+  const { since, until } = fields.timeRange(
     { since: finishedSince, until: finishedUntil },
-    violations,
     "selection.finished_since",
     "selection.finished_until",
   );
@@ -58,13 +54,12 @@ export function readSelection(
 /** Like {@link readSelection}, for a call that would otherwise send everything. */
 export function requireSelection(
   message: SelectionMessage | undefined,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): DeliverySelection {
-  const selection = readSelection(message, violations);
+  const selection = readSelection(message, fields);
   if (selection === undefined)
-    violations.add(
+    fields.check(
       "selection",
-      "INVALID_REQUEST",
       "Set at least one of error, consumer, consumer_version, finished_since and finished_until.",
     );
   return selection ?? {};
@@ -89,14 +84,15 @@ export function readSummaryRequest(
   request: SummarizeDeliveriesRequest,
   context: HandlerContext,
 ): { readonly ref: SubscriptionRef; readonly query: Omit<SummaryQuery, "subscription"> } {
-  const violations = createViolationCollector();
-  const ref = violations.take(readSubscriptionName(context, request.subscription, "subscription"));
+  const fields = createRequestFields();
+  const ref = fields.take(readSubscriptionName(context, request.subscription, "subscription"));
   const wanted = request.by || DeliveryGrouping.ERROR;
   const by = (["ERROR", "CONSUMER", "VERSION"] as const).find((each) => DeliveryGrouping[each] === wanted);
-  if (by === undefined) violations.add("by", "INVALID_REQUEST", "Unknown grouping.");
-  const selection = selectionOfCaller(context, readSelection(request.selection, violations) ?? {});
-  const range = readTimeRange(request, violations);
-  const { restriction } = valueOf(violations.result(() => ref!));
+  if (by === undefined) fields.check("by", "Unknown grouping.");
+  const selection = selectionOfCaller(context, readSelection(request.selection, fields) ?? {});
+  const range = fields.timeRange(request);
+  fields.throwIfInvalid();
+  const { restriction } = ref!;
   const limit = restriction.tenant === undefined ? MAX_SUMMARIZED : MAX_SUMMARIZED_FOR_TENANT;
   return { ref: ref!, query: { restriction, by: by!, selection, ...range, limit } };
 }
@@ -106,14 +102,14 @@ export function readRetryRequest(
   request: RetrySelectedDeliveriesRequest,
   context: HandlerContext,
 ): { readonly ref: SubscriptionRef; readonly selection: CallerSelection } {
-  const violations = createViolationCollector();
-  const ref = violations.take(readSubscriptionName(context, request.subscription, "subscription"));
-  const selection = selectionOfCaller(context, requireSelection(request.selection, violations));
+  const fields = createRequestFields();
+  const ref = fields.take(readSubscriptionName(context, request.subscription, "subscription"));
+  const selection = selectionOfCaller(context, requireSelection(request.selection, fields));
   if ((selection.finishedSince ?? selection.finishedUntil) !== undefined)
-    violations.add(
+    fields.check(
       "selection",
-      "INVALID_REQUEST",
       "A delivery that waits for a retry has not finished. To send finished ones, use RecoverSelectedDeliveries.",
     );
-  return valueOf(violations.result(() => ({ ref: ref!, selection })));
+  fields.throwIfInvalid();
+  return { ref: ref!, selection };
 }

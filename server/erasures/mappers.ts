@@ -4,7 +4,7 @@ import { type Containing, MIN_TEXT_CHARACTERS } from "#core/erasures/scan.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type Result } from "#core/reason.ts";
 import { describeStall } from "#core/stalled-job.ts";
-import { createViolationCollector, reject, type ViolationCollector } from "#core/violations.ts";
+import { reject } from "#core/violations.ts";
 import {
   type ErasedItem as ItemMessage,
   type ErasedItemSchema,
@@ -14,6 +14,7 @@ import {
 } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { isLeased } from "#postgres/db/lease.ts";
 import { type ErasureRow } from "#postgres/erasures/erasures.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
 
@@ -108,59 +109,53 @@ export function toItemMessage(item: ErasedItem): MessageInitShape<typeof ErasedI
 }
 
 /** Adds a violation unless PostgreSQL can keep the text. */
-export function checkText(field: string, text: string, violations: ViolationCollector): void {
+export function checkText(field: string, text: string, fields: RequestFields): void {
   if (text.length > MAX_TEXT_LENGTH || text.includes("\0"))
-    violations.add(
-      field,
-      "INVALID_REQUEST",
-      `${field} must have at most ${MAX_TEXT_LENGTH} characters, and no NUL.`,
-    );
+    fields.check(field, `${field} must have at most ${MAX_TEXT_LENGTH} characters, and no NUL.`);
 }
 
-/** Returns what a request with `containing` asks for, or all its violations. They never quote the text. */
-export function readContaining({ filter, reason, containing }: StartErasureRequest): Result<Containing> {
-  const violations = createViolationCollector();
+/** Returns what a request with `containing` asks for, or throws all its violations. They never quote the text. */
+export function readContaining({ filter, reason, containing }: StartErasureRequest): Containing {
+  const fields = createRequestFields();
   const text = containing?.text.trim() ?? "";
   const narrowing = containing?.filter ?? "";
-  checkText("reason", reason, violations);
-  checkText("containing.text", text, violations);
+  checkText("reason", reason, fields);
+  checkText("containing.text", text, fields);
   if (Array.from(text.slice(0, MAX_TEXT_LENGTH).normalize()).length < MIN_TEXT_CHARACTERS)
-    violations.add(
+    fields.check(
       "containing.text",
-      "INVALID_REQUEST",
       `The text needs at least ${MIN_TEXT_CHARACTERS} characters. A shorter one would match too much, so erase it with a filter on its field.`,
     );
   if (/[\n\r]/.test(text))
-    violations.add(
+    fields.check(
       "containing.text",
-      "INVALID_REQUEST",
       "The text has several lines. It cannot be a list, so start one erasure for each. A space also matches a line break.",
     );
   if (filter !== "")
-    violations.add(
+    fields.check(
       "filter",
-      "INVALID_REQUEST",
       "With containing, leave filter empty and use containing.filter. An older server would erase all that filter matches.",
     );
-  violations.take(readFilter(narrowing), "containing.filter");
-  return violations.result(() => ({ text, filter: narrowing }));
+  fields.take(readFilter(narrowing), "containing.filter");
+  fields.throwIfInvalid();
+  return { text, filter: narrowing };
 }
 
 /** Returns the valid items of a request, and adds a violation for each other. */
-export function readItems(messages: readonly ItemMessage[], violations: ViolationCollector): ErasedItem[] {
+export function readItems(messages: readonly ItemMessage[], fields: RequestFields): ErasedItem[] {
   if (messages.length === 0 || messages.length > MAX_ITEMS) {
-    violations.add("items", "INVALID_REQUEST", `Send from 1 to ${MAX_ITEMS} items at a time.`);
+    fields.check("items", `Send from 1 to ${MAX_ITEMS} items at a time.`);
     return [];
   }
   return messages.flatMap((message, index) => {
     const { timeless: isTimeless, erasedBy } = message;
     const name = canonicalName(message.name);
     const [time, erasedAt] = [message.time, message.eraseTime].map((each) => each && toMicros(each));
-    checkText(`items[${index}].erased_by`, erasedBy, violations);
+    checkText(`items[${index}].erased_by`, erasedBy, fields);
     if (name !== undefined && time !== undefined && erasedAt !== undefined)
       return { name, time, isTimeless, erasedAt, erasedBy };
     const description = "An item needs the name of an event or a dead letter, a time and an erase_time.";
-    violations.add(`items[${index}]`, "INVALID_REQUEST", description);
+    fields.check(`items[${index}]`, description);
     return [];
   });
 }

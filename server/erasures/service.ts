@@ -2,9 +2,7 @@ import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect
 
 import { type ErasedItem, type ErasureCounts, MAX_UNCONFIRMED } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
-import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { expiryOf } from "#event-log/expiry.ts";
 import { type Topic } from "#event-log/topics.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
@@ -22,9 +20,10 @@ import { countNotStored } from "#postgres/erasures/storing.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
-import { readPageSize } from "../rpc/fields/page-size.ts";
+import { readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { failedPrecondition } from "../subscriptions/errors.ts";
 import {
   checkText,
@@ -80,7 +79,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
 
   /** Reading every event can take hours, so a worker does even the counting. */
   function startByText(request: StartErasureRequest, context: HandlerContext) {
-    const containing = valueOf(readContaining(request));
+    const containing = readContaining(request);
     const { reason, dryRun: isDryRun = true, expectedCount } = request;
     return withPermit(context, async (signal) => {
       const now = Date.now();
@@ -142,15 +141,12 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     },
 
     async listErasures(request, context) {
-      const { id: before, size, tokenAt } = readPage(request, "erasures");
+      const { after, limit, toPage } = readPage(request, rowTokens("erasures"));
       const rows = await withPermit(context, (signal) =>
-        listErasures(database, { before, limit: size + 1 }, signal),
+        listErasures(database, { before: after?.id, limit }, signal),
       );
-      const page = rows.slice(0, size);
-      return {
-        erasures: page.map(toErasureMessage),
-        nextPageToken: tokenAt(rows.length > size ? page.at(-1)!.id : undefined),
-      };
+      const { items, nextPageToken } = toPage(rows, ({ id }) => ({ id }));
+      return { erasures: items.map(toErasureMessage), nextPageToken };
     },
 
     async cancelErasure({ name }, context) {
@@ -165,18 +161,19 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     },
 
     async listErasedItems(request, context) {
-      const { id: after = 0n, size: limit, tokenAt } = readPage(request, "erased items");
+      const tokens = rowTokens("erased items");
+      const { after, size } = readPage(request, tokens);
       const { items, next } = await withPermit(context, (signal) =>
-        listItems(database, { after, limit }, signal),
+        listItems(database, { after: after?.id ?? 0n, limit: size }, signal),
       );
-      return { items: items.map(toItemMessage), nextPageToken: tokenAt(next) };
+      return { items: items.map(toItemMessage), nextPageToken: next ? tokens.encode({ id: next }) : "" };
     },
 
     applyErasedItems(request, context) {
-      const violations = createViolationCollector();
-      checkText("reason", request.reason, violations);
-      const items = readItems(request.items, violations);
-      valueOf(violations.result(() => undefined));
+      const fields = createRequestFields();
+      checkText("reason", request.reason, fields);
+      const items = readItems(request.items, fields);
+      fields.throwIfInvalid();
       const events = items.filter(({ name }) => name.startsWith("events/")).length;
       return withPermit(context, async () => {
         const planned = await plan(request.reason, Date.now(), { events }, context);
@@ -197,16 +194,17 @@ function endsOf(ranges: LogRanges): LogOffsets {
 
 /** @throws ConnectError listing every violation in the request. */
 function readStart({ filter: text, reason }: StartErasureRequest) {
-  const violations = createViolationCollector();
-  checkText("reason", reason, violations);
+  const fields = createRequestFields();
+  checkText("reason", reason, fields);
   const { filter } = valueOf(readFilter(text));
   if (filter === undefined)
-    violations.add(
+    fields.add(
       "filter",
       "INVALID_FILTER",
       "An erasure needs a filter. An empty one would match every event.",
     );
-  return valueOf(violations.result(() => filter!));
+  fields.throwIfInvalid();
+  return filter!;
 }
 
 function confirmCount(actual: number, expected: bigint | undefined): void {
@@ -221,19 +219,4 @@ function confirmCount(actual: number, expected: bigint | undefined): void {
     message: `Nothing was erased. The number of matching events is ${actual}. ${advice}`,
     metadata: { actual: String(actual) },
   });
-}
-
-function readPage(
-  { pageSize, pageToken }: { readonly pageSize: number; readonly pageToken: string },
-  order: string,
-) {
-  const size = readPageSize(pageSize);
-  throwIfInvalid(size.violations);
-  const query = { filter: "", order };
-  return {
-    size: size.value,
-    id: pageToken === "" ? undefined : valueOf(decodePageToken(pageToken, query)).offset,
-    tokenAt: (offset: bigint | undefined): string =>
-      offset === undefined ? "" : encodePageToken({ time: 0n, partition: 0, offset }, query),
-  };
 }

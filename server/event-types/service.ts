@@ -1,7 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.ts";
-import { type Violation } from "#core/reason.ts";
 import { quote } from "#core/violations.ts";
 import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { whyNotASchema } from "#json-schema/not-a-schema.ts";
@@ -10,8 +9,9 @@ import { type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { auditCleared, auditKey } from "../audit/interceptor.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter, type Limiter } from "../rpc/admin-limiter.ts";
-import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/fields/page-size.ts";
+import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { encrypted, idTokens, readPage } from "../rpc/fields/pages.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
 import { readQuery } from "../search/query.ts";
 import { OPERATOR, requireFull, type ViewerOf } from "../tenants/viewer.ts";
@@ -34,6 +34,7 @@ export interface EventTypeServiceOptions extends Catalogue {
 
 /** An update without an etag starts again if the type changed while it was being checked. */
 const UPDATE_TRIES = 5;
+const TYPE_TOKENS = idTokens((type) => !type.includes("\0"));
 
 /** Implements weir.v1.EventTypeService. */
 export function createEventTypeService(
@@ -46,26 +47,18 @@ export function createEventTypeService(
   };
 
   return {
-    async listEventTypes({ query, pageSize, describedOnly, ...request }, context) {
-      const { visibility, encrypt, decrypt } = await viewerOf(context);
-      const pageToken = decrypt(request.pageToken);
-      const size = readPageSize(pageSize);
-      const after = Buffer.from(pageToken, "base64url").toString();
-      const violations: Violation[] = [...size.violations];
-      if (tokenAfter(after) !== pageToken || after.includes("\0")) {
-        const description = "Invalid page token. Pass the next_page_token of the previous page unchanged.";
-        violations.push({ field: "page_token", reason: "INVALID_PAGE_TOKEN", description });
-      }
-      if (query.includes("\0") || query.length > 1_024) {
-        const description = "Use at most 1,024 characters, without NUL.";
-        violations.push({ field: "query", reason: "INVALID_REQUEST", description });
-      }
-      throwIfInvalid(violations);
-      const page = { after, containing: query, size: size.value, describedOnly };
+    async listEventTypes({ query, describedOnly, ...request }, context) {
+      const viewer = await viewerOf(context);
+      const fields = createRequestFields();
+      if (query.includes("\0") || query.length > 1_024)
+        fields.check("query", "Use at most 1,024 characters, without NUL.");
+      const tokens = encrypted(TYPE_TOKENS, viewer);
+      const { after = "", size } = readPage(request, tokens, fields);
+      const page = { after, containing: query, size, describedOnly };
       const { eventTypes, hasMore } = await withPermit(context, (signal) =>
-        listTypes(options, page, requireFull(visibility), signal),
+        listTypes(options, page, requireFull(viewer.visibility), signal),
       );
-      return { eventTypes, nextPageToken: hasMore ? encrypt(tokenAfter(eventTypes.at(-1)!.type)) : "" };
+      return { eventTypes, nextPageToken: hasMore ? tokens.encode(eventTypes.at(-1)!.type) : "" };
     },
 
     async getEventType({ name }, context) {
@@ -131,7 +124,9 @@ export function createEventTypeService(
     async checkEvents({ name, filter, pageToken, ...request }, context) {
       const { signal } = context;
       const type = valueOf(parseEventTypeName(name));
-      const query = valueOf(readQuery({ filter, pageToken, orderBy: "" }, OPERATOR));
+      const fields = createRequestFields();
+      const query = readQuery({ filter, pageToken, orderBy: "" }, OPERATOR, fields);
+      fields.throwIfInvalid();
       const schema =
         request.schema ||
         (await withPermit(context, (signal) => findDescription(database, type, signal)))?.schema;
@@ -141,15 +136,10 @@ export function createEventTypeService(
       }
       valueOf(await runner.check(schema, [], signal));
       const description = request.schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
-      if (description !== undefined)
-        throwIfInvalid([{ field: "schema", reason: "INVALID_SCHEMA", description }]);
+      if (description !== undefined) throw invalidField("schema", "INVALID_SCHEMA", description);
       return withScanPermit(signal, () => checkEvents(store, runner, { type, query, schema }, signal));
     },
   };
-}
-
-function tokenAfter(type: string): string {
-  return Buffer.from(type).toString("base64url");
 }
 
 function etagMismatch(type: string): ConnectError {

@@ -1,8 +1,8 @@
 import { isJsonValue } from "#core/encoding/json.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { type EventType } from "#gen/weir/v1/event_type_pb.ts";
 import { type TypeDescription } from "#postgres/event-types/descriptions.ts";
-import { throwIfInvalid, valueOf } from "../rpc/errors.ts";
+import { throwIfInvalid } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { MAX_SCHEMA_BYTES, type SchemaRunner } from "./schema-runner.ts";
 
@@ -15,23 +15,22 @@ const MAX_BYTES = { description: 16 * 1024, schema: MAX_SCHEMA_BYTES, example: 2
  * @throws ConnectError listing every violation that can be found without running the schema.
  */
 export function readChanges(changes: EventType, mask: readonly string[]): Partial<TypeDescription> {
-  const violations = createViolationCollector();
-  const selects = readUpdateMask(mask, WRITABLE, violations);
+  const fields = createRequestFields();
+  const selects = readUpdateMask(mask, WRITABLE, fields);
   const selected = WRITABLE.filter((field) => selects(field, Boolean(changes[field])));
   // An example that was read from a file usually ends in a newline.
   const values = { ...changes, example: changes.example.trim() };
   for (const field of selected.filter((each) => each !== "public" && each !== "deprecated")) {
     const text = values[field];
     const reason = field === "schema" ? "INVALID_SCHEMA" : "INVALID_REQUEST";
-    const add = (problem: string): void => violations.add(`event_type.${field}`, reason, problem);
+    const add = (problem: string): void => fields.add(`event_type.${field}`, reason, problem);
     if (Buffer.byteLength(text) > MAX_BYTES[field])
       add(`The ${field} can have at most ${MAX_BYTES[field]} bytes.`);
     else if (text.includes("\0")) add(`The ${field} cannot contain NUL.`);
     else if (field === "example" && text !== "" && !isJsonValue(text)) add("The example is not valid JSON.");
   }
-  return valueOf(
-    violations.result(() => Object.fromEntries(selected.map((field) => [field, values[field]]))),
-  );
+  fields.throwIfInvalid();
+  return Object.fromEntries(selected.map((field) => [field, values[field]]));
 }
 
 /** Throws a ConnectError unless the schema can be used and the example matches it. Either may be empty. */

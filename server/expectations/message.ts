@@ -15,7 +15,7 @@ import {
   type SubscriptionSchema,
 } from "#gen/weir/v1/subscription_pb.ts";
 
-import { type DurationRange } from "../rpc/fields/durations.ts";
+import { type DurationRange } from "../rpc/fields/fields.ts";
 import { toDuration } from "../rpc/mappers.ts";
 
 /** The upper limit allows for a monthly event that comes on a different day each month. */

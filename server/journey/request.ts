@@ -1,9 +1,9 @@
+import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { parseEventName } from "#core/event-name.ts";
 import { type LogPosition } from "#core/event.ts";
-import { type Violation } from "#core/reason.ts";
+import { type EventKey } from "#core/store/lookup.ts";
 import { type GetEventJourneyRequest } from "#gen/weir/v1/search_pb.ts";
-import { throwIfInvalid } from "../rpc/errors.ts";
-import { toMicros } from "../rpc/mappers.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { type JourneyTarget } from "./facts.ts";
 
 /** @throws ConnectError listing every violation in the request. */
@@ -11,31 +11,35 @@ export function readTarget(
   { name, time, position }: Pick<GetEventJourneyRequest, "name" | "time" | "position">,
   tenant: string | undefined,
 ): JourneyTarget {
-  const identity = parseEventName(name);
-  const violations: Violation[] = identity.ok ? [] : [...identity.violations];
-  const invalid = (field: string, description: string): void =>
-    void violations.push({ field, reason: "INVALID_REQUEST", description });
-  if (identity.ok && (identity.value.source.includes("\0") || identity.value.id.includes("\0")))
-    violations.push({
-      field: "name",
-      reason: "INVALID_NAME",
-      description: "An event name cannot contain a NUL character.",
-    });
-  const micros = time && toMicros(time);
-  if (time !== undefined && micros === undefined)
-    invalid("time", "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
+  const fields = createRequestFields();
+  const key = readEventKey("name", name, time, fields);
   if (position !== undefined && tenant !== undefined)
-    invalid("position", "A position cannot be used with a tenant token. Pass only the name and the time.");
+    fields.check(
+      "position",
+      "A position cannot be used with a tenant token. Pass only the name and the time.",
+    );
   else if (position !== undefined) {
     const { topic, partition, offset } = position;
     if (topic === "" || topic.includes("\0"))
-      invalid("position.topic", "The position must have a valid topic name.");
-    if (partition < 0) invalid("position.partition", "The partition cannot be negative.");
-    if (offset < 0n) invalid("position.offset", "The offset cannot be negative.");
+      fields.check("position.topic", "The position must have a valid topic name.");
+    if (partition < 0) fields.check("position.partition", "The partition cannot be negative.");
+    if (offset < 0n) fields.check("position.offset", "The offset cannot be negative.");
   }
-  throwIfInvalid(violations);
-  if (!identity.ok) throw new Error("An invalid name should have been rejected.");
-  return { ...identity.value, time: micros, position: position && toPosition(position) };
+  fields.throwIfInvalid();
+  return { ...key, position: position && toPosition(position) };
+}
+
+/** Reads the name of an event, which is in `field`, and the optional field `time`. */
+export function readEventKey(
+  field: string,
+  name: string,
+  time: Timestamp | undefined,
+  fields: RequestFields,
+): Required<EventKey> {
+  const identity = fields.take(parseEventName(name), field);
+  if (identity?.source.includes("\0") || identity?.id.includes("\0"))
+    fields.add(field, "INVALID_NAME", "An event name cannot contain a NUL character.");
+  return { ...identity!, time: fields.time("time", time) };
 }
 
 function toPosition({ topic, partition, offset }: LogPosition): LogPosition {

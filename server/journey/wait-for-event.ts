@@ -1,8 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
-import { parseEventName } from "#core/event-name.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS, type FullVisibility } from "#core/tenants/visibility.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
@@ -13,15 +11,15 @@ import { type Progress } from "#postgres/log/progress.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { waitTime } from "../ingest/receipts.ts";
-import { readDuration } from "../rpc/fields/durations.ts";
-import { toConnectError, valueOf } from "../rpc/errors.ts";
-import { toMicros } from "../rpc/mappers.ts";
+import { toConnectError } from "../rpc/errors.ts";
 import { type Outboxes } from "../outbox/outboxes.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { type RunRead } from "../search/reads.ts";
 import { type Share } from "../tenants/shares.ts";
 import { requireFull, type Viewer, type ViewerOf } from "../tenants/viewer.ts";
 import { createArrivalWatch } from "./arrival-watch.ts";
 import { toRecorded } from "./outbox-stations.ts";
+import { readEventKey } from "./request.ts";
 
 /** Dependencies of WaitForEvent. */
 export interface WaitForEventOptions {
@@ -114,22 +112,13 @@ export function createWaitForEvent(options: WaitForEventOptions) {
 
 /** @throws ConnectError listing every violation in the request. */
 function readRequest({ name, time, stage, timeout }: WaitForEventRequest) {
-  const violations = createViolationCollector();
-  const identity = violations.take(parseEventName(name));
-  if (identity?.source.includes("\0") || identity?.id.includes("\0"))
-    violations.add("name", "INVALID_NAME", "An event name cannot contain a NUL character.");
-  const micros = time && toMicros(time);
-  if (time !== undefined && micros === undefined)
-    violations.add(
-      "time",
-      "INVALID_REQUEST",
-      "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.",
-    );
-  if (!AWAITABLE.includes(stage))
-    violations.add("stage", "INVALID_REQUEST", "Use STAGE_STORED or STAGE_FANNED_OUT.");
+  const fields = createRequestFields();
+  const event = readEventKey("name", name, time, fields);
+  if (!AWAITABLE.includes(stage)) fields.check("stage", "Use STAGE_STORED or STAGE_FANNED_OUT.");
   const timeoutMs =
-    readDuration(timeout, "timeout", { min: 0, max: MAX_TIMEOUT_MS }, violations) ?? DEFAULT_TIMEOUT_MS;
-  return valueOf(violations.result(() => ({ event: { ...identity!, time: micros }, timeoutMs })));
+    fields.duration("timeout", timeout, { min: 0, max: MAX_TIMEOUT_MS }) ?? DEFAULT_TIMEOUT_MS;
+  fields.throwIfInvalid();
+  return { event, timeoutMs };
 }
 
 function toResponse(arrival: Arrival, requested: Stage): Response {

@@ -2,7 +2,6 @@ import { create } from "@bufbuild/protobuf";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { API_KEY_PREFIX, formatApiKeyName, isApiKeyId, parseApiKeyName } from "#core/api-keys.ts";
 import { type NarrowScope, type Scope, scopeProblem } from "#core/scope-claims.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import {
   type ApiKey,
   ApiKeySchema,
@@ -16,7 +15,8 @@ import { createSecret } from "../auth/secrets.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { callKey } from "../rpc/call.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
-import { nextPageToken, readPage } from "../rpc/fields/id-pages.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { idTokens, readPage } from "../rpc/fields/pages.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
 import { checkLabel } from "../tenants/mappers.ts";
 import { type KeyVerifier } from "./verifier.ts";
@@ -51,11 +51,10 @@ export function createApiKeyService(options: ApiKeyServiceOptions): ServiceImpl<
     },
 
     async listApiKeys(request, context) {
-      const { size, after } = readPage(request, isApiKeyId);
-      const rows = await withPermit(context, (signal) =>
-        listKeys(database, { after, limit: size + 1 }, signal),
-      );
-      return { apiKeys: rows.slice(0, size).map(toKeyMessage), nextPageToken: nextPageToken(rows, size) };
+      const { after = "", limit, toPage } = readPage(request, idTokens(isApiKeyId));
+      const rows = await withPermit(context, (signal) => listKeys(database, { after, limit }, signal));
+      const { items, nextPageToken } = toPage(rows, ({ id }) => id);
+      return { apiKeys: items.map(toKeyMessage), nextPageToken };
     },
 
     getCurrentApiKey(_, context) {
@@ -78,28 +77,27 @@ export function createApiKeyService(options: ApiKeyServiceOptions): ServiceImpl<
 
 /** @throws ConnectError listing every violation. */
 function readKey({ apiKeyId: id, apiKey = create(ApiKeySchema) }: CreateApiKeyRequest): Omit<NewKey, "hash"> {
-  const violations = createViolationCollector();
-  const invalid = (field: string, description: string): void =>
-    violations.add(field, "INVALID_REQUEST", description);
+  const fields = createRequestFields();
   const { description, expireTime } = apiKey;
   if (!isApiKeyId(id))
-    invalid(
+    fields.check(
       "api_key_id",
       "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.",
     );
   const scopes = [...new Set(apiKey.scopes)];
   for (const problem of scopes.slice(0, MAX_SCOPES).map(scopeProblem))
-    if (problem !== undefined) invalid("api_key.scopes", problem);
+    fields.check("api_key.scopes", problem);
   if (scopes.length === 0 || scopes.length > MAX_SCOPES)
-    invalid("api_key.scopes", `Give the key 1 to ${MAX_SCOPES} scopes, such as events.write:/billing.`);
-  checkLabel(description, "api_key.description", violations);
+    fields.check("api_key.scopes", `Give the key 1 to ${MAX_SCOPES} scopes, such as events.write:/billing.`);
+  checkLabel(description, "api_key.description", fields);
   const expiresAt = expireTime === undefined ? null : (toMicros(expireTime) ?? 0n);
   if (expiresAt !== null && expiresAt <= BigInt(Date.now()) * 1_000n)
-    invalid(
+    fields.check(
       "api_key.expire_time",
       "Use a time in the future, up to the year 9999, or none for a key that lasts.",
     );
-  return valueOf(violations.result(() => ({ id, scopes, description, expiresAt })));
+  fields.throwIfInvalid();
+  return { id, scopes, description, expiresAt };
 }
 
 function toKeyMessage(row: KeyRow): ApiKey {

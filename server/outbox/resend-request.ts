@@ -1,9 +1,8 @@
-import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
-import { reject } from "#core/violations.ts";
 import { type ResendOutboxEntriesRequest } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { type PublishedRange } from "#postgres/outbox/resend.ts";
 
-import { valueOf } from "../rpc/errors.ts";
+import { invalidField, valueOf } from "../rpc/errors.ts";
+import { rowTokens } from "../rpc/fields/pages.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type Resend } from "./resend.ts";
 
@@ -14,17 +13,15 @@ export function readResendRequest(
   const { pageToken, dryRun = true } = request;
   const since = request.since && toMicros(request.since);
   if (since === undefined || since > BigInt(Date.now()) * 1_000n)
-    return valueOf(
-      reject(
-        "since",
-        "INVALID_REQUEST",
-        "Set since to a time in the past, before the first lost event was published.",
-      ),
+    throw invalidField(
+      "since",
+      "INVALID_REQUEST",
+      "Set since to a time in the past, before the first lost event was published.",
     );
   if (pageToken === "") return { since, dryRun };
   const [, until = "", token = ""] = /^(\d{1,17})\.(.+)$/.exec(pageToken) ?? [];
-  const { time, offset } = valueOf(decodePageToken(token, queryOf(request, until)));
-  return { since, dryRun, rest: { publishedAt: time, seq: offset, until: BigInt(until) } };
+  const { time, id } = valueOf(tokensOf(request, until).decode(token));
+  return { since, dryRun, rest: { publishedAt: time!, seq: id!, until: BigInt(until) } };
 }
 
 /** Returns the page token with which the same request continues. */
@@ -32,10 +29,10 @@ export function toResendToken(
   request: ResendOutboxEntriesRequest,
   { publishedAt, seq, until }: PublishedRange,
 ): string {
-  return `${until}.${encodePageToken({ time: publishedAt, partition: 0, offset: seq }, queryOf(request, String(until)))}`;
+  return `${until}.${tokensOf(request, String(until)).encode({ time: publishedAt, id: seq })}`;
 }
 
 /** Includes `dryRun`, because a real run that continued a dry one would skip entries. */
-function queryOf({ parent, since, dryRun = true }: ResendOutboxEntriesRequest, until: string) {
-  return { filter: `${parent} ${toMicros(since!)} ${until} ${dryRun}`, order: "resend" };
+function tokensOf({ parent, since, dryRun = true }: ResendOutboxEntriesRequest, until: string) {
+  return rowTokens("resend", `${parent} ${toMicros(since!)} ${until} ${dryRun}`);
 }

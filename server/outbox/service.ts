@@ -1,10 +1,7 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatEntryName, formatOutboxName, parseEntryName, parseOutboxName } from "#core/outbox/name.ts";
 import { recordedAttributes } from "#core/outbox/recorded-event.ts";
-import { type Result } from "#core/reason.ts";
-import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { type Retained } from "#core/store/log.ts";
-import { reject } from "#core/violations.ts";
 import {
   type DiscardOutboxEntriesRequest,
   type OutboxAdminService,
@@ -24,8 +21,9 @@ import { listWatchedTables } from "#postgres/outbox/watches.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { hasScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/fields/page-size.ts";
+import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { toEntryMessage, toOutboxMessage } from "./mappers.ts";
 import { type Outboxes } from "./outboxes.ts";
 import { readResendRequest, toResendToken } from "./resend-request.ts";
@@ -47,6 +45,7 @@ type ResolveRequest = RequeueOutboxEntriesRequest | DiscardOutboxEntriesRequest;
 
 /** The most entries that one call requeues or discards. */
 const MAX_SELECTED = 1_000;
+const STATES = ["PENDING", "PUBLISHED", "POISONED"] as const;
 const MAX_NAMES_IN_ERROR = 3;
 const RESEND_BUDGET_MS = 3_000;
 const RETRY_AFTER_MS = 1_000;
@@ -80,7 +79,7 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
 
   const resolve = (action: "requeue" | "discard") => (request: ResolveRequest, context: HandlerContext) => {
     const id = valueOf(parseOutboxName(request.parent, "parent"));
-    const selection = valueOf(readSelection(id, request));
+    const selection = readSelection(id, request);
     const dryRun = request.dryRun ?? true;
     return withOutbox(id, context, async (db) => {
       const resolution = await resolvePoisoned(db, dryRun ? "plan" : action, selection);
@@ -104,20 +103,15 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
 
     listOutboxEntries(request, context) {
       const id = valueOf(parseOutboxName(request.parent, "parent"));
-      const state = valueOf(readState(request.state));
-      const size = readPageSize(request.pageSize);
-      throwIfInvalid(size.violations);
-      const query = { filter: `${request.parent} ${state}`, order: "outbox entries" };
-      const after =
-        request.pageToken === "" ? undefined : valueOf(decodePageToken(request.pageToken, query)).offset;
+      const state = readState(request.state);
+      const { after, limit, toPage } = readPage(
+        request,
+        rowTokens("outbox entries", `${request.parent} ${state}`),
+      );
       return withOutbox(id, context, async (db) => {
-        // The extra entry shows whether there is a next page.
-        const entries = await listEntries(db, state, { after, limit: size.value + 1 });
-        const last = entries.splice(size.value).length > 0 ? entries.at(-1) : undefined;
-        return {
-          entries: entries.map(toEntryMessage),
-          nextPageToken: last ? encodePageToken({ time: 0n, partition: 0, offset: last.seq }, query) : "",
-        };
+        const rows = await listEntries(db, state, { after: after?.id, limit });
+        const { items, nextPageToken } = toPage(rows, ({ seq }) => ({ id: seq }));
+        return { entries: items.map(toEntryMessage), nextPageToken };
       });
     },
 
@@ -171,44 +165,32 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
   };
 }
 
-function readState(state: OutboxEntryState): Result<EntryState> {
-  switch (state) {
-    case OutboxEntryState.UNSPECIFIED:
-    case OutboxEntryState.PENDING:
-      return { ok: true, value: "PENDING" };
-    case OutboxEntryState.PUBLISHED:
-      return { ok: true, value: "PUBLISHED" };
-    case OutboxEntryState.POISONED:
-      return { ok: true, value: "POISONED" };
-    default:
-      return reject("state", "INVALID_REQUEST", "Unknown state. Use PENDING, PUBLISHED or POISONED.");
-  }
+function readState(requested: OutboxEntryState): EntryState {
+  const wanted = requested || OutboxEntryState.PENDING;
+  const state = STATES.find((each) => OutboxEntryState[each] === wanted);
+  if (state !== undefined) return state;
+  throw invalidField("state", "INVALID_REQUEST", "Unknown state. Use PENDING, PUBLISHED or POISONED.");
 }
 
-function readSelection(id: string, { names, allPoisoned }: ResolveRequest): Result<PoisonedSelection> {
+function readSelection(id: string, { names, allPoisoned }: ResolveRequest): PoisonedSelection {
+  const fields = createRequestFields();
   if (allPoisoned === names.length > 0)
-    return reject(
-      "names",
-      "INVALID_REQUEST",
-      'Set either "names": ["…"] or "all_poisoned": true, but not both.',
-    );
-  if (allPoisoned) return { ok: true, value: { limit: MAX_SELECTED } };
-  if (names.length > MAX_SELECTED)
-    return reject(
-      "names",
-      "INVALID_REQUEST",
-      `There are ${names.length} names; the limit is ${MAX_SELECTED}.`,
-    );
-  const seqs: bigint[] = [];
-  for (const [index, name] of names.entries()) {
+    fields.check("names", 'Set either "names": ["…"] or "all_poisoned": true, but not both.');
+  else if (names.length > MAX_SELECTED)
+    fields.check("names", `There are ${names.length} names; the limit is ${MAX_SELECTED}.`);
+  fields.throwIfInvalid();
+  if (allPoisoned) return { limit: MAX_SELECTED };
+  const seqs = names.map((name, index) => {
     const field = `names[${index}]`;
-    const entry = parseEntryName(name, field);
-    if (!entry.ok) return entry;
-    if (entry.value.outbox !== id)
-      return reject(field, "INVALID_NAME", `The entry must belong to the parent, ${formatOutboxName(id)}.`);
-    seqs.push(entry.value.seq);
-  }
-  return { ok: true, value: { seqs } };
+    const { outbox, seq } = valueOf(parseEntryName(name, field));
+    if (outbox === id) return seq;
+    throw invalidField(
+      field,
+      "INVALID_NAME",
+      `The entry must belong to the parent, ${formatOutboxName(id)}.`,
+    );
+  });
+  return { seqs };
 }
 
 function outboxNotFound(id: string): Error {

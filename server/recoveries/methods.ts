@@ -1,6 +1,5 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { describeStall } from "#core/stalled-job.ts";
 import { formatChildName, formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { type EventStore } from "#core/store/store.ts";
@@ -35,9 +34,9 @@ import { auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toSelectionMessage } from "../deliveries/selection.ts";
-import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { encrypted, readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
-import { readPageSize } from "../rpc/fields/page-size.ts";
 import { failedPrecondition, found, requireDeliveries } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
@@ -189,26 +188,16 @@ export function createRecoveryMethods(
       };
     },
 
-    async listRecoveries({ parent, pageSize, pageToken }, context) {
-      const size = readPageSize(pageSize);
-      throwIfInvalid(size.violations);
+    async listRecoveries({ parent, ...request }, context) {
       const { only, ...set } = valueOf(readParents(context, parent || "subscriptions/-"));
-      const { encrypt, decrypt } = await viewerOf(context);
-      const tokenQuery = { filter: only?.id ?? set.owner ?? "", order: "recoveries" };
-      const before =
-        pageToken === "" ? undefined : valueOf(decodePageToken(decrypt(pageToken), tokenQuery)).offset;
+      const tokens = encrypted(rowTokens("recoveries", only?.id ?? set.owner), await viewerOf(context));
+      const { after, limit, toPage } = readPage(request, tokens);
       const rows = await withPermit(context, async (signal) => {
         const subscription = only && found(await findSubscription(database, only, signal), only).key;
-        return listRecoveries(database, { ...set, subscription, before, limit: size.value + 1 }, signal);
+        return listRecoveries(database, { ...set, subscription, before: after?.id, limit }, signal);
       });
-      const page = rows.slice(0, size.value);
-      const last = rows.length > page.length ? page.at(-1) : undefined;
-      return {
-        recoveries: page.map((each) => toRecoveryMessage(each, set.restriction)),
-        nextPageToken: last
-          ? encrypt(encodePageToken({ time: 0n, partition: 0, offset: last.id }, tokenQuery))
-          : "",
-      };
+      const { items, nextPageToken } = toPage(rows, ({ id }) => ({ id }));
+      return { recoveries: items.map((each) => toRecoveryMessage(each, set.restriction)), nextPageToken };
     },
 
     async cancelRecovery({ name }, context) {

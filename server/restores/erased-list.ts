@@ -3,11 +3,11 @@ import { buffer } from "node:stream/consumers";
 import { fromJsonString } from "@bufbuild/protobuf";
 
 import { type ErasedItem } from "#core/erasures/erasure.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { ErasedItemSchema } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { readItems } from "../erasures/mappers.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 
 /**
  * Reads the output of `weir erasures export` from a file, or from standard input for "-".
@@ -40,12 +40,9 @@ function decode(bytes: Buffer): string {
 
 function parseItem(line: string): ErasedItem | undefined {
   try {
-    const violations = createViolationCollector();
-    const [item] = readItems(
-      [fromJsonString(ErasedItemSchema, line, { ignoreUnknownFields: true })],
-      violations,
-    );
-    return violations.result(() => item).ok ? item : undefined;
+    const fields = createRequestFields();
+    const [item] = readItems([fromJsonString(ErasedItemSchema, line, { ignoreUnknownFields: true })], fields);
+    return fields.result(() => item).ok ? item : undefined;
   } catch {
     return undefined;
   }

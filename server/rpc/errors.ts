@@ -81,6 +81,11 @@ export function throwIfInvalid([violation, ...further]: readonly Violation[]): v
   if (violation !== undefined) throw toConnectError(failureOf([violation, ...further]));
 }
 
+/** The error for one invalid field. */
+export function invalidField(field: string, reason: Reason, description: string): ConnectError {
+  return toConnectError(failureOf([{ field, reason, description }]));
+}
+
 /** Returns the value of a result, or throws a ConnectError that lists its violations. */
 export function valueOf<T>(result: Result<T>): T {
   if (!result.ok) throw toConnectError(failureOf(result.violations));

@@ -1,14 +1,14 @@
 import { type ServiceImpl } from "@connectrpc/connect";
 import { type Filter } from "#core/filter/tree.ts";
-import { type Violation } from "#core/reason.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type EventSearch, MAX_BUCKETS, type TopValues } from "#core/store/search.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type GetOverviewRequest, type OverviewService } from "#gen/weir/v1/overview_pb.ts";
-import { failureOf, toConnectError } from "../rpc/errors.ts";
+import { invalidField } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { createReadRunner, type ReadsOptions } from "./reads.ts";
 import { toHistogramMessage } from "./summary-mappers.ts";
-import { fromMicros, toDuration, toEventMessage, toMicros } from "../rpc/mappers.ts";
+import { fromMicros, toDuration, toEventMessage } from "../rpc/mappers.ts";
 
 /** Dependencies of OverviewService. */
 export interface OverviewServiceOptions extends ReadsOptions {
@@ -85,27 +85,18 @@ interface HourRange {
 
 /** @throws ConnectError listing every violation in the request. */
 function readRange({ startTime, endTime }: GetOverviewRequest, now: number): HourRange {
-  const violations: Violation[] = [];
-  const microsOf = (field: string, time: typeof startTime): bigint | undefined => {
-    const micros = time && toMicros(time);
-    if (time !== undefined && micros === undefined) {
-      const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
-      violations.push({ field, reason: "INVALID_REQUEST", description });
-    }
-    return micros;
-  };
-  const [start, end] = [microsOf("start_time", startTime), microsOf("end_time", endTime)];
+  const fields = createRequestFields();
+  const [start, end] = [fields.time("start_time", startTime), fields.time("end_time", endTime)];
+  fields.throwIfInvalid();
   const endHour = -floorHour(-(end ?? BigInt(now) * 1_000n));
   const firstHour = start === undefined ? endHour - DEFAULT_HOURS : floorHour(start);
-  if (violations.length === 0 && (endHour <= firstHour || endHour - firstHour > MAX_HOURS)) {
+  if (endHour <= firstHour || endHour - firstHour > MAX_HOURS) {
     const description =
       endHour <= firstHour
         ? "The time range is empty: start_time must be before end_time, which defaults to now."
         : `The time range is ${Math.ceil((endHour - firstHour) / 24)} days long; the limit is 400 days.`;
-    violations.push({ field: "start_time", reason: "INVALID_REQUEST", description });
+    throw invalidField("start_time", "INVALID_REQUEST", description);
   }
-  const [first, ...others] = violations;
-  if (first !== undefined) throw toConnectError(failureOf([first, ...others]));
   return { firstHour, endHour };
 }
 

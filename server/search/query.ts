@@ -1,10 +1,11 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { TENANT_FIELDS } from "#core/filter/field.ts";
 import { quote } from "#core/violations.ts";
-import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
-import { type Violation, type Result } from "#core/reason.ts";
+import { encodePageToken } from "#core/search/page-token.ts";
 import { type Continuation, type EventOrder, type ScanQuery } from "#core/store/search.ts";
+import { type RequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
+import { readCursor } from "../rpc/fields/pages.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
 
@@ -30,48 +31,37 @@ export interface QueryFields {
 const DEFAULT_ORDER = "time desc";
 const ORDERS: readonly EventOrder[] = ["time desc", "time"];
 
-/**
- * Validates a query and returns all violations. If one field is invalid, the others are still checked as far as
- * possible.
- */
+/** Reads a query. If one field is invalid, the others are still checked as far as possible. */
 export function readQuery(
-  fields: QueryFields,
+  request: QueryFields,
   { isOperator, share, visibility, encrypt, decrypt }: Viewer,
-): Result<SearchQuery> {
-  const violations: Violation[] = [];
-  const parsed = readFilter(fields.filter, isOperator ? undefined : TENANT_FIELDS);
-  if (!parsed.ok) violations.push(...parsed.violations);
-  const wanted = fields.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
+  fields: RequestFields,
+): SearchQuery {
+  const parsed = fields.take(readFilter(request.filter, isOperator ? undefined : TENANT_FIELDS));
+  const wanted = request.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
   const order = ORDERS.find((each) => each === wanted);
   if (order === undefined) {
-    const description = `Unsupported order ${quote(fields.orderBy)}. Use "time desc" (newest first, the default) or "time".`;
-    violations.push({ field: "order_by", reason: "INVALID_ORDER_BY", description });
+    const description = `Unsupported order ${quote(request.orderBy)}. Use "time desc" (newest first, the default) or "time".`;
+    fields.add("order_by", "INVALID_ORDER_BY", description);
   }
-  const pageToken = decrypt(fields.pageToken);
-  if (!parsed.ok || order === undefined) {
-    if (pageToken !== "") violations.push(...pageTokenViolations(pageToken));
-    return { ok: false, violations: violations as [Violation, ...Violation[]] };
-  }
-  const pages = { filter: parsed.value.canonical, order };
-  const cursor = pageToken === "" ? undefined : decodePageToken(pageToken, pages);
-  if (cursor?.ok === false) return cursor;
-  const now = cursor?.value.requestedAt ?? Date.now();
-  const value: SearchQuery = {
-    filter: parsed.value.filter,
+  const pages = parsed && order && { filter: parsed.canonical, order };
+  const cursor = readCursor(decrypt(request.pageToken), pages, fields);
+  const now = cursor?.requestedAt ?? Date.now();
+  return {
+    filter: parsed?.filter,
     isOperator,
     share,
     visibility,
     now,
-    order,
-    after: cursor && { ...cursor.value, occurredAt: cursor.value.time },
-    hint: cursor?.value.hint,
+    order: order!,
+    after: cursor && { ...cursor, occurredAt: cursor.time },
+    hint: cursor?.hint,
     continueAt({ after: { occurredAt: time, partition, offset }, hint, isPartial }) {
       const position = { time, partition, offset, requestedAt: now, ...(hint && { hint }) };
       return {
-        nextPageToken: encrypt(encodePageToken(position, pages)),
+        nextPageToken: encrypt(encodePageToken(position, pages!)),
         ...(isPartial && { searchedTo: fromMicros(time) }),
       };
     },
   };
-  return { ok: true, value };
 }

@@ -1,19 +1,13 @@
-import { type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseEventName } from "#core/event-name.ts";
 import { PREVIEW_BYTES } from "#core/search/preview.ts";
-import { type Violation } from "#core/reason.ts";
 import { type EventKey } from "#core/store/lookup.ts";
 import { type EventSearch, type ScanQuery } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
-import {
-  type GetEventRequest,
-  type SearchEventsRequest,
-  type SearchService,
-} from "#gen/weir/v1/search_pb.ts";
+import { type GetEventRequest, type SearchService } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
-import { failureOf, toConnectError, valueOf } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
@@ -21,15 +15,17 @@ import { createGetEventChain } from "../journey/chain.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
 import { notStored } from "../journey/not-found.ts";
 import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { readPageSize } from "../rpc/fields/pages.ts";
 import { exportMessages } from "./export.ts";
 import { type AdmitExport } from "./export-admission.ts";
-import { type SearchQuery, readQuery } from "./query.ts";
+import { readQuery } from "./query.ts";
 import { createReadRunner } from "./reads.ts";
-import { readSummaries, summarize, type SummaryKind } from "./summaries.ts";
+import { readSummaries, summarize } from "./summaries.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
-import { type Viewer, type ViewerOf } from "../tenants/viewer.ts";
+import { type ViewerOf } from "../tenants/viewer.ts";
 import { workOf } from "../tenants/work.ts";
-import { fromMicros, shownTo, toEventMessage, toMicros, viewOf, withPreview } from "../rpc/mappers.ts";
+import { fromMicros, shownTo, toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
 
 /** Dependencies of SearchService. */
 export interface SearchServiceOptions {
@@ -57,7 +53,6 @@ export interface SearchServiceOptions {
   readonly waits: Pick<WaitForEventOptions, "progress" | "capacity" | "stopping">;
 }
 
-const DEFAULT_PAGE_SIZE = 50;
 const MAX_PAGE_SIZE = 500;
 
 /** Implements weir.v1.SearchService. */
@@ -67,7 +62,11 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
   const summaries = { ...options, runRead };
   return {
     async searchEvents(request, context) {
-      const { query: requested, size, wanted } = readSearch(request, await viewerOf(context));
+      const fields = createRequestFields();
+      const requested = readQuery(request, await viewerOf(context), fields);
+      const size = readPageSize(request.pageSize, fields, MAX_PAGE_SIZE);
+      const wanted = readSummaries(request.summaries, request.pageToken === "", fields);
+      fields.throwIfInvalid();
       const budgetMs = request.allowPartial ? options.budgetMs : undefined;
       const query = { ...requested, budgetMs, isInteractive: true };
       using work = abortable(context.signal);
@@ -137,7 +136,9 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
 
     async *exportEvents(request, context) {
       const viewer = await viewerOf(context);
-      const query = valueOf(readQuery(request, viewer));
+      const fields = createRequestFields();
+      const query = readQuery(request, viewer, fields);
+      fields.throwIfInvalid();
       const { signal } = context;
       try {
         using turns = await admitExport(viewer.share, workOf(context), signal);
@@ -168,45 +169,12 @@ function abortable(signal: AbortSignal): Disposable & { readonly signal: AbortSi
 /** Never reaches a caller. A shared abort reason avoids capturing a stack trace for every search. */
 const ENDED = new Error("The search has ended.");
 
-interface Search {
-  readonly query: SearchQuery;
-  /** The page size. */
-  readonly size: number;
-  readonly wanted: readonly SummaryKind[];
-}
-
-/** @throws ConnectError listing every violation in the request. */
-function readSearch(request: SearchEventsRequest, viewer: Viewer): Search {
-  const { pageSize, pageToken } = request;
-  const query = readQuery(request, viewer);
-  const { wanted, violations } = readSummaries(request.summaries, pageToken === "");
-  const sizeViolations: Violation[] = [];
-  if (pageSize < 0) {
-    const description = `Invalid page size ${pageSize}. Use 1 to ${MAX_PAGE_SIZE}, or 0 for the default of ${DEFAULT_PAGE_SIZE}.`;
-    sizeViolations.push({ field: "page_size", reason: "INVALID_PAGE_SIZE", description });
-  }
-  const all = [...(query.ok ? [] : query.violations), ...sizeViolations, ...violations];
-  if (!query.ok || all.length > 0) throw toInvalidArgument(all);
-  const size = Math.min(pageSize === 0 ? DEFAULT_PAGE_SIZE : pageSize, MAX_PAGE_SIZE);
-  return { query: query.value, size, wanted };
-}
-
 /** @throws ConnectError listing every violation in the request. */
 function readKey({ name, time }: GetEventRequest): EventKey {
-  const identity = parseEventName(name);
-  const violations: Violation[] = identity.ok ? [] : [...identity.violations];
-  const micros = time && toMicros(time);
-  if (time !== undefined && micros === undefined) {
-    const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
-    violations.push({ field: "time", reason: "INVALID_REQUEST", description });
-  }
-  if (!identity.ok || violations.length > 0) throw toInvalidArgument(violations);
-  return { ...identity.value, time: micros };
-}
-
-/** @param violations must not be empty. */
-function toInvalidArgument(violations: readonly Violation[]): ConnectError {
-  return toConnectError(failureOf(violations as [Violation, ...Violation[]]));
+  const fields = createRequestFields();
+  const key = { ...fields.take(parseEventName(name))!, time: fields.time("time", time) };
+  fields.throwIfInvalid();
+  return key;
 }
 
 /**

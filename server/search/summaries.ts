@@ -1,7 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type ConnectError } from "@connectrpc/connect";
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
-import { type Violation } from "#core/reason.ts";
 import { type Covered, type EventSearch, type FacetField, type OrderedQuery } from "#core/store/search.ts";
 import {
   type MissingSummarySchema,
@@ -10,6 +9,7 @@ import {
 } from "#gen/weir/v1/search_pb.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { reasonOf } from "../rpc/errors.ts";
+import { type RequestFields } from "../rpc/fields/fields.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { type RunRead, type Read } from "./reads.ts";
 import { toFacetMessage, toHistogramMessage } from "./summary-mappers.ts";
@@ -30,14 +30,15 @@ const TOTAL_LIMIT = 10_001;
 export function readSummaries(
   requested: readonly Summary[],
   isFirstPage: boolean,
-): { readonly wanted: readonly SummaryKind[]; readonly violations: readonly Violation[] } {
-  const violations = requested.flatMap((each, index): Violation[] => {
-    if (KNOWN.includes(each)) return [];
+  fields: RequestFields,
+): readonly SummaryKind[] {
+  for (const [index, each] of requested.entries()) {
+    if (KNOWN.includes(each)) continue;
     const description = `Unknown summary ${each}. Use SUMMARY_FACETS, SUMMARY_HISTOGRAM, SUMMARY_TOTAL or SUMMARY_NONE.`;
-    return [{ field: `summaries[${index}]`, reason: "INVALID_REQUEST", description }];
-  });
-  if (requested.length === 0) return { wanted: isFirstPage ? ALL : [], violations };
-  return { wanted: ALL.filter((each) => requested.includes(each)), violations };
+    fields.check(`summaries[${index}]`, description);
+  }
+  if (requested.length === 0) return isFirstPage ? ALL : [];
+  return ALL.filter((each) => requested.includes(each));
 }
 
 /** Dependencies of {@link summarize}. */

@@ -6,7 +6,6 @@ import { checkKey } from "#core/signatures/key-pair.ts";
 import { checkSecret, formatOf, readScheme, type Scheme, signsUrl } from "#core/signatures/scheme.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
-import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -24,10 +23,10 @@ import {
 import { auditCleared } from "../audit/interceptor.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
+import { idTokens, readPage, SERIAL_TOKENS } from "../rpc/fields/pages.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
-import { nextPageToken, readPage } from "../rpc/fields/id-pages.ts";
 import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
@@ -92,16 +91,16 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
   return {
     async createSource({ sourceId: id, source = create(SourceSchema), secret, withoutSecret }, context) {
       requireScope(context, "events.write");
-      const violations = createViolationCollector();
+      const fields = createRequestFields();
       if (!isSourceId(id)) {
         const rule = "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
-        violations.add("source_id", "INVALID_REQUEST", rule);
+        fields.check("source_id", rule);
       }
-      const settings = readSettings(source, violations);
+      const settings = readSettings(source, fields);
       if (withoutSecret && secret !== "")
-        violations.add("secret", "INVALID_REQUEST", "Give a secret or without_secret, but not both.");
-      if (!withoutSecret && source.scheme?.provider) checkSecretField(settings.scheme, secret, violations);
-      valueOf(violations.result(() => undefined));
+        fields.check("secret", "Give a secret or without_secret, but not both.");
+      if (!withoutSecret && source.scheme?.provider) checkSecretField(settings.scheme, secret, fields);
+      fields.throwIfInvalid();
       const verifyToken = createVerifyToken(settings.scheme.provider);
       const secrets = encrypt({ ...(withoutSecret ? createPlaceholder() : { secret }), verifyToken }, id);
       checkScheme(settings.scheme);
@@ -132,15 +131,10 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
     },
 
     async listSources(request, context) {
-      const { size, after } = readPage(request, isSourceId);
-      const found = await withPermit(context, (signal) =>
-        listSources(database, { after, limit: size + 1 }, signal),
-      );
-      const rows = found.map(({ source }) => source);
-      return {
-        sources: found.slice(0, size).map((each) => show(each, context)),
-        nextPageToken: nextPageToken(rows, size),
-      };
+      const { after = "", limit, toPage } = readPage(request, idTokens(isSourceId));
+      const rows = await withPermit(context, (signal) => listSources(database, { after, limit }, signal));
+      const { items, nextPageToken } = toPage(rows, ({ source }) => source.id);
+      return { sources: items.map((each) => show(each, context)), nextPageToken };
     },
 
     async updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
@@ -153,15 +147,15 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       const { source } = await change(id, context, () =>
         updateSource(database, id, (current) => {
           checkEtag(changes.etag, current);
-          const violations = createViolationCollector();
+          const fields = createRequestFields();
           before = show({ source: current, lastRejection: null }, context);
-          const after = applyMask(before, changes, mask, violations);
-          const settings = readSettings(after, violations);
+          const after = applyMask(before, changes, mask, fields);
+          const settings = readSettings(after, fields);
           if (after.scheme?.provider !== before.scheme?.provider) {
             const problem = "The provider cannot be changed. Delete the source, and create it again.";
-            violations.add("source.scheme.provider", "INVALID_REQUEST", problem);
+            fields.check("source.scheme.provider", problem);
           }
-          valueOf(violations.result(() => undefined));
+          fields.throwIfInvalid();
           const shapeEvents = ["scheme", "tenant", "locations", "kept"] as const;
           if (shapeEvents.some((field) => !isDeepStrictEqual(settings[field], current[field])))
             requireScope(context, "events.write");
@@ -188,11 +182,10 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       const id = valueOf(parseSourceName(name, "name"));
       const result = await change(id, context, () =>
         updateSource(database, id, (current) => {
-          const violations = createViolationCollector();
-          checkSecretField(current.scheme, secret, violations);
-          const overlapMs =
-            readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
-          valueOf(violations.result(() => undefined));
+          const fields = createRequestFields();
+          checkSecretField(current.scheme, secret, fields);
+          const overlapMs = fields.duration("overlap", overlap, { min: 0, max: 7 * DAY_MS }) ?? DAY_MS;
+          fields.throwIfInvalid();
           // Without its key, the old secret is given up. That is how a source recovers from a lost key.
           const stored = decryptSecrets(keyring, current);
           const oldSecret = overlapMs === 0 || stored?.isPlaceholder ? undefined : stored?.secret;
@@ -211,16 +204,14 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
 
     async listRejections(request, context) {
       const id = valueOf(parseSourceName(request.parent, "parent"));
-      const { size, after } = readPage(request, (text) => /^[1-9]\d{0,17}$/.test(text));
-      const page = { before: after === "" ? undefined : BigInt(after), limit: size + 1 };
+      const { after, limit, toPage } = readPage(request, SERIAL_TOKENS);
+      const page = { before: after === undefined ? undefined : BigInt(after), limit };
       const rows = await withPermit(context, async (signal) => {
         const { source } = existing(await findSource(database, id, signal), id);
         return listRejections(database, source.key, page, signal);
       });
-      return {
-        rejections: rows.slice(0, size).map(toRejectionMessage),
-        nextPageToken: nextPageToken(rows, size),
-      };
+      const { items, nextPageToken } = toPage(rows, ({ id }) => String(id));
+      return { rejections: items.map(toRejectionMessage), nextPageToken };
     },
   };
 }
@@ -233,10 +224,10 @@ function withWarnings(
   return { source, warnings: warning === undefined ? [] : [warning] };
 }
 
-function checkSecretField(scheme: Scheme, secret: string, violations: ViolationCollector): void {
+function checkSecretField(scheme: Scheme, secret: string, fields: RequestFields): void {
   const format = formatOf(scheme);
   const problem = checkSecret(format, secret) ?? checkKey(format, secret, "public", crypto);
-  if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
+  fields.check("secret", problem);
 }
 
 function existing(found: FoundSource | undefined, id: string): FoundSource {

@@ -11,10 +11,10 @@ import {
   NO_ID,
 } from "#core/sources/locations.ts";
 import { isTenantId, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
-import { type ViolationCollector } from "#core/violations.ts";
 import { SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
 import { type Source, SourceSchema } from "#gen/weir/v1/source_pb.ts";
 import { type SourceSettings } from "#postgres/sources/sources.ts";
+import { type RequestFields } from "../rpc/fields/fields.ts";
 import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { checkLabel } from "../tenants/mappers.ts";
 
@@ -33,17 +33,16 @@ const LOCATION = /^(?:header:[A-Za-z0-9][\w.-]{0,127}|body:(?=.{1,256}$)[^.\p{C}
 export type SourceFields = Pick<Source, (typeof FIELDS)[keyof typeof FIELDS]>;
 
 /** Checks a source. The result is meaningful only if no violation was added. */
-export function readSettings(source: SourceFields, violations: ViolationCollector): SourceSettings {
-  const check = (field: string, problem: string | undefined): void => {
-    if (problem !== undefined) violations.add(`source.${field}`, "INVALID_REQUEST", problem);
-  };
+export function readSettings(source: SourceFields, fields: RequestFields): SourceSettings {
+  const { check } = fields.within("source");
   const { description, tenant } = source;
-  checkLabel(description, "source.description", violations);
-  const scheme = readScheme(source.scheme ?? create(SignatureSchemeSchema), (field, problem) =>
-    check(`scheme.${field}`, problem),
+  checkLabel(description, "source.description", fields);
+  const scheme = readScheme(
+    source.scheme ?? create(SignatureSchemeSchema),
+    fields.within("source.scheme").check,
   );
   if (tenant !== "" && !isTenantId(tenant))
-    violations.add("source.tenant", "INVALID_TENANT_ID", `Use ${TENANT_ID_RULE}.`);
+    fields.add("source.tenant", "INVALID_TENANT_ID", `Use ${TENANT_ID_RULE}.`);
   const given = LOCATED_ATTRIBUTES.flatMap((name) => {
     const location = source.locations?.[name];
     if (!location) return [];
@@ -87,9 +86,9 @@ export function applyMask(
   current: SourceFields,
   changes: SourceFields,
   mask: readonly string[],
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): SourceFields {
-  const selects = readUpdateMask(mask, Object.keys(FIELDS), violations);
+  const selects = readUpdateMask(mask, Object.keys(FIELDS), fields);
   const isSet = (value: unknown): boolean => (Array.isArray(value) ? value.length > 0 : Boolean(value));
   const selected = Object.entries(FIELDS).filter(([path, field]) => selects(path, isSet(changes[field])));
   return { ...current, ...Object.fromEntries(selected.map(([, field]) => [field, changes[field]])) };

@@ -5,17 +5,16 @@ import { PROVIDERS } from "#core/signatures/providers.ts";
 import { formatOf, headersOf, withSecond } from "#core/signatures/scheme.ts";
 import { qualifiedId } from "#core/subscriptions/name.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { USER_AGENT } from "#destinations/http-client.ts";
 import { readExtraScheme } from "#destinations/webhook/extra-signature.ts";
 import { readFormat, readUserAgent } from "#destinations/webhook/message.ts";
 import { type SubscriptionService, type Webhook, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
 import { valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { readOwner } from "./names.ts";
 import { type FindSample } from "./sample-events.ts";
-import { fieldChecks } from "./validation.ts";
 import { defaultableFieldsOf, withDefaults } from "./webhook-defaults.ts";
 
 /**
@@ -30,14 +29,15 @@ export function createPreviewWebhook(
   return async ({ parent, webhook: given = create(WebhookSchema), skipDefaults, ...request }, context) => {
     const { owner } = valueOf(readOwner(context, parent));
     const webhook = owner === undefined || skipDefaults ? given : withDefaults(given, defaults);
-    const violations = createViolationCollector();
+    const fields = createRequestFields();
     workOf(context).charge();
-    const { check } = fieldChecks(violations, "webhook");
+    const { check } = fields.within("webhook");
     const scheme = metered(context, () => readExtraScheme(webhook, owner, check));
     const userAgent = readUserAgent(webhook, check) ?? USER_AGENT;
     const encode = metered(context, () => {
       const settings = { ...readFormat(webhook, owner, check), eventHeaders: webhook.eventHeaders };
-      return valueOf(createEncoder(valueOf(violations.result(() => settings))));
+      fields.throwIfInvalid();
+      return valueOf(createEncoder(settings));
     });
     const sample = await findSample(request, qualifiedId(owner, "example"), context);
     const { headers, body } = valueOf(metered(context, () => encode(sample)));

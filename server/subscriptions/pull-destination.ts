@@ -3,7 +3,7 @@ import { checkFairBy } from "#core/subscriptions/groups.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 import { type FieldChecks } from "#destinations/driver.ts";
 import { type Pull, PullSchema } from "#gen/weir/v1/subscription_pb.ts";
-import { type DurationRange } from "../rpc/fields/durations.ts";
+import { type DurationRange } from "../rpc/fields/fields.ts";
 import { toDuration } from "../rpc/mappers.ts";
 
 export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };

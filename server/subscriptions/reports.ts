@@ -1,7 +1,6 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { alignRange, MAX_RANGE_MS, toBuckets } from "#core/deliveries/attempt-stats.ts";
 import { formatSubscriptionName, ownerOf, parseSubscriptionName } from "#core/subscriptions/name.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import {
   type GetSubscriptionStatsRequest,
   type ListSubscriptionsRequest,
@@ -15,9 +14,9 @@ import { EVERY_TENANT } from "#postgres/subscriptions/restriction.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { idTokens, readPage } from "../rpc/fields/pages.ts";
 import { fromMillis, toDuration } from "../rpc/mappers.ts";
-import { readPageSize } from "../rpc/fields/page-size.ts";
-import { readTimeRange } from "../rpc/fields/time-range.ts";
 import { found } from "./errors.ts";
 import { toSubscriptionMessage } from "./mappers.ts";
 import { readOwner, readSubscriptionName } from "./names.ts";
@@ -33,15 +32,15 @@ export function createReportMethods(
 ): Pick<ServiceImpl<typeof SubscriptionService>, "listSubscriptions" | "getSubscriptionStats"> {
   return {
     listSubscriptions(request, context) {
-      const { query, after, size } = readList(request, context);
+      const { query, after = "", limit, toPage } = readList(request, context);
       return withPermit(context, async (signal) => {
-        const views = await listSubscriptions(database, { ...query, after, limit: size + 1 }, signal);
-        const page = views.slice(0, size);
-        const hasMore = views.length > size;
-        const countAll = async () => (hasMore ? countSubscriptions(database, query, signal) : page.length);
+        const views = await listSubscriptions(database, { ...query, after, limit }, signal);
+        const { items, nextPageToken } = toPage(views, ({ subscription }) => subscription.id);
+        const countAll = async () =>
+          nextPageToken !== "" ? countSubscriptions(database, query, signal) : items.length;
         return {
-          subscriptions: page.map((view) => toSubscriptionMessage(view, context)),
-          nextPageToken: hasMore ? tokenAfter(page.at(-1)!.subscription.id) : "",
+          subscriptions: items.map((view) => toSubscriptionMessage(view, context)),
+          nextPageToken,
           totalSize: after === "" ? await countAll() : 0,
         };
       });
@@ -69,55 +68,36 @@ export function createReportMethods(
 
 /** @throws ConnectError listing every violation in the request. */
 function readList(request: ListSubscriptionsRequest, context: HandlerContext) {
-  const { parent, pageSize, pageToken, query: text, state: wanted, failing } = request;
+  const { parent, query: text, state: wanted, failing } = request;
   const set = valueOf(readOwner(context, parent, true));
-  const violations = createViolationCollector();
-  const size = readPageSize(pageSize);
-  violations.addAll(size.violations);
-  const after = Buffer.from(pageToken, "base64url").toString();
-  const isListed =
-    parseSubscriptionName(formatSubscriptionName(after)).ok &&
-    (set.owner === EVERY_TENANT || set.owner === ownerOf(after));
-  if (pageToken !== "" && !(isListed && tokenAfter(after) === pageToken))
-    violations.add(
-      "page_token",
-      "INVALID_PAGE_TOKEN",
-      "Invalid page token. Pass the next_page_token of the previous page unchanged.",
-    );
+  const fields = createRequestFields();
   if (Buffer.byteLength(text) > MAX_QUERY_BYTES || text.includes("\0"))
-    violations.add("query", "INVALID_REQUEST", `Must be text of at most ${MAX_QUERY_BYTES} bytes.`);
+    fields.check("query", `Must be text of at most ${MAX_QUERY_BYTES} bytes.`);
   const state = (["ACTIVE", "PAUSED", "DISABLED"] as const).find(
     (each) => SubscriptionState[each] === wanted,
   );
   if (state === undefined && wanted !== SubscriptionState.UNSPECIFIED)
-    violations.add("state", "INVALID_REQUEST", "Unknown subscription state.");
-  return valueOf(
-    violations.result(() => ({
-      query: { ...set, text, state, isFailing: failing, includesExpectations: request.includeExpectations },
-      after,
-      size: size.value,
-    })),
-  );
+    fields.check("state", "Unknown subscription state.");
+  const isListed = (id: string): boolean =>
+    parseSubscriptionName(formatSubscriptionName(id)).ok &&
+    (set.owner === EVERY_TENANT || set.owner === ownerOf(id));
+  return {
+    query: { ...set, text, state, isFailing: failing, includesExpectations: request.includeExpectations },
+    ...readPage(request, idTokens(isListed), fields),
+  };
 }
 
 /** @throws ConnectError if the range is empty or too long. */
 function readStatsRange(request: GetSubscriptionStatsRequest) {
-  const violations = createViolationCollector();
-  const { since, until } = readTimeRange(
-    { since: request.since, until: request.until ?? fromMillis(Date.now()) },
-    violations,
-  );
+  const fields = createRequestFields();
+  const { since, until } = fields.timeRange({
+    since: request.since,
+    until: request.until ?? fromMillis(Date.now()),
+  });
   const untilMs = Number(until) / 1_000;
   const sinceMs = since === undefined ? untilMs - DAY_MS : Number(since) / 1_000;
   if (untilMs - sinceMs > MAX_RANGE_MS)
-    violations.add(
-      "since",
-      "INVALID_REQUEST",
-      `The range may be ${MAX_RANGE_MS / DAY_MS} days long at most.`,
-    );
-  return valueOf(violations.result(() => alignRange(sinceMs, untilMs)));
-}
-
-function tokenAfter(id: string): string {
-  return Buffer.from(id).toString("base64url");
+    fields.check("since", `The range may be ${MAX_RANGE_MS / DAY_MS} days long at most.`);
+  fields.throwIfInvalid();
+  return alignRange(sinceMs, untilMs);
 }

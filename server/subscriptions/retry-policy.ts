@@ -4,7 +4,7 @@ import { DEFAULT_RETRY_DELAYS_MS, type RetryPolicy } from "#core/subscriptions/s
 import { type FieldChecks } from "#destinations/driver.ts";
 import { type RetryPolicy as RetryMessage, RetryPolicySchema } from "#gen/weir/v1/subscription_pb.ts";
 
-import { type DurationRange } from "../rpc/fields/durations.ts";
+import { type DurationRange } from "../rpc/fields/fields.ts";
 import { toDuration } from "../rpc/mappers.ts";
 
 export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: 24 * 3_600_000 };

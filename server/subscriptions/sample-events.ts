@@ -16,7 +16,7 @@ import { findDescription } from "#postgres/event-types/descriptions.ts";
 import { readVisibility } from "#postgres/event-types/public-types.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { invalidField, throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 
 /**
  * Returns the event that a test or preview asks for: a stored one, a type's example, or else the test event.
@@ -78,7 +78,7 @@ export function createSampleFinder(
     requireScope(context, "events.read");
     if (event !== "" && eventType !== "") {
       const description = "Give either event or event_type, not both.";
-      throwIfInvalid([{ field: "event_type", reason: "INVALID_REQUEST", description }]);
+      throw invalidField("event_type", "INVALID_REQUEST", description);
     }
     return event === "" ? example(eventType, tenant, context) : stored(event, tenant, context);
   };

@@ -4,7 +4,6 @@ import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect
 import { formatSubscriptionName, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
 import { type PushDestination, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { originOf } from "#destinations/address-policy.ts";
 import { type Plain } from "#destinations/driver.ts";
 import { type Destinations, driverOf } from "#destinations/index.ts";
@@ -36,8 +35,8 @@ import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
@@ -53,11 +52,11 @@ import { type FindSample } from "./sample-events.ts";
 import { readTrend } from "./trend.ts";
 import { applyUpdateMask } from "./update-mask.ts";
 import {
-  checkDisabledReason,
   checkExtraSecret,
+  checkNote,
   checkSecret,
-  type ReadSubscription,
   readStartTime,
+  type ReadSubscription,
   readSubscription,
 } from "./validation.ts";
 import { fillDefaults } from "./webhook-defaults.ts";
@@ -133,14 +132,15 @@ export function createSubscriptionService(
     readonly clearedFields: string[];
   }> {
     const { id, filter } = current;
-    const violations = createViolationCollector();
+    const fields = createRequestFields();
     const stored = toSpecMessage(id, current);
-    const merged = applyUpdateMask(stored, changes, mask ?? [], violations);
+    const merged = applyUpdateMask(stored, changes, mask ?? [], fields);
     const before = setup.open(current);
     const read = metered(context, () =>
-      readSubscription(merged, outboundFor(id), violations, { filter, plain: before }),
+      readSubscription(merged, outboundFor(id), fields, { filter, plain: before }),
     );
-    const spec = valueOf(violations.result(() => read.spec));
+    fields.throwIfInvalid();
+    const { spec } = read;
     const warnings = await withPermit(context, async () => {
       await checkVersions(context, spec, current);
       return checkUpdate(database, current, spec);
@@ -169,19 +169,19 @@ export function createSubscriptionService(
       const { owner, restriction } = valueOf(readOwner(context, parent));
       const id = qualifiedId(owner, subscriptionId);
       const ref = { id, restriction };
-      const violations = createViolationCollector();
+      const fields = createRequestFields();
       if (!isSubscriptionId(subscriptionId)) {
         const description =
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
-        violations.add("subscription_id", "INVALID_NAME", description);
+        fields.add("subscription_id", "INVALID_NAME", description);
       }
       const filled = fillDefaults(subscription, owner === undefined ? undefined : options.webhookDefaults);
-      const read = metered(context, () => readSubscription(filled, outboundFor(id), violations));
+      const read = metered(context, () => readSubscription(filled, outboundFor(id), fields));
       const { spec } = read;
-      checkSecret(given, spec, violations);
-      checkDisabledReason(disabledReason, violations);
-      const since = readStartTime(request.startTime, spec, violations);
-      valueOf(violations.result(() => spec));
+      checkSecret(given, spec, fields);
+      fields.check("disabled_reason", checkNote(disabledReason));
+      const since = readStartTime(request.startTime, spec, fields);
+      fields.throwIfInvalid();
       const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
         await checkVersions(context, spec);
@@ -284,14 +284,15 @@ export function createSubscriptionService(
     },
 
     async rotateSecret({ name, overlap, secret: given, extraSecret }, context) {
-      const violations = createViolationCollector();
-      const overlapMs = readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
+      const fields = createRequestFields();
+      const overlapMs = fields.duration("overlap", overlap, { min: 0, max: 7 * DAY_MS }) ?? DAY_MS;
       const ref = refOf(name, context);
-      valueOf(violations.result(() => overlapMs));
+      fields.throwIfInvalid();
       const { result, subscription } = await change(ref, context, async (locked) => {
-        checkSecret(given, locked.subscription, violations);
-        checkExtraSecret(extraSecret, locked.subscription, violations);
-        const expiresAt = valueOf(violations.result(() => Date.now() + overlapMs));
+        checkSecret(given, locked.subscription, fields);
+        checkExtraSecret(extraSecret, locked.subscription, fields);
+        fields.throwIfInvalid();
+        const expiresAt = Date.now() + overlapMs;
         const { secret, ...stored } = setup.rotate(
           locked.subscription,
           { secret: given, extraSecret },

@@ -1,9 +1,9 @@
 import { clone, getOption } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
-import { type ViolationCollector } from "#core/violations.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
 import { type Subscription, SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { hasExpect } from "../expectations/message.ts";
+import { type RequestFields } from "../rpc/fields/fields.ts";
 import { pathsOf, readUpdateMask } from "../rpc/fields/update-mask.ts";
 
 const { name, etag } = SubscriptionSchema.field;
@@ -21,16 +21,12 @@ export function applyUpdateMask(
   current: Subscription,
   changes: Subscription,
   mask: readonly string[],
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): Subscription {
   const otherKinds = KINDS.map((field) => field.name).filter((kind) => kind !== current.destination.case);
   const immutable = (field: string): void =>
-    violations.add(
-      `subscription.${field}`,
-      "INVALID_REQUEST",
-      "This cannot be changed. Create a new subscription instead.",
-    );
-  const selects = readUpdateMask(mask, WRITABLE, violations);
+    fields.check(`subscription.${field}`, "This cannot be changed. Create a new subscription instead.");
+  const selects = readUpdateMask(mask, WRITABLE, fields);
   for (const kind of otherKinds) {
     if (changes.destination.case === kind || mask.some((given) => given.split(".")[0] === kind))
       immutable(kind);

@@ -3,15 +3,13 @@ import { allowedFieldsOf } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
 import { isPush, MAX_DELAY_MS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
-import { type ViolationCollector } from "#core/violations.ts";
-import { type FieldChecks, type Outbound, type Plain } from "#destinations/driver.ts";
+import { type Outbound, type Plain } from "#destinations/driver.ts";
 import { driverOf } from "#destinations/index.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { EXPECT_EVERY_RANGE, hasExpect, readExpectation } from "../expectations/message.ts";
 import { listChoices } from "../rpc/choices.ts";
-import { type DurationRange, readDuration } from "../rpc/fields/durations.ts";
+import { type DurationRange, type RequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
-import { readTimeRange } from "../rpc/fields/time-range.ts";
 import { readPull } from "./pull-destination.ts";
 import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
@@ -28,16 +26,6 @@ export interface ReadSubscription {
   readonly plain?: Plain;
 }
 
-/** @param prefix the path of a message in its request. */
-export function fieldChecks(violations: ViolationCollector, prefix: string): FieldChecks {
-  return {
-    check(field, problem) {
-      if (problem !== undefined) violations.add(`${prefix}.${field}`, "INVALID_REQUEST", problem);
-    },
-    duration: (field, value, range) => readDuration(value, `${prefix}.${field}`, range, violations),
-  };
-}
-
 /**
  * Checks a subscription message and fills in the defaults. The result is meaningful only if no violation was added.
  *
@@ -46,16 +34,16 @@ export function fieldChecks(violations: ViolationCollector, prefix: string): Fie
 export function readSubscription(
   message: Subscription,
   outbound: Outbound,
-  violations: ViolationCollector,
+  fields: RequestFields,
   before?: { readonly filter: string; readonly plain: Plain | undefined },
 ): ReadSubscription {
-  const checks = fieldChecks(violations, "subscription");
+  const checks = fields.within("subscription");
   const { check, duration } = checks;
   const { description, filter, ordered, failureEvents, destination } = message;
   check("description", checkNote(description));
-  if (filter !== before?.filter) checkFilter(filter, "filter", outbound.tenant, violations);
+  if (filter !== before?.filter) checkFilter(filter, "filter", outbound.tenant, fields);
   const expectEveryMs = duration("expect_every", message.expectEvery, EXPECT_EVERY_RANGE) ?? null;
-  if (hasExpect(message)) checkFilter(message.expect!.filter, "expect.filter", undefined, violations);
+  if (hasExpect(message)) checkFilter(message.expect!.filter, "expect.filter", undefined, fields);
   if (destination.case === undefined && !hasExpect(message) && expectEveryMs === null)
     check(
       "destination",
@@ -66,10 +54,10 @@ export function readSubscription(
       "expect",
       "A subscription that expects follow-ups has no destination. Create a second subscription for that.",
     );
-  const retry = readRetry(message.retry, fieldChecks(violations, "subscription.retry"));
+  const retry = readRetry(message.retry, fields.within("subscription.retry"));
   const delayMs = Math.ceil(duration("delay", message.delay, { min: 0, max: MAX_DELAY_MS }) ?? 0);
   const lateAfterMs = duration("late_after", message.lateAfter, LATE_AFTER_RANGE) ?? null;
-  const fields = fieldChecks(violations, `subscription.${destination.case}`);
+  const ofDestination = fields.within(`subscription.${destination.case}`);
   const checked = (
     chosen: Pick<SubscriptionSpec, "destination"> & { delayMs?: number },
   ): Required<SubscriptionSpec> => {
@@ -90,7 +78,7 @@ export function readSubscription(
   if (destination.case === undefined && (hasExpect(message) || expectEveryMs !== null))
     return { spec: checked(readExpectation(message, checks)) };
   if (destination.case === undefined || destination.case === "pull") {
-    const pull = readPull(destination.value, fields);
+    const pull = readPull(destination.value, ofDestination);
     if (pull.coalesce && delayMs > 0)
       check(
         "delay",
@@ -98,7 +86,7 @@ export function readSubscription(
       );
     return { spec: checked({ destination: pull }) };
   }
-  const plain = driverOf(destination.case).read(destination.value, fields, outbound, before?.plain);
+  const plain = driverOf(destination.case).read(destination.value, ofDestination, outbound, before?.plain);
   return { spec: checked({ destination: plain.destination }), plain };
 }
 
@@ -106,73 +94,58 @@ export function readSubscription(
 export function checkSecret(
   secret: string,
   { destination }: Pick<SubscriptionSpec, "destination">,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): void {
   if (secret === "") return;
   const takesSecret = isPush(destination) && driverOf(destination.kind).signing?.takesSecret(destination);
   const problem = takesSecret
     ? checkSigningSecret(secret)
     : "Only a webhook that is signed with HMAC has a secret.";
-  if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
+  fields.check("secret", problem);
 }
 
 /** Checks the `extra_secret` field of a request, which may be empty. */
 export function checkExtraSecret(
   secret: string,
   { destination }: Pick<SubscriptionSpec, "destination">,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): void {
   if (secret === "") return;
   const signing = isPush(destination) && driverOf(destination.kind).signing;
   const problem = signing
     ? signing.checkExtraSecret(destination, secret)
     : "Only a webhook has an extra signature.";
-  if (problem !== undefined) violations.add("extra_secret", "INVALID_REQUEST", problem);
-}
-
-/** Checks the `disabled_reason` field of a request, which may be empty. */
-export function checkDisabledReason(reason: string, violations: ViolationCollector): void {
-  const problem = checkNote(reason);
-  if (problem !== undefined) violations.add("disabled_reason", "INVALID_REQUEST", problem);
+  fields.check("extra_secret", problem);
 }
 
 /** Checks the `start_time` field of a request, and returns it in microseconds since 1970. */
 export function readStartTime(
   time: Timestamp | undefined,
   { destination }: Pick<SubscriptionSpec, "destination">,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): bigint | undefined {
   if (time !== undefined && destination.kind === "none")
-    violations.add(
-      "start_time",
-      "INVALID_REQUEST",
-      "Silence is watched only from now on. Remove the start time.",
-    );
-  const { since } = readTimeRange({ since: time }, violations, "start_time");
+    fields.check("start_time", "Silence is watched only from now on. Remove the start time.");
+  const since = fields.time("start_time", time);
   if (since !== undefined && since / 1_000n > Date.now() + MAX_SKEW_MS)
-    violations.add(
+    fields.check(
       "start_time",
-      "INVALID_REQUEST",
       "Must not be in the future. To leave out the events before a time, put it in the filter.",
     );
   return since;
 }
 
-function checkNote(text: string): string | undefined {
+/** Returns what is wrong with a description or a similar free text, if anything is. */
+export function checkNote(text: string): string | undefined {
   const isValid = Buffer.byteLength(text) <= MAX_NOTE_BYTES && !text.includes("\0") && text.isWellFormed();
   return isValid ? undefined : `Must be text of at most ${MAX_NOTE_BYTES} bytes.`;
 }
 
-function checkFilter(
-  text: string,
-  path: string,
-  tenant: string | undefined,
-  violations: ViolationCollector,
-): void {
+function checkFilter(text: string, path: string, tenant: string | undefined, fields: RequestFields): void {
   const field = `subscription.${path}`;
-  const filter = violations.take(readFilter(text, allowedFieldsOf(tenant)), field)?.filter;
+  const filter = fields.take(readFilter(text, allowedFieldsOf(tenant)), field)?.filter;
   if (filter !== undefined && hasRelativeTime(filter))
-    violations.add(
+    fields.add(
       field,
       "INVALID_FILTER",
       'A subscription cannot use a relative time such as "now-1h". Remove it, or give a date.',

@@ -1,6 +1,5 @@
 import { clone, create, equals, fromJsonString } from "@bufbuild/protobuf";
 
-import { createViolationCollector } from "#core/violations.ts";
 import { readExtraScheme } from "#destinations/webhook/extra-signature.ts";
 import { readFormat, readUserAgent } from "#destinations/webhook/message.ts";
 import {
@@ -12,8 +11,7 @@ import {
   WebhookSchema,
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type Config, ConfigError } from "#runtime/config.ts";
-
-import { fieldChecks } from "./validation.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 
 const ANY_TENANT = "example";
 
@@ -26,12 +24,12 @@ export function loadWebhookDefaults(config: Pick<Config, "tenants">): Webhook {
   const defaults = parse(config.tenants.webhookDefaults ?? "{}");
   if (!equals(WebhookSchema, defaults, defaultableFieldsOf(defaults)))
     throw invalid(["may have only format, template, extra_signature.scheme, event_headers and user_agent"]);
-  const violations = createViolationCollector();
-  const { check } = fieldChecks(violations, "webhook");
+  const fields = createRequestFields();
+  const { check } = fields.within("webhook");
   readFormat(defaults, ANY_TENANT, check);
   readExtraScheme(defaults, ANY_TENANT, check);
   readUserAgent(defaults, check);
-  const result = violations.result(() => defaults);
+  const result = fields.result(() => defaults);
   if (result.ok) return result.value;
   throw invalid(
     result.violations.map(

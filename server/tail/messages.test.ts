@@ -72,7 +72,6 @@ test("an idle tail sends a heartbeat exactly when the requested interval has pas
   onTestFinished(() => void vi.useRealTimers());
   const request = create(TailEventsRequestSchema, { heartbeatInterval: { seconds: 2n } });
   const query = readTailRequest(request, { topic: "events", now: Date.now(), viewer: OPERATOR });
-  if (!query.ok) throw new Error(query.violations[0].description);
   const from = { offsets: new Map([[0, 1n]]), since: 0 };
   const ring = createRing(1);
   ring.begin(from.offsets);
@@ -83,7 +82,7 @@ test("an idle tail sends a heartbeat exactly when the requested interval has pas
       cursorOf: () => "",
       telemetry: { count: () => {}, record: () => {} },
     },
-    { ...query.value, from, form: "summary" },
+    { ...query, from, form: "summary" },
     new AbortController().signal,
   );
   const received: unknown[] = [];
@@ -109,7 +108,6 @@ function laggingTenant(types: readonly string[]) {
     now: 0,
     viewer,
   });
-  if (!query.ok) throw new Error(query.violations[0].description);
   const from = { offsets: new Map([[0, 0n]]), since: 0 };
   const ring = createRing(1);
   ring.begin(new Map([[0, 1_000_000n]]));
@@ -127,7 +125,7 @@ function laggingTenant(types: readonly string[]) {
       cursorOf: ({ offsets }) => String(offsets.get(0)),
       telemetry: { count: () => {}, record: () => {} },
     },
-    { ...query.value, from, form: "summary" },
+    { ...query, from, form: "summary" },
     new AbortController().signal,
   );
   return { state, next: async () => ((await messages.next()).value as TailMessage).message };

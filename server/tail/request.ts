@@ -3,11 +3,10 @@ import { createEvaluator } from "#core/filter/evaluate.ts";
 import { TENANT_FIELDS } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-import { type Violation, type Result } from "#core/reason.ts";
 import { decodeTailCursor, type TailPosition } from "#core/tail/cursor.ts";
 import { OnLag, OnLagSchema, type TailEventsRequest } from "#gen/weir/v1/tail_pb.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
-import { toMicros } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
 import { type TailFilter } from "./chunk.ts";
 
@@ -53,55 +52,36 @@ const HEARTBEAT_MS = { min: 1_000, max: 60_000 };
 /** How far from_time may be in the future, to allow for clock skew. */
 const TIME_AHEAD_MS = 60_000;
 
-/** Validates a request and returns all violations. */
-export function readTailRequest(request: TailEventsRequest, context: RequestContext): Result<TailQuery> {
-  const violations: Violation[] = [];
-  const invalid = (field: string, description: string): void => {
-    violations.push({ field, reason: "INVALID_REQUEST", description });
-  };
+/** @throws ConnectError listing every violation in the request. */
+export function readTailRequest(request: TailEventsRequest, context: RequestContext): TailQuery {
+  const fields = createRequestFields();
   const { viewer } = context;
-  const parsed = readFilter(request.filter, viewer.isOperator ? undefined : TENANT_FIELDS);
-  if (!parsed.ok) violations.push(...parsed.violations);
-  else if (!viewer.isOperator && parsed.value.filter !== undefined) {
-    const problem = checkScans(parsed.value.filter, MAX_TENANT_SCANS);
-    if (problem !== undefined) invalid("filter", problem);
-  }
-  const start = readStart(request.start, context, violations);
+  const parsed = fields.take(readFilter(request.filter, viewer.isOperator ? undefined : TENANT_FIELDS));
+  if (!viewer.isOperator && parsed?.filter !== undefined)
+    fields.check("filter", checkScans(parsed.filter, MAX_TENANT_SCANS));
+  const start = readStart(request.start, context, fields);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)
-    invalid("on_lag", `Unknown value ${String(onLag)}. Use ON_LAG_CATCH_UP or ON_LAG_SKIP.`);
-  const { heartbeatInterval: interval } = request;
-  const heartbeatMs =
-    interval === undefined
-      ? DEFAULT_HEARTBEAT_MS
-      : Number(interval.seconds) * 1_000 + interval.nanos / 1_000_000;
-  if (!(heartbeatMs >= HEARTBEAT_MS.min && heartbeatMs <= HEARTBEAT_MS.max))
-    invalid("heartbeat_interval", "The interval must be between 1 and 60 seconds.");
-  const [first, ...more] = violations;
-  if (first !== undefined || !parsed.ok) return { ok: false, violations: [first!, ...more] };
-  const { filter, canonical } = parsed.value;
+    fields.check("on_lag", `Unknown value ${String(onLag)}. Use ON_LAG_CATCH_UP or ON_LAG_SKIP.`);
+  const heartbeatMs = fields.duration("heartbeat_interval", request.heartbeatInterval, HEARTBEAT_MS);
+  fields.throwIfInvalid();
+  const { filter, canonical } = parsed!;
   return {
-    ok: true,
-    value: {
-      filter,
-      matching: { canonical, matches: createEvaluator(filter) },
-      viewer,
-      start,
-      skips: onLag === OnLag.SKIP,
-      heartbeatMs,
-      withData: request.withData,
-    },
+    filter,
+    matching: { canonical, matches: createEvaluator(filter) },
+    viewer,
+    start,
+    skips: onLag === OnLag.SKIP,
+    heartbeatMs: heartbeatMs ?? DEFAULT_HEARTBEAT_MS,
+    withData: request.withData,
   };
 }
 
 function readStart(
   start: TailEventsRequest["start"],
   { topic, now, viewer }: RequestContext,
-  violations: Violation[],
+  fields: RequestFields,
 ): TailStart {
-  const invalid = (field: string, description: string): void => {
-    violations.push({ field, reason: "INVALID_REQUEST", description });
-  };
   switch (start.case) {
     case "cursor": {
       const cursor = viewer.decrypt(start.value);
@@ -111,22 +91,24 @@ function readStart(
       if (moved.ok && topic !== POSTGRES_TOPICS.events) return { at: "moved", position: moved.value };
       const expired = decodeTailCursor(cursor, POSTGRES_TOPICS.events);
       if (expired.ok) return { at: "moved", position: expired.value, expiredCursor: start.value };
-      violations.push(...position.violations);
+      fields.addAll(position.violations);
       break;
     }
     case "fromTime": {
-      const micros = toMicros(start.value);
-      if (micros === undefined)
-        invalid("from_time", "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
+      const micros = fields.time("from_time", start.value);
+      if (micros === undefined) break;
       // Accept times have millisecond precision.
-      else if (Number(micros) / 1_000 > now + TIME_AHEAD_MS)
-        invalid("from_time", "The time is in the future. To receive only new events, use from_latest.");
+      if (Number(micros) / 1_000 > now + TIME_AHEAD_MS)
+        fields.check("from_time", "The time is in the future. To receive only new events, use from_latest.");
       else return { at: "time", time: Math.ceil(Number(micros) / 1_000) };
       break;
     }
     case "last":
       if (start.value >= 1 && start.value <= MAX_LAST) return { at: "last", count: start.value };
-      invalid("last", `The count must be between 1 and ${String(MAX_LAST)}, not ${String(start.value)}.`);
+      fields.check(
+        "last",
+        `The count must be between 1 and ${String(MAX_LAST)}, not ${String(start.value)}.`,
+      );
       break;
     default:
   }

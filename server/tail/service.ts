@@ -1,9 +1,7 @@
-import { type ConnectError, type ServiceImpl } from "@connectrpc/connect";
-import { type Violation } from "#core/reason.ts";
+import { type ServiceImpl } from "@connectrpc/connect";
 import { type StoredLog } from "#core/store/log.ts";
 import { type TailService } from "#gen/weir/v1/tail_pb.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toReadError } from "../rpc/read-errors.ts";
@@ -62,8 +60,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
       const viewer = await options.viewerOf(context);
       const cursorOf: CursorOf = (position) => viewer.encrypt(plainCursorOf(position));
       const parts = { ...options, catchUp, cursorOf, semaphore, work: workOf(context) };
-      const parsed = readTailRequest(request, { topic, now: Date.now(), viewer });
-      if (!parsed.ok) throw toInvalidArgument(parsed.violations);
+      const query = readTailRequest(request, { topic, now: Date.now(), viewer });
       const { signal, responseHeader } = context;
       if (!slots.add(viewer.share, 1)) throw tailCapacityReached(streams, viewer.share, "WEIR_TAIL_STREAMS");
       using following = new DisposableStack();
@@ -76,20 +73,16 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
       responseHeader.set("x-accel-buffering", "no");
       try {
         const withoutData = request.withPreview ? "preview" : "summary";
-        const form = !parsed.value.withData ? withoutData : wantsJson(context) ? "json" : "data";
-        const { cursor, earlier, from } = await openTail(parts, { ...parsed.value, form }, signal);
+        const form = !query.withData ? withoutData : wantsJson(context) ? "json" : "data";
+        const { cursor, earlier, from } = await openTail(parts, { ...query, form }, signal);
         await reader.checkErasures();
         yield { message: { case: "opened", value: { cursor } } };
         yield* earlier;
-        yield* tailMessages(parts, { ...parsed.value, from, form }, signal);
+        yield* tailMessages(parts, { ...query, from, form }, signal);
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
         throw toReadError(cause, schema, ADVICE) ?? cause;
       }
     },
   };
-}
-
-function toInvalidArgument(violations: readonly [Violation, ...Violation[]]): ConnectError {
-  return toConnectError(failureOf(violations));
 }

@@ -1,12 +1,10 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseTenantName } from "#core/tenants/name.ts";
-import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type CreateViewerTokenRequest, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type KeyOwner } from "#postgres/tenants/viewer-keys.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { ADMIN_KEY_ID } from "../keys/admin-key.ts";
-import { valueOf } from "../rpc/errors.ts";
-import { readDuration } from "../rpc/fields/durations.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { type SigningKeyOf } from "./signing-keys.ts";
 import { readViewerFilter, readViewerTypes } from "./viewer-filter.ts";
@@ -20,19 +18,19 @@ export function viewerTokenCreator(
   signingKeyOf: SigningKeyOf,
 ): ServiceImpl<typeof TenantService>["createViewerToken"] {
   return async (request, context) => {
-    const violations = createViolationCollector();
+    const fields = createRequestFields();
     const hasTenant = request.parent !== "";
-    const found = (hasTenant ? ownerWithTenant : ownerWithoutTenant)(request, context, violations);
-    const canonical = violations.take(readViewerFilter(request.filter));
-    const ttlMs = readDuration(request.ttl, "ttl", TTL_RANGE, violations) ?? DEFAULT_TTL_MS;
-    const { owner, filter } = valueOf(violations.result(() => ({ owner: found!, filter: canonical! })));
-    const key = await signingKeyOf(owner);
+    const owner = (hasTenant ? ownerWithTenant : ownerWithoutTenant)(request, context, fields);
+    const filter = fields.take(readViewerFilter(request.filter));
+    const ttlMs = fields.duration("ttl", request.ttl, TTL_RANGE) ?? DEFAULT_TTL_MS;
+    fields.throwIfInvalid();
+    const key = await signingKeyOf(owner!);
     // Without a tenant, the token reads with its creator's rights, so it must not outlast them.
     const expiresAt = Math.floor(
       Math.min(Date.now() + ttlMs, hasTenant ? Infinity : callerOf(context).expiresAt),
     );
     return {
-      secret: signViewerSecret(key, { filter, types: request.types, expiresAt }),
+      secret: signViewerSecret(key, { filter: filter!, types: request.types, expiresAt }),
       expireTime: fromMillis(expiresAt),
     };
   };
@@ -41,28 +39,27 @@ export function viewerTokenCreator(
 function ownerWithTenant(
   { parent, types }: CreateViewerTokenRequest,
   context: HandlerContext,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): KeyOwner | undefined {
   requireScope(context, "tenants.write");
   requireScope(context, "events.read");
   // If both were allowed, a parent that is empty by mistake would widen the token to every tenant.
   if (types.length > 0)
-    violations.add(
+    fields.check(
       "types",
-      "INVALID_REQUEST",
       "A tenant's viewer reads the public types. To narrow them, test type in the filter.",
     );
-  const tenant = violations.take(parseTenantName(parent, "parent"));
+  const tenant = fields.take(parseTenantName(parent, "parent"));
   return tenant === undefined ? undefined : { tenant, apiKeyHash: null };
 }
 
 function ownerWithoutTenant(
   { types }: CreateViewerTokenRequest,
   context: HandlerContext,
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): KeyOwner | undefined {
   if (types.length === 0) {
-    violations.add(
+    fields.add(
       "parent",
       "INVALID_NAME",
       "Use tenants/{tenant}. For a token without a tenant, set types instead.",
@@ -70,8 +67,7 @@ function ownerWithoutTenant(
     return undefined;
   }
   requireScope(context, "viewers.write");
-  for (const type of violations.take(readViewerTypes(types)) ?? [])
-    requireScope(context, `events.read:${type}`);
+  for (const type of fields.take(readViewerTypes(types)) ?? []) requireScope(context, `events.read:${type}`);
   const { key } = callerOf(context);
   return { tenant: null, apiKeyHash: key === undefined || key.id === ADMIN_KEY_ID ? null : key.hash };
 }

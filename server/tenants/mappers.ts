@@ -1,11 +1,10 @@
 import { create } from "@bufbuild/protobuf";
 import { limitName, MAX_TENANT_LIMIT, TENANT_LIMITS, type TenantLimits } from "#core/tenants/limits.ts";
-import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Tenant, TenantSchema, type TenantToken, TenantTokenSchema } from "#gen/weir/v1/tenant_pb.ts";
 import { type TenantHealth } from "#postgres/subscriptions/read.ts";
 import { type TenantChanges, type TenantView } from "#postgres/tenants/tenants.ts";
 import { type TokenRow } from "#postgres/tenants/tokens.ts";
-import { valueOf } from "../rpc/errors.ts";
+import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
@@ -33,10 +32,10 @@ export function toTokenMessage(row: TokenRow): TenantToken {
 }
 
 /** Adds a violation unless a text is one short line. */
-export function checkLabel(text: string, field: string, violations: ViolationCollector): void {
+export function checkLabel(text: string, field: string, fields: RequestFields): void {
   if (text.length > MAX_LABEL_LENGTH || /\p{Cc}/u.test(text)) {
     const description = `Use at most ${MAX_LABEL_LENGTH} characters, without line breaks or other control characters.`;
-    violations.add(field, "INVALID_REQUEST", description);
+    fields.check(field, description);
   }
 }
 
@@ -46,22 +45,17 @@ export function checkLabel(text: string, field: string, violations: ViolationCol
  * @throws ConnectError listing every violation.
  */
 export function readChanges({ displayName, limits }: Tenant, mask: readonly string[]): TenantChanges {
-  const violations = createViolationCollector();
-  const selects = readUpdateMask(mask, PATHS, violations);
+  const fields = createRequestFields();
+  const selects = readUpdateMask(mask, PATHS, fields);
   const hasName = selects("display_name", displayName !== "");
-  if (hasName) checkLabel(displayName, "tenant.display_name", violations);
+  if (hasName) checkLabel(displayName, "tenant.display_name", fields);
   const changed = TENANT_LIMITS.flatMap((limit) => {
     const [value, path] = [limits?.[limit] ?? null, `limits.${limitName(limit)}`];
     if (!selects(path, value !== null)) return [];
     if (value !== null && (value < 0 || value > MAX_TENANT_LIMIT))
-      violations.add(
-        `tenant.${path}`,
-        "INVALID_REQUEST",
-        `Must be from 0 to ${MAX_TENANT_LIMIT}, but is ${value}.`,
-      );
+      fields.check(`tenant.${path}`, `Must be from 0 to ${MAX_TENANT_LIMIT}, but is ${value}.`);
     return [[limit, value] as const];
   });
-  return valueOf(
-    violations.result(() => ({ ...(hasName && { displayName }), limits: Object.fromEntries(changed) })),
-  );
+  fields.throwIfInvalid();
+  return { ...(hasName && { displayName }), limits: Object.fromEntries(changed) };
 }

@@ -2,7 +2,6 @@ import { create } from "@bufbuild/protobuf";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -23,10 +22,10 @@ import { type TenantsConfig } from "#runtime/settings/tenants.ts";
 import { auditCleared, auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { idTokens, readPage, SERIAL_TOKENS } from "../rpc/fields/pages.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
-import { nextPageToken, readPage } from "../rpc/fields/id-pages.ts";
 import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { viewerTokenCreator } from "./create-viewer.ts";
@@ -68,10 +67,11 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
     async createTenantToken({ parent, ttl, readOnly, description }, context) {
       requireScope(context, "events.read");
       const tenant = valueOf(parseTenantName(parent, "parent"));
-      const violations = createViolationCollector();
-      const ttlMs = readDuration(ttl, "ttl", TTL_RANGE, violations) ?? HOUR_MS;
-      checkLabel(description, "description", violations);
-      const createdAt = valueOf(violations.result(() => BigInt(Date.now()) * 1_000n));
+      const fields = createRequestFields();
+      const ttlMs = fields.duration("ttl", ttl, TTL_RANGE) ?? HOUR_MS;
+      checkLabel(description, "description", fields);
+      fields.throwIfInvalid();
+      const createdAt = BigInt(Date.now()) * 1_000n;
       const { secret, hash } = generateSecret(tenant);
       const values = {
         tenant,
@@ -97,10 +97,11 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
 
     async listTenantTokens(request, context) {
       const tenant = valueOf(parseTenantName(request.parent, "parent"));
-      const { size, after } = readPage(request, (id) => /^[1-9]\d{0,17}$/.test(id));
-      const page = { before: after === "" ? undefined : BigInt(after), limit: size + 1 };
+      const { after, limit, toPage } = readPage(request, SERIAL_TOKENS);
+      const page = { before: after === undefined ? undefined : BigInt(after), limit };
       const rows = await withPermit(context, (signal) => listTokens(database, tenant, page, signal));
-      return { tokens: rows.slice(0, size).map(toTokenMessage), nextPageToken: nextPageToken(rows, size) };
+      const { items, nextPageToken } = toPage(rows, ({ id }) => String(id));
+      return { tokens: items.map(toTokenMessage), nextPageToken };
     },
 
     async deleteTenantToken({ name }, context) {
@@ -121,16 +122,13 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
     },
 
     listTenants(request, context) {
-      const violations = createViolationCollector();
-      checkLabel(request.query, "query", violations);
-      const { size, after } = readPage(request, isTenantId, violations);
-      const page = { after, containing: request.query, limit: size + 1 };
+      const fields = createRequestFields();
+      checkLabel(request.query, "query", fields);
+      const { after = "", limit, toPage } = readPage(request, idTokens(isTenantId), fields);
       return withPermit(context, async (signal) => {
-        const views = await listTenants(database, page, signal);
-        return {
-          tenants: await describe(views.slice(0, size), signal),
-          nextPageToken: nextPageToken(views, size),
-        };
+        const rows = await listTenants(database, { after, containing: request.query, limit }, signal);
+        const { items, nextPageToken } = toPage(rows, ({ id }) => id);
+        return { tenants: await describe(items, signal), nextPageToken };
       });
     },
 

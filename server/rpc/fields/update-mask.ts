@@ -7,8 +7,9 @@ import {
   reflect,
   type ReflectMessage,
 } from "@bufbuild/protobuf/reflect";
-import { quote, type ViolationCollector } from "#core/violations.ts";
+import { quote } from "#core/violations.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
+import { type RequestFields } from "./fields.ts";
 
 const NOT_SETTINGS = ["name", "etag"];
 
@@ -21,11 +22,11 @@ const NOT_SETTINGS = ["name", "etag"];
 export function readUpdateMask(
   mask: readonly string[],
   writable: readonly string[],
-  violations: ViolationCollector,
+  fields: RequestFields,
 ): (path: string, isSet: boolean) => boolean {
   for (const given of mask.filter((each) => !writable.some((path) => covers(each, path)))) {
     const description = `${quote(given)} cannot be updated. Use: ${writable.join(", ")}, *.`;
-    violations.add("update_mask", "INVALID_REQUEST", description);
+    fields.check("update_mask", description);
   }
   return (path, isSet) => (mask.length === 0 ? isSet : mask.some((given) => covers(given, path)));
 }

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import { readSelection } from "../../../server/dead-letters/selection.ts";
 import { planSelected } from "../../../server/dead-letters/replay-plan.ts";
+import { createRequestFields } from "../../../server/rpc/fields/fields.ts";
 import { useDatabase } from "../../support/postgres/fixture.ts";
 import { openLogOf } from "../../support/event-log.ts";
 
@@ -22,7 +23,7 @@ test("dead letters that were found are planned even after the time limit", async
       letters: { name: "dlq", partitions: 1 },
       scanMs: 0,
     },
-    readSelection({ filter: "", reason: "", pageToken: "", order: "oldest" }),
+    readSelection({ filter: "", reason: "" }, "oldest", createRequestFields()),
     100,
     new AbortController().signal,
   );

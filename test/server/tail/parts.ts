@@ -50,6 +50,5 @@ export function tailQuery(
     now: Date.now(),
     viewer: OPERATOR,
   });
-  if (!query.ok) throw new Error(query.violations[0].description);
-  return { ...query.value, form: "summary" };
+  return { ...query, form: "summary" };
 }
