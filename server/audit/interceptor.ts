@@ -55,6 +55,12 @@ export interface AuditNote {
 /** The context key of the call's {@link AuditNote}. Set only for audited methods. */
 export const auditKey: ContextKey<AuditNote | undefined> = createContextKey<AuditNote | undefined>(undefined);
 
+/** Sets the outcome of the call's audit entry, if it has one. */
+export function auditOutcome(context: HandlerContext, outcome: Readonly<Record<string, unknown>>): void {
+  const note = context.values.get(auditKey);
+  if (note !== undefined) note.outcome = outcome;
+}
+
 /** Adds the settings that an update has cleared to the call's audit entry, and returns them for the response. */
 export function auditCleared(context: HandlerContext, clearedFields: string[]): string[] {
   const note = context.values.get(auditKey)!;

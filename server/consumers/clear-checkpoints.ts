@@ -16,9 +16,9 @@ import { type Database } from "#postgres/db/pool.ts";
 import { terminateStalledSessionsDuring } from "#postgres/consumers/stalled-sessions.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
+import { auditOutcome } from "../audit/interceptor.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { auditKey } from "../audit/interceptor.ts";
 import { describeForeignMember } from "./restart-runner.ts";
 
 /** Options for {@link createClearCheckpoints}. */
@@ -60,8 +60,7 @@ export function createClearCheckpoints({
       const cleared = await (dryRun === false
         ? clear(group, committed, logs)
         : plan(group, checkpoints, committed, logs));
-      const entry = context.values.get(auditKey);
-      if (entry !== undefined) entry.outcome = { checkpoints: cleared.length };
+      auditOutcome(context, { checkpoints: cleared.length });
       return {
         dryRun: dryRun !== false,
         cleared: cleared.map(({ topic, partition, nextOffset: stored }) => {

@@ -11,12 +11,12 @@ import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 
+import { auditOutcome } from "../audit/interceptor.ts";
 import { listChoices } from "../rpc/choices.ts";
 import { callerOf } from "../auth/auth.ts";
 import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { auditKey } from "../audit/interceptor.ts";
 import { type SnapshotSources, topicOf } from "./snapshot.ts";
 import { readControlRequest, commandRejected } from "./request.ts";
 import { type DoAndWait } from "./wait.ts";
@@ -44,10 +44,6 @@ export function createRestartConsumer(
   const { database, runner, withPermit, requireKnownGroup, describe } = options;
   return async (request, context) => {
     const { group, wait } = readControlRequest(request);
-    const audit = (seeks: readonly Seek[]): void => {
-      const entry = context.values.get(auditKey);
-      if (entry !== undefined) entry.outcome = summarise(seeks);
-    };
     const respond = async (seeks: readonly Seek[]): Promise<RestartResponse> => ({
       seeks: seeks.map(toSeekMessage),
       dryRun: request.dryRun !== false,
@@ -59,7 +55,7 @@ export function createRestartConsumer(
     };
     if (request.dryRun !== false) {
       const { seeks } = await withPermit(context, plan);
-      audit(seeks);
+      auditOutcome(context, summarise(seeks));
       return respond(seeks);
     }
     const { begun } = await options.doAndWait(group, wait, context, async () => {
@@ -68,7 +64,7 @@ export function createRestartConsumer(
       const { owner, leaseMs } = runner;
       const started = await beginRestart(database, { group, kind, seeks, startedBy, owner, leaseMs });
       if ("refused" in started) throw commandRejected(group, started.refused);
-      audit(seeks);
+      auditOutcome(context, summarise(seeks));
       runner.take(started.begun);
       const { id } = started.begun;
       return {

@@ -11,8 +11,8 @@ import { type Database } from "#postgres/db/pool.ts";
 import { stopGroup } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
+import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
-import { auditKey } from "../audit/interceptor.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { type ClearOptions, createClearCheckpoints } from "./clear-checkpoints.ts";
 import { type SnapshotSources, takeSnapshot, type GroupRecord } from "./snapshot.ts";
@@ -70,8 +70,7 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
       const commanded = await applyCommand(database, { group, command: what, by });
       if ("refused" in commanded) throw commandRejected(group, commanded.refused);
       const { from, to, changed } = commanded;
-      const entry = context.values.get(auditKey);
-      if (entry !== undefined) entry.outcome = { from, to, changed };
+      auditOutcome(context, { from, to, changed });
       const isReached = (now: GroupRecord): boolean => {
         seen = now.control;
         return seen.desired !== WANTED[what] || hasReachedDesiredState(now);

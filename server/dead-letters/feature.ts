@@ -8,7 +8,7 @@ import { createDeadLetterAdmin } from "./service.ts";
 export function deadLettersFeature(context: ServerContext): FeatureParts {
   const { partitions, maxMessageBytes, retentionMs } = context.eventsTopic;
   const service = createDeadLetterAdmin({
-    database: context.adminDatabase,
+    db: context.adminDatabase,
     store: context.storeOn(context.adminDatabase),
     admin: context.eventLog.admin,
     producer: context.producer,

@@ -3,17 +3,15 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
 import { quote } from "#core/violations.ts";
-import { planByIndex, type ReplayOwner } from "#core/dead-letters/replay.ts";
+import { planByIndex } from "#core/dead-letters/replay.ts";
 import { describeStall } from "#core/stalled-job.ts";
-import { type Topic } from "#event-log/topics.ts";
+import { selectForReplay } from "#event-log/dead-letters/replay.ts";
 import {
   type DeadLetterAdminService,
   type RedriveSchema,
   RedriveState,
   type StartRedriveRequest,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { selectDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import {
   controlRedrive,
   getRedrive,
@@ -24,26 +22,14 @@ import {
   startRedrive,
 } from "#postgres/dead-letters/redrives.ts";
 
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { auditKey } from "../audit/interceptor.ts";
+import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { type Selection, readSelection } from "./selection.ts";
 import { invalidField, toConnectError } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { fromMicros } from "../rpc/mappers.ts";
-
-/** Options for {@link createRedrives}. */
-export interface RedriveOptions {
-  readonly database: Database;
-  /** The only group and topic whose dead letters can be replayed. */
-  readonly owner: ReplayOwner;
-  /** The dead-letter topic. */
-  readonly letters: Pick<Topic, "name">;
-  /** The time limit for counting dead letters in a dry run, in milliseconds. */
-  readonly scanMs: number;
-  readonly withPermit: AdminLimiter;
-}
+import { type DeadLetterOptions } from "./options.ts";
 
 type Methods = Pick<
   ServiceImpl<typeof DeadLetterAdminService>,
@@ -61,17 +47,17 @@ const COUNTED_LETTERS = 5_000;
  * The redrive methods of DeadLetterAdminService. They only read and write redrive rows; the workers' redrive role does
  * the work.
  */
-export function createRedrives(options: RedriveOptions): Methods {
-  const { database, withPermit, owner } = options;
+export function createRedrives(options: DeadLetterOptions): Methods {
+  const { db, withPermit, owner } = options;
   const control =
     (to: "RUNNING" | "PAUSED" | "CANCELLED") =>
     ({ name }: { readonly name: string }, context: HandlerContext) => {
       const id = readName(name);
       return withPermit(context, async () => {
-        const redrive = await controlRedrive(database, owner.group, id, to);
+        const redrive = await controlRedrive(db, owner.group, id, to);
         if (redrive === undefined) throw notFound(name);
         if (redrive.state !== to && redrive.endedAt !== undefined) throw alreadyEnded(redrive);
-        audit(context, { state: redrive.state, counts: redrive.counts });
+        auditOutcome(context, { state: redrive.state, counts: redrive.counts });
         return { redrive: toMessage(redrive) };
       });
     };
@@ -81,7 +67,7 @@ export function createRedrives(options: RedriveOptions): Methods {
       const isDry = request.dryRun ?? true;
       return withPermit(context, async () => {
         if (isDry) return countLetters(options, selection, maxPerSecond, context);
-        const started = await startRedrive(database, {
+        const started = await startRedrive(db, {
           id: randomUUID(),
           group: owner.group,
           filter: selection.canonical,
@@ -90,14 +76,14 @@ export function createRedrives(options: RedriveOptions): Methods {
           startedBy: callerOf(context).principal,
         });
         if (started.begun === undefined) throw alreadyOpen(started.open);
-        audit(context, { redrive: redriveName(started.begun.id) });
+        auditOutcome(context, { redrive: redriveName(started.begun.id) });
         return { redrive: toMessage(started.begun) };
       });
     },
     getRedrive({ name }, context) {
       const id = readName(name);
       return withPermit(context, async () => {
-        const redrive = await getRedrive(database, owner.group, id);
+        const redrive = await getRedrive(db, owner.group, id);
         if (redrive === undefined) throw notFound(name);
         return { redrive: toMessage(redrive) };
       });
@@ -105,7 +91,7 @@ export function createRedrives(options: RedriveOptions): Methods {
     async listRedrives(request, context) {
       const { after, limit, toPage } = readPage(request, rowTokens("redrives, started_at desc"));
       const query = { group: owner.group, after: after && { time: after.time!, id: after.textId! }, limit };
-      const rows = await withPermit(context, () => listRedrives(database, query));
+      const rows = await withPermit(context, () => listRedrives(db, query));
       const { items, nextPageToken } = toPage(rows, ({ startedAt, id }) => ({ time: startedAt, textId: id }));
       return { redrives: items.map(toMessage), nextPageToken };
     },
@@ -129,35 +115,25 @@ function readStart(request: StartRedriveRequest): { selection: Selection; maxPer
 
 /** Counts the expected outcomes for a dry run, using only the index. */
 async function countLetters(
-  { database, owner, letters, scanMs }: RedriveOptions,
+  options: DeadLetterOptions,
   { value, canonical }: Selection,
   maxPerSecond: number,
   context: HandlerContext,
 ) {
-  const until = performance.now() + scanMs;
+  const until = performance.now() + options.scanMs;
   const counts: Partial<Record<RedriveOutcome, number>> = {};
   let { after } = value;
   let isTruncated = false;
   do {
-    const page = await selectDeadLetters(database, {
-      ...value,
-      group: owner.group,
-      letterTopic: letters.name,
-      unresolved: true,
-      isForReplay: true,
-      after,
-      limit: COUNTED_LETTERS,
-      until,
-    });
+    const page = await selectForReplay(options, { ...value, after, limit: COUNTED_LETTERS, until });
     for (const letter of page.deadLetters) {
-      const action = planByIndex(letter, owner)?.action ?? "REPLAY";
-      const outcome = action === "REPLAY" ? "REPLAYED" : action;
+      const outcome = planByIndex(letter, options.owner)?.action ?? "REPLAYED";
       counts[outcome] = (counts[outcome] ?? 0) + 1;
     }
     after = page.next;
     isTruncated = after !== undefined && (page.truncated || performance.now() >= until);
   } while (after !== undefined && !isTruncated && !context.signal.aborted);
-  audit(context, { counts, truncated: isTruncated });
+  auditOutcome(context, { counts, truncated: isTruncated });
   const redrive: RedriveMessage = {
     filter: canonical,
     reason: value.reason ?? "",
@@ -167,11 +143,6 @@ async function countLetters(
     startedBy: callerOf(context).principal,
   };
   return { redrive, truncated: isTruncated };
-}
-
-function audit(context: HandlerContext, outcome: Readonly<Record<string, unknown>>): void {
-  const entry = context.values.get(auditKey);
-  if (entry !== undefined) entry.outcome = outcome;
 }
 
 const NAME = /^redrives\/([0-9a-f-]{36})$/;

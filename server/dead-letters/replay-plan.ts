@@ -1,40 +1,14 @@
-import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { type Result } from "#core/reason.ts";
-import {
-  inReplayOrder,
-  planByIndex,
-  planReplay,
-  type ReplayOwner,
-  type ReplayPlan,
-} from "#core/dead-letters/replay.ts";
+import { inReplayOrder, planByIndex, planReplay, type ReplayPlan } from "#core/dead-letters/replay.ts";
 import { type LogStarts, readDeadLetter } from "#event-log/dead-letters/reader.ts";
-import { type Admin } from "#event-log/log.ts";
-import { type Topic } from "#event-log/topics.ts";
-import {
-  findDeadLetters,
-  type IndexedDeadLetter,
-  type DeadLetterCursor,
-  selectDeadLetters,
-} from "#postgres/dead-letters/dead-letters.ts";
+import { selectForReplay } from "#event-log/dead-letters/replay.ts";
+import { findDeadLetters, type IndexedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import { withoutReplaysSince } from "#postgres/dead-letters/locks.ts";
-import { type Database } from "#postgres/db/pool.ts";
 
+import { type DeadLetterOptions } from "./options.ts";
 import { type Selection } from "./selection.ts";
 
-/** Options for planning a replay. */
-export interface PlanOptions {
-  readonly database: Database;
-  readonly admin: Pick<Admin, "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">;
-  /** The only group and topic whose dead letters can be replayed. */
-  readonly owner: ReplayOwner;
-  /** The dead-letter topic. */
-  readonly letters: Pick<Topic, "name" | "partitions">;
-  /**
-   * The time limit for one plan, in milliseconds. If the index scan uses all of it, reading gets half as much again.
-   */
-  readonly scanMs: number;
-}
+type PlanOptions = Pick<DeadLetterOptions, "db" | "admin" | "owner" | "letters" | "scanMs">;
 
 /** The maximum size of a plan, including dead letters that cannot be replayed. */
 const MAX_PLANNED = 1_000;
@@ -68,8 +42,8 @@ export async function planNamed(
   signal: AbortSignal,
 ): Promise<Plan> {
   const wanted = new Map(names.map((identity) => [formatDeadLetterName(identity), identity]));
-  const current = await findDeadLetters(options.database, [...wanted.values()]);
-  const found = await withoutReplaysSince(options.database, current, arrivedAt);
+  const current = await findDeadLetters(options.db, [...wanted.values()]);
+  const found = await withoutReplaysSince(options.db, current, arrivedAt);
   const limits = { until: Number.POSITIVE_INFINITY, signal };
   const steps = inReplayOrder(await planLetters(options, found.toSorted(byTime), limits));
   for (const { name } of steps) wanted.delete(name);
@@ -101,33 +75,22 @@ export async function planSelected(
   const steps: LetterStep[] = [];
   let [after, scanned, wanted] = [value.after, 0, limit];
   for (;;) {
-    const page = await selectDeadLetters(options.database, {
-      ...value,
-      group: options.owner.group,
-      letterTopic: options.letters.name,
-      unresolved: true,
-      isForReplay: true,
-      after,
-      limit: Math.min(wanted, MAX_PLANNED - steps.length),
-      until,
-    });
+    const room = Math.min(wanted, MAX_PLANNED - steps.length);
+    const page = await selectForReplay(options, { ...value, after, limit: room, until });
+    // If the scan has used all of the time, reading gets half as much again.
     const limits = { until: Math.max(until, performance.now() + options.scanMs / 2), signal };
     const planned = await planLetters(options, page.deadLetters, limits);
     steps.push(...planned);
     scanned += page.scanned;
     wanted -= planned.filter(({ plan }) => plan.action === "REPLAY").length;
     const isShort = planned.length < page.deadLetters.length;
-    after = isShort ? cursorOf(planned.at(-1)!.letter) : page.next;
+    after = isShort ? planned.at(-1)!.letter : page.next;
     const isFull = wanted === 0 || steps.length >= MAX_PLANNED || performance.now() >= until;
     if (after === undefined || page.truncated || isShort || isFull) {
       const nextPageToken = tokenAfter(after);
       return { steps: inReplayOrder(steps), scanned, truncated: after !== undefined, nextPageToken };
     }
   }
-}
-
-function cursorOf({ time, topic, partition, offset }: IndexedDeadLetter): DeadLetterCursor {
-  return { time, topic, partition, offset };
 }
 
 /** Plans dead letters until time runs out, but always at least one. */
@@ -140,21 +103,14 @@ async function planLetters(
   const starts: LogStarts = new Map();
   for (const letter of letters) {
     signal.throwIfAborted();
-    let plan = planByIndex(letter, options.owner);
+    let plan: ReplayPlan | undefined = planByIndex(letter, options.owner);
     if (plan === undefined) {
       if (steps.length > 0 && performance.now() >= until) break;
-      plan = planReplay(letter, await fetchDeadLetter(options, letter, starts), options.owner);
+      // A dead letter can be 16 MiB, so it is not kept in memory, but read again for publishing.
+      const read = await readDeadLetter(options.admin, options.letters, letter, starts);
+      plan = planReplay(letter, read, options.owner);
     }
     steps.push({ name: formatDeadLetterName(letter), letter, plan });
   }
   return steps;
-}
-
-/** A dead letter can be 16 MiB, so it is not kept in memory: it is read once for planning and again for publishing. */
-export function fetchDeadLetter(
-  { admin, letters }: PlanOptions,
-  letter: IndexedDeadLetter,
-  starts?: LogStarts,
-): Promise<Result<DeadLetter> | undefined> {
-  return readDeadLetter(admin, letters, { ...letter, writtenAt: Number(letter.time / 1_000n) }, starts);
 }

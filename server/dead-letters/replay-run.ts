@@ -5,12 +5,9 @@ import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Reason, type Result } from "#core/reason.ts";
-import { planReplay } from "#core/dead-letters/replay.ts";
-import { type EventWriter } from "#core/store/writer.ts";
-import { asReplayed } from "#event-log/dead-letters/conflicts.ts";
-import { replayRecord } from "#event-log/dead-letters/reader.ts";
+import { readDeadLetter } from "#event-log/dead-letters/reader.ts";
+import { type PreparedReplay, prepareReplay } from "#event-log/dead-letters/replay.ts";
 import { EventLogError } from "#event-log/errors.ts";
-import { type Producer } from "#event-log/log.ts";
 import { ReplayAction, ReplayOutcome, type ReplayStepSchema } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import {
   type IndexedDeadLetter,
@@ -20,25 +17,13 @@ import {
 import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import { supersedeOthers } from "#postgres/dead-letters/resolution.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
-import { findKeyOwners } from "#postgres/persist/idempotency-keys.ts";
-import { type Logger } from "#runtime/log.ts";
 
 import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { abortable } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type PlanOptions, fetchDeadLetter, type Step } from "./replay-plan.ts";
-
-/** Options for {@link runPlan}. */
-export interface RunOptions extends PlanOptions {
-  /** Publishes to the events topic. */
-  readonly producer: Producer;
-  /** The retention of the events topic, in milliseconds. */
-  readonly retentionMs: number;
-  /** Shows which event has the idempotency key of a conflict. */
-  readonly store: Pick<EventWriter<Tx>, "fetch">;
-  readonly log: Logger;
-}
+import { type DeadLetterOptions } from "./options.ts";
+import { type Step } from "./replay-plan.ts";
 
 /** A run stops this long before the call's deadline, to leave time for the response. */
 const RESPONSE_RESERVE_MS = 1_000;
@@ -62,7 +47,7 @@ export interface Run {
  * record that the log rejects individually is skipped. Any other failure ends the run.
  */
 export async function runPlan(
-  options: RunOptions,
+  options: DeadLetterOptions,
   plan: readonly Step[],
   context: HandlerContext,
 ): Promise<Run> {
@@ -84,7 +69,7 @@ export async function runPlan(
     }
     const done = signal.aborted
       ? deadlineExceeded
-      : await replay({ ...options, by }, letter, step.plan.attempt, signal);
+      : await replay(options, by, letter, step.plan.attempt, signal);
     Object.assign(message, done.message);
     if (done.message.outcome === ReplayOutcome.PUBLISHED) published += 1;
     if (done.message.outcome === ReplayOutcome.REFUSED && done.stop === undefined) refused += 1;
@@ -109,11 +94,6 @@ interface StepResult {
   readonly position?: LogPosition;
 }
 
-/** Run options plus the caller, who is recorded with each replay. */
-interface CausedRun extends RunOptions {
-  readonly by: ReplayCause;
-}
-
 const deadlineExceeded: StepResult = {
   message: { outcome: ReplayOutcome.NOT_REACHED, why: "The call's deadline was reached." },
   stop: "DEADLINE_EXCEEDED",
@@ -128,7 +108,8 @@ function unavailable(why: string): StepResult {
  * twice.
  */
 async function replay(
-  options: CausedRun,
+  options: DeadLetterOptions,
+  by: ReplayCause,
   letter: IndexedDeadLetter,
   attempt: number,
   signal: AbortSignal,
@@ -136,13 +117,13 @@ async function replay(
   let done: StepResult | undefined;
   let isLocked = false;
   try {
-    return await transaction(options.database, async (tx) => {
+    return await transaction(options.db, async (tx) => {
       if (!(await lockUnreplayed(tx, [letter])).has(letter)) return superseded;
       isLocked = true;
-      done = await publish(options, tx, letter, attempt, signal);
+      done = await publish(options, tx, letter, signal);
       const { position } = done;
       if (position === undefined) return done;
-      await tx.query(markReplayedStatement([{ deadLetter: letter, attempt, position }], options.by));
+      await tx.query(markReplayedStatement([{ deadLetter: letter, attempt, position }], by));
       if (letter.state !== "UNRESOLVED") await supersedeOthers(tx, letter);
       return done;
     });
@@ -160,38 +141,35 @@ const superseded: StepResult = {
 };
 
 async function publish(
-  options: CausedRun,
+  options: DeadLetterOptions,
   tx: Tx,
   letter: IndexedDeadLetter,
-  attempt: number,
   signal: AbortSignal,
 ): Promise<StepResult> {
   let read: Result<DeadLetter> | undefined;
   try {
-    read = await abortable(fetchDeadLetter(options, letter), signal);
+    read = await abortable(readDeadLetter(options.admin, options.letters, letter), signal);
   } catch (error) {
     if (signal.aborted) return deadlineExceeded;
     if (error instanceof EventLogError)
       return unavailable(`Could not read the dead letter: ${error.message}`);
     throw error;
   }
-  // Plan again, because the dead letter may have changed or left the topic since the first read.
-  const plan = planReplay(letter, read, options.owner);
-  if (plan.action !== "REPLAY" || !read?.ok) {
-    const why = "why" in plan ? plan.why : "";
-    return { message: { action: ACTIONS[plan.action], attempt: 0, outcome: ReplayOutcome.REFUSED, why } };
-  }
-  let replayed: DeadLetter;
+  let plan: PreparedReplay;
   try {
-    replayed = await asReplayed(read.value, letter, (events) => findKeyOwners(tx, options.store, events));
+    // Plan again, because the dead letter may have changed or left the topic since the first read.
+    plan = await prepareReplay(options, letter, read, tx);
   } catch (error) {
     const failure = toReadError(error, undefined, "");
     if (failure === undefined) throw error;
     const why = `Nothing was published, because its idempotency key could not be looked up: ${failure.rawMessage}`;
     return { message: { outcome: ReplayOutcome.NOT_REACHED, why }, stop: "DATABASE_UNAVAILABLE" };
   }
-  const record = replayRecord(replayed, attempt, options.owner, options.retentionMs);
-  const result = await options.producer.publish(record, signal);
+  if (plan.action !== "REPLAY") {
+    const { action, why } = plan;
+    return { message: { action: ACTIONS[action], attempt: 0, outcome: ReplayOutcome.REFUSED, why } };
+  }
+  const result = await options.producer.publish(plan.record, signal);
   switch (result.outcome) {
     case "acknowledged": {
       const { position } = result;
@@ -215,7 +193,7 @@ async function publish(
 
 /** The step's result if the database failed before or after publishing. */
 function databaseFailed(
-  { log }: RunOptions,
+  { log }: DeadLetterOptions,
   letter: IndexedDeadLetter,
   done: StepResult | undefined,
   error: unknown,

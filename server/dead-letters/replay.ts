@@ -6,23 +6,18 @@ import {
   type ReplayDeadLettersRequest,
   type ReplayDeadLettersResponseSchema,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { auditKey } from "../audit/interceptor.ts";
+import { auditKey, auditOutcome } from "../audit/interceptor.ts";
 import { type Selection, readSelection, readNames } from "./selection.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
+import { type DeadLetterOptions } from "./options.ts";
 import { planSelected, planNamed, type Step } from "./replay-plan.ts";
-import { runPlan, type RunOptions, toMessage } from "./replay-run.ts";
-
-/** Options for {@link createReplay}. */
-export interface ReplayOptions extends RunOptions {
-  readonly withPermit: AdminLimiter;
-}
+import { runPlan, toMessage } from "./replay-run.ts";
 
 const MAX_REPLAYS = 200;
 
 /** The ReplayDeadLetters handler. It builds a plan, and runs it if dry_run is false. */
-export function createReplay(options: ReplayOptions) {
+export function createReplay(options: DeadLetterOptions) {
   return (
     request: ReplayDeadLettersRequest,
     context: HandlerContext,
@@ -56,11 +51,6 @@ export function createReplay(options: ReplayOptions) {
       };
     });
   };
-}
-
-function auditOutcome(context: HandlerContext, outcome: Readonly<Record<string, unknown>>): void {
-  const note = context.values.get(auditKey);
-  if (note !== undefined) note.outcome = outcome;
 }
 
 function readRequest({ names, filter, reason, limit, pageToken }: ReplayDeadLettersRequest): {

@@ -13,16 +13,14 @@ import {
   selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { dismissDeadLetters } from "#postgres/dead-letters/resolution.ts";
-import { auditKey } from "../audit/interceptor.ts";
+import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { toDeadLetterMessage } from "./mappers.ts";
-import { type ReplayOptions } from "./replay.ts";
+import { type DeadLetterOptions } from "./options.ts";
 import { readNames, readSelection, type Selection } from "./selection.ts";
-
-type Options = Pick<ReplayOptions, "database" | "owner" | "scanMs" | "withPermit">;
 
 /** Dismisses unresolved dead letters or, in a dry run, counts them. */
 type Resolve = (letters: readonly IndexedDeadLetter[]) => Promise<void>;
@@ -33,7 +31,7 @@ const SAMPLE_SIZE = 20;
 const BATCH_SIZE = 2_000;
 
 /** The ResolveDeadLetters handler. */
-export function createResolve(options: Options) {
+export function createResolve(options: DeadLetterOptions) {
   return (
     request: ResolveDeadLettersRequest,
     context: HandlerContext,
@@ -41,16 +39,15 @@ export function createResolve(options: Options) {
     const { selection, names, snapshot } = readRequest(request);
     const dryRun = request.dryRun ?? true;
     const by = { principal: callerOf(context).principal, note: request.note };
-    const audit = context.values.get(auditKey);
     const sample: IndexedDeadLetter[] = [];
     let resolved = 0;
     const resolve: Resolve = async (letters) => {
-      resolved += dryRun ? letters.length : await dismissDeadLetters(options.database, letters, by);
+      resolved += dryRun ? letters.length : await dismissDeadLetters(options.db, letters, by);
       sample.push(...letters.slice(0, SAMPLE_SIZE - sample.length));
-      if (audit !== undefined) audit.outcome = { resolved };
+      auditOutcome(context, { resolved });
     };
     return options.withPermit(context, async () => {
-      const snapshotTime = snapshot ?? (await databaseTime(options.database.pool));
+      const snapshotTime = snapshot ?? (await databaseTime(options.db.pool));
       let nextPageToken = "";
       if (names.length > 0) await resolve(await findUnresolved(options, names));
       else nextPageToken = await resolveSelected(options, selection, snapshotTime, resolve, context.signal);
@@ -84,12 +81,12 @@ function readRequest(request: ResolveDeadLettersRequest) {
 
 /** @throws ConnectError if a name is not one of this group's dead letters. */
 async function findUnresolved(
-  { database, owner }: Options,
+  { db, owner }: DeadLetterOptions,
   names: readonly DeadLetterIdentity[],
 ): Promise<readonly IndexedDeadLetter[]> {
   const wanted = new Map(names.map((identity) => [formatDeadLetterName(identity), identity]));
   const own = [...wanted.values()].filter(({ group }) => group === owner.group);
-  const found = await findDeadLetters(database, own);
+  const found = await findDeadLetters(db, own);
   for (const letter of found) wanted.delete(formatDeadLetterName(letter));
   if (wanted.size === 0) return found.filter(({ state }) => state === "UNRESOLVED");
   throw toConnectError({
@@ -109,7 +106,7 @@ async function findUnresolved(
 
 /** Resolves matching dead letters until time runs out, and returns the token for the rest. */
 async function resolveSelected(
-  { database, owner, scanMs }: Options,
+  { db, owner, scanMs }: DeadLetterOptions,
   { value, tokenAfter }: Selection,
   snapshotTime: bigint,
   resolve: Resolve,
@@ -119,7 +116,7 @@ async function resolveSelected(
   let { after } = value;
   do {
     signal.throwIfAborted();
-    const page = await selectDeadLetters(database, {
+    const page = await selectDeadLetters(db, {
       ...value,
       group: owner.group,
       letterTopic: undefined,

@@ -14,32 +14,24 @@ import {
   selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { type ReadRetention } from "./expiry.ts";
 import { readSelection } from "./selection.ts";
 import { type RecordParts, toDeadLetterMessage } from "./mappers.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readPageSize } from "../rpc/fields/pages.ts";
+import { type DeadLetterOptions } from "./options.ts";
 import { createRedrives } from "./redrives.ts";
-import { createReplay, type ReplayOptions } from "./replay.ts";
+import { createReplay } from "./replay.ts";
 import { createResolve } from "./resolve.ts";
-
-/** Options for {@link createDeadLetterAdmin}. */
-export interface DeadLetterAdminOptions extends ReplayOptions {
-  readonly admin: Pick<Admin, "logRanges" | "readAt" | "readCopies" | "findByKey" | "hasTopic">;
-  readonly withPermit: AdminLimiter;
-  readonly readRetention: ReadRetention;
-}
 
 /**
  * Implements weir.admin.v1.DeadLetterAdminService. The index is in PostgreSQL and the dead letters themselves are in
  * the log.
  */
 export function createDeadLetterAdmin(
-  options: DeadLetterAdminOptions,
+  options: DeadLetterOptions,
 ): ServiceImpl<typeof DeadLetterAdminService> {
-  const { database, admin, withPermit, owner, letters } = options;
+  const { db, admin, withPermit, owner, letters } = options;
   return {
     getDeadLetterDepth: ({ topic }, context) =>
       withPermit(context, () => depth(options, topic === "" ? owner.topic : topic)),
@@ -51,7 +43,7 @@ export function createDeadLetterAdmin(
       fields.throwIfInvalid();
       return withPermit(context, async () => {
         const until = performance.now() + options.scanMs;
-        const page = await selectDeadLetters(database, {
+        const page = await selectDeadLetters(db, {
           ...selection.value,
           group: owner.group,
           letterTopic: unresolved ? undefined : letters.name,
@@ -72,7 +64,7 @@ export function createDeadLetterAdmin(
     async getDeadLetter({ name }, context) {
       const identity = valueOf(parseDeadLetterName(name));
       return withPermit(context, async () => {
-        const [letter] = await findDeadLetters(database, [identity]);
+        const [letter] = await findDeadLetters(db, [identity]);
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(admin, letters, letter);
         if (typeof record === "string") throw goneFromTopic(letter, record);
@@ -86,11 +78,11 @@ export function createDeadLetterAdmin(
   };
 }
 
-async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions, topic: string) {
+async function depth({ db, admin, owner, letters }: DeadLetterOptions, topic: string) {
   const isKnown = !topic.includes("\0");
   const counted = isKnown
     ? await countDeadLetters(
-        database,
+        db,
         { group: owner.group, topic, letterTopic: letters.name },
         { isEventsTopic: topic === owner.topic },
       )
@@ -141,13 +133,13 @@ async function countRecords(admin: Pick<Admin, "logRanges">, topic: string): Pro
 
 /** Returns a dead letter's record, or the reason why it is unavailable. */
 async function recordOf(
-  admin: DeadLetterAdminOptions["admin"],
-  topic: ReplayOptions["letters"],
+  admin: DeadLetterOptions["admin"],
+  topic: DeadLetterOptions["letters"],
   letter: IndexedDeadLetter,
 ): Promise<RecordParts | string> {
   const gone = `it is no longer in the topic ${topic.name}`;
   if (letter.group === "") return (await admin.readAt(letter, letter.offset)) ?? gone;
-  const read = await readDeadLetter(admin, topic, { ...letter, writtenAt: Number(letter.time / 1_000n) });
+  const read = await readDeadLetter(admin, topic, letter);
   if (read === undefined) return gone;
   if (!read.ok) return `it cannot be decoded: ${read.violations[0].description}`;
   return matchesIndexedRecord(read.value, letter)

@@ -17,7 +17,7 @@ import {
 import { listItems } from "#postgres/erasures/list.ts";
 import { countNotStored } from "#postgres/erasures/storing.ts";
 
-import { auditKey } from "../audit/interceptor.ts";
+import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
@@ -73,7 +73,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
   ) {
     context.signal.throwIfAborted();
     const row = await startErasure(database, { ...erasure, outboxes: [...options.outboxes] }, items);
-    context.values.get(auditKey)!.outcome = { erasure: formatErasureName(row.id) };
+    auditOutcome(context, { erasure: formatErasureName(row.id) });
     return toErasureMessage(row);
   }
 

@@ -18,7 +18,7 @@ import {
   resolvePoisoned,
 } from "#postgres/outbox/entries.ts";
 import { listWatchedTables } from "#postgres/outbox/watches.ts";
-import { auditKey } from "../audit/interceptor.ts";
+import { auditOutcome } from "../audit/interceptor.ts";
 import { hasScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
@@ -85,9 +85,7 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
       const resolution = await resolvePoisoned(db, dryRun ? "plan" : action, selection);
       if (!resolution.ok) throw notPoisoned(id, resolution.notPoisoned);
       const entries = resolution.entries.map(toEntryMessage);
-      const note = context.values.get(auditKey);
-      if (note !== undefined)
-        note.outcome = { count: entries.length, entries: entries.map(({ name }) => name) };
+      auditOutcome(context, { count: entries.length, entries: entries.map(({ name }) => name) });
       return { entries, dryRun, truncated: resolution.hasMore };
     });
   };
@@ -146,8 +144,7 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
           isRelayed: true,
           budgetMs: RESEND_BUDGET_MS,
         });
-        const note = context.values.get(auditKey);
-        if (note !== undefined) note.outcome = { resent, erased, expired, deadLettered };
+        auditOutcome(context, { resent, erased, expired, deadLettered });
         return {
           resent: BigInt(resent),
           erased: BigInt(erased),

@@ -30,7 +30,7 @@ import {
   type SubscriptionRef,
 } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
-import { auditKey } from "../audit/interceptor.ts";
+import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toSelectionMessage } from "../deliveries/selection.ts";
@@ -132,7 +132,7 @@ export function createRecoveryMethods(
         "RECOVERY_OPEN",
         `${message.name} is still running. Wait for it, or stop it with CancelRecovery (weir deliveries cancel-recovery).`,
       );
-    context.values.get(auditKey)!.outcome = { recovery: message.name };
+    auditOutcome(context, { recovery: message.name });
     return message;
   }
 

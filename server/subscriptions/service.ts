@@ -30,7 +30,7 @@ import {
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
 
-import { auditCleared, auditKey } from "../audit/interceptor.ts";
+import { auditCleared, auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
@@ -322,12 +322,12 @@ function refOf(name: string, context: HandlerContext): SubscriptionRef {
 
 /** The audit entry leaves out the request's URLs, which may be credentials, so this adds their origins. */
 function auditOrigins(context: HandlerContext, destination: PushDestination, before?: PushDestination): void {
-  context.values.get(auditKey)!.outcome = {
+  auditOutcome(context, {
     origin: originOf(destination.url),
     previousOrigin: before && originOf(before.url),
     ...driverOf(destination.kind).auditDetails?.(destination),
     missingCredentials: destination.missingCredentials,
-  };
+  });
 }
 
 /** A template, headers and certificates can make a subscription a hundred times the size of its audit entry. */

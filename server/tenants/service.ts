@@ -19,7 +19,7 @@ import {
 import { createToken, deleteToken, deleteTokens, listTokens } from "#postgres/tenants/tokens.ts";
 import { deleteKeysWithoutTenant } from "#postgres/tenants/viewer-keys.ts";
 import { type TenantsConfig } from "#runtime/settings/tenants.ts";
-import { auditCleared, auditKey } from "../audit/interceptor.ts";
+import { auditCleared, auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
@@ -82,7 +82,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
         expiresAt: createdAt + BigInt(ttlMs) * 1_000n,
       };
       const token = toTokenMessage(await withPermit(context, () => createToken(database, values)));
-      context.values.get(auditKey)!.outcome = { token: token.name };
+      auditOutcome(context, { token: token.name });
       const { url, warning = "" } = options.linkBaseOf(context);
       return { token, secret, portalUrl: `${url}/portal/#token=${secret}`, urlWarning: warning };
     },
@@ -117,7 +117,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       const tenant = valueOf(parseTenantName(parent, "parent"));
       const count = await withPermit(context, () => deleteTokens(database, tenant));
       tokens.refresh(tenant);
-      context.values.get(auditKey)!.outcome = { count };
+      auditOutcome(context, { count });
       return { count };
     },
 
@@ -172,7 +172,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       const id = valueOf(parseTenantName(name));
       return withPermit(context, async (signal) => {
         const { tokenCount, subscriptionCount } = await getTenant(database, id, signal);
-        context.values.get(auditKey)!.outcome = { tokenCount, subscriptionCount };
+        auditOutcome(context, { tokenCount, subscriptionCount });
         if (!dryRun) {
           // Tokens first, so that the tenant does not add subscriptions meanwhile.
           await deleteTenant(database, id);

@@ -71,7 +71,7 @@ export function describeDeadLetters(harness: LogHarness): void {
     partition: 0,
     offset,
     letterPosition: knownOffset === undefined ? undefined : { topic, partition: 0, offset: knownOffset },
-    writtenAt: Date.now() - 10_000,
+    time: BigInt(Date.now() - 10_000) * 1_000n,
   });
 
   describe("dead letters", { concurrent: harness.isConcurrent }, () => {

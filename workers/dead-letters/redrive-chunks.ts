@@ -1,49 +1,24 @@
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 
 import { parseFilter } from "#core/filter/parse.ts";
-import {
-  type ReplayOwner,
-  type ReplayPlan,
-  inReplayOrder,
-  planByIndex,
-  planReplay,
-} from "#core/dead-letters/replay.ts";
-import { type EventWriter } from "#core/store/writer.ts";
+import { inReplayOrder, planByIndex } from "#core/dead-letters/replay.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
-import { asReplayed } from "#event-log/dead-letters/conflicts.ts";
-import { replayRecord } from "#event-log/dead-letters/reader.ts";
-import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
-import { type Topic } from "#event-log/topics.ts";
+import {
+  type PreparedReplay,
+  prepareReplay,
+  type ReplayOptions,
+  selectForReplay,
+} from "#event-log/dead-letters/replay.ts";
+import { type OutgoingRecord } from "#event-log/log.ts";
 import {
   type IndexedDeadLetter,
   type DeadLetterCursor,
   type SelectedDeadLetters,
-  selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { type Tx } from "#postgres/db/tx.ts";
 import { type Redrive } from "#postgres/dead-letters/redrives.ts";
-import { findKeyOwners } from "#postgres/persist/idempotency-keys.ts";
-
-/** Options for {@link chunksOf}. */
-export interface ChunkOptions {
-  readonly db: Database;
-  /** Shows which event has the idempotency key of a conflict. */
-  readonly store: Pick<EventWriter<Tx>, "fetch">;
-  readonly admin: Pick<Admin, "readFrom" | "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">;
-  /** The dead-letter topic. */
-  readonly letters: Pick<Topic, "name" | "partitions">;
-  /** The only group and topic whose dead letters can be replayed. */
-  readonly owner: ReplayOwner;
-  /** The retention of the events topic, in milliseconds. */
-  readonly retentionMs: number;
-}
 
 /** A dead letter and its planned action. */
-export type ChunkStep = { readonly letter: IndexedDeadLetter } & (
-  | { readonly action: "REPLAY"; readonly attempt: number; readonly record: OutgoingRecord }
-  | { readonly action: Exclude<ReplayPlan["action"], "REPLAY"> }
-);
+export type ChunkStep = { readonly letter: IndexedDeadLetter } & PreparedReplay;
 
 /** A part of a redrive that is published and saved as a unit. */
 export interface Chunk {
@@ -74,41 +49,23 @@ const SCAN_MS = 5_000;
  * first, up to the redrive's snapshot time. Chunks are read and planned on demand. After an error of the database or the log,
  * create a new generator.
  */
-export async function* chunksOf(
-  { db, store, admin, letters, owner, retentionMs }: ChunkOptions,
-  redrive: Redrive,
-): AsyncGenerator<Chunk> {
-  const feed = createDeadLetterBulkReader(admin, letters);
+export async function* chunksOf(options: ReplayOptions, redrive: Redrive): AsyncGenerator<Chunk> {
+  const feed = createDeadLetterBulkReader(options.admin, options.letters);
   const maxSteps = Math.min(CHUNK_LETTERS, redrive.maxPerSecond);
 
-  async function plan(letter: IndexedDeadLetter): Promise<{ step: ChunkStep; bytes: number }> {
-    const known = planByIndex(letter, owner);
-    if (known !== undefined && known.action !== "REPLAY")
-      return { step: { letter, action: known.action }, bytes: 0 };
-    const read = await feed.read({ ...letter, writtenAt: Number(letter.time / 1_000n) });
-    const replayPlan = planReplay(letter, read, owner);
-    if (replayPlan.action !== "REPLAY" || !read?.ok)
-      return {
-        step: { letter, action: replayPlan.action === "REPLAY" ? "UNDECODABLE" : replayPlan.action },
-        bytes: 0,
-      };
-    const replayed = await asReplayed(read.value, letter, (events) => findKeyOwners(db.pool, store, events));
-    const record = replayRecord(replayed, replayPlan.attempt, owner, retentionMs);
-    return { step: { letter, action: "REPLAY", attempt: replayPlan.attempt, record }, bytes: sizeOf(record) };
+  async function plan(letter: IndexedDeadLetter): Promise<ChunkStep> {
+    const prepared =
+      planByIndex(letter, options.owner) ?? (await prepareReplay(options, letter, await feed.read(letter)));
+    return { letter, ...prepared };
   }
 
   const filter = parseFilter(redrive.filter);
   if (!filter.ok) throw new Error(`The redrive's filter is invalid: ${filter.violations[0].description}`);
   const select = (after: DeadLetterCursor | undefined): Promise<SelectedDeadLetters> =>
-    selectDeadLetters(db, {
-      group: owner.group,
-      letterTopic: letters.name,
-      order: "oldest",
+    selectForReplay(options, {
       reason: redrive.reason,
       filter: filter.value,
       now: Number(redrive.snapshotTime / 1_000n),
-      unresolved: true,
-      isForReplay: true,
       // Both times come from the database's clock.
       recordedBefore: redrive.snapshotTime,
       after,
@@ -123,7 +80,9 @@ export async function* chunksOf(
     prefetched = next && select(next);
     prefetched?.catch(() => undefined);
     isLast = next === undefined;
-    for (let at = 0; at < taken.length;) {
+    let at = 0;
+    // An empty page also yields a chunk, which saves how far the scan has come.
+    do {
       const steps: ChunkStep[] = [];
       let bytes = 0;
       const until = performance.now() + CHUNK_MS;
@@ -134,27 +93,16 @@ export async function* chunksOf(
         (steps.length === 0 || performance.now() < until)
       ) {
         if (at % YIELD_EVERY === 0) await yieldToEventLoop();
-        const planned = await plan(taken[at]!);
-        steps.push(planned.step);
-        bytes += planned.bytes;
+        const step = await plan(taken[at]!);
+        steps.push(step);
+        if (step.action === "REPLAY") bytes += sizeOf(step.record);
         at += 1;
       }
-      cursor = cursorOf(steps.at(-1)!.letter);
-      if (at < taken.length) yield { steps: inReplayOrder(steps), cursor, isLast: false };
-      else {
-        if (!isLast) cursor = next;
-        yield { steps: inReplayOrder(steps), cursor, isLast };
-      }
-    }
-    if (taken.length === 0) {
-      if (!isLast) cursor = next;
-      yield { steps: [], cursor, isLast };
-    }
+      const endsPage = at === taken.length;
+      cursor = endsPage && !isLast ? next : (steps.at(-1)?.letter ?? cursor);
+      yield { steps: inReplayOrder(steps), cursor, isLast: endsPage && isLast };
+    } while (at < taken.length);
   }
-}
-
-function cursorOf({ time, topic, partition, offset }: IndexedDeadLetter): DeadLetterCursor {
-  return { time, topic, partition, offset };
 }
 
 /** Includes headers, which can be as large as a value. */

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { publicTextOf } from "#core/public-text.ts";
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
+import { type ReplayOptions } from "#event-log/dead-letters/replay.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Producer, type PublishResult } from "#event-log/log.ts";
 import { type ReplayedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
@@ -27,11 +28,11 @@ import { type Logger } from "#runtime/log.ts";
 import { MAX_RETRY_WAIT_MS, repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type Chunk, type ChunkOptions, chunksOf, type ChunkStep } from "./redrive-chunks.ts";
+import { type Chunk, chunksOf, type ChunkStep } from "./redrive-chunks.ts";
 import { type Role } from "../role.ts";
 
 /** Options for {@link createRedriveRole}. */
-export interface RedriveRoleOptions extends ChunkOptions {
+export interface RedriveRoleOptions extends ReplayOptions {
   /** Publishes to the events topic. */
   readonly producer: Pick<Producer, "publish">;
   /** The unique id of this worker process. */

@@ -73,15 +73,17 @@ export interface ReplayOwner {
 /** The planned action for a candidate. */
 export type ReplayPlan =
   /** `attempt` numbers the replays of the record, starting at 1. */
-  | { readonly action: "REPLAY"; readonly attempt: number }
-  | {
-      readonly action: "UNDECODABLE" | "FOREIGN_TOPIC" | "BUDGET_EXHAUSTED" | "TOO_LARGE";
-      /** A human-readable explanation. */
-      readonly why: string;
-    };
+  { readonly action: "REPLAY"; readonly attempt: number } | NotReplayable;
+
+/** The plan for a candidate that is skipped. */
+export interface NotReplayable {
+  readonly action: "UNDECODABLE" | "FOREIGN_TOPIC" | "BUDGET_EXHAUSTED" | "TOO_LARGE";
+  /** A human-readable explanation. */
+  readonly why: string;
+}
 
 /** Plans from the index row alone. Returns undefined if the dead letter has to be read first. */
-export function planByIndex(candidate: ReplayCandidate, owner: ReplayOwner): ReplayPlan | undefined {
+export function planByIndex(candidate: ReplayCandidate, owner: ReplayOwner): NotReplayable | undefined {
   const { group, topic } = candidate;
   if (group === "") {
     const why = "It is a record in the dead-letter topic that is not a Weir dead letter.";
@@ -143,7 +145,7 @@ function isOwn(group: string, topic: string, owner: ReplayOwner): boolean {
   return group === owner.group && ownEventsTopics(owner.topic).includes(topic);
 }
 
-function foreign(group: string, topic: string, owner: ReplayOwner): ReplayPlan {
+function foreign(group: string, topic: string, owner: ReplayOwner): NotReplayable {
   const why =
     `The record is from topic ${topic} and group ${group}. This server replays only dead letters ` +
     `from topic ${owner.topic} and group ${owner.group}.`;

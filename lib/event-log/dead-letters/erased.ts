@@ -74,7 +74,7 @@ async function judge(
   const { group, topic, partition, offset, attributes } = row;
   // A foreign record is listed from the topic itself, so its row cannot be cleared.
   if (group === "") return undefined;
-  const read = await reader.read({ ...row, writtenAt: Number(row.time / 1_000n) });
+  const read = await reader.read(row);
   const letter = read?.ok === true && matchesIndexedRecord(read.value, row) ? read.value : undefined;
   const decoded = letter && decodeRecord({ ...letter, ...letter.position });
   if (decoded?.ok === true) {

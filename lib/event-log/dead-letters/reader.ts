@@ -2,11 +2,10 @@ import { type DeadLetter, decodeDeadLetter, deadLetterId } from "#core/dead-lett
 import { type LogPosition } from "#core/event.ts";
 import { partitionFor } from "#core/partition-key.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-import { type ReplayOwner, toReplayRecord } from "#core/dead-letters/replay.ts";
 import { type Result } from "#core/reason.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 
-import { type Admin, type OutgoingRecord, type ReceivedRecord } from "../log.ts";
+import { type Admin, type ReceivedRecord } from "../log.ts";
 import { type Topic } from "../topics.ts";
 
 /** Identifies a dead letter to read. Topic, partition and offset are those of the failed record. */
@@ -15,8 +14,8 @@ export interface DeadLetterLookup extends LogPosition {
   readonly group: string;
   /** The position in the dead-letter topic, if known. */
   readonly letterPosition: LogPosition | undefined;
-  /** Roughly when it was written, in milliseconds since 1970. */
-  readonly writtenAt: number;
+  /** Roughly when it was written, in microseconds since 1970. */
+  readonly time: bigint;
 }
 
 /**
@@ -68,7 +67,7 @@ export async function readDeadLetter(
     atPosition?.key && key.equals(atPosition.key)
       ? atPosition
       : await admin.findByKey({ topic: topic.name, partition }, key, {
-          since: Math.max(0, lookup.writtenAt - CLOCK_SKEW_MS),
+          since: Math.max(0, Number(lookup.time / 1_000n) - CLOCK_SKEW_MS),
           maxRecords: MAX_SEARCHED,
         });
   return found && toDeadLetter(found);
@@ -120,21 +119,4 @@ export async function isOutOfRange(
 
 function toDeadLetter({ value }: ReceivedRecord): Result<DeadLetter> {
   return decodeDeadLetter(value ?? new Uint8Array());
-}
-
-/**
- * Builds the record that replays a dead letter to its owner's topic. It keeps the original timestamp unless retention
- * would delete it soon, in which case it gets half the retention period. A header preserves the accept time.
- */
-export function replayRecord(
-  deadLetter: DeadLetter,
-  attempt: number,
-  owner: ReplayOwner,
-  retentionMs: number,
-): OutgoingRecord {
-  return {
-    topic: owner.topic,
-    ...toReplayRecord(deadLetter, attempt, owner, Date.now()),
-    timestamp: Math.max(deadLetter.timestamp, Math.ceil(Date.now() - retentionMs / 2)),
-  };
 }

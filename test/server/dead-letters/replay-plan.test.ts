@@ -17,7 +17,7 @@ test("dead letters that were found are planned even after the time limit", async
   await using eventLog = await openLogOf({ brokers: "", databaseUrl: suite.url });
   const plan = await planSelected(
     {
-      database: suite.db,
+      db: suite.db,
       admin: eventLog.admin,
       owner: { group: "persist", topic: "events", partitions: 1, maxMessageBytes: 1_000_000 },
       letters: { name: "dlq", partitions: 1 },
