@@ -121,6 +121,12 @@ export interface ServerContext extends ServerProcess {
   readonly streamsEnd: AbortSignal;
 }
 
+/** The part of the context that a service on the admin pool takes: that pool, its limiter, and the members in `More`. */
+export type AdminContext<More extends keyof ServerContext = never> = Pick<
+  ServerContext,
+  "adminDatabase" | "adminLimiter" | More
+>;
+
 /** The options of the pools that read events. */
 export const READING: PoolOptions = { readOnly: true, settings: SEARCH_SETTINGS };
 

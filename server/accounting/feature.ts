@@ -5,15 +5,6 @@ import { createAccountingService } from "./service.ts";
 
 /** Lets operators check that every record in the log is accounted for in PostgreSQL. */
 export function accountingFeature(context: ServerContext): FeatureParts {
-  const service = createAccountingService({
-    ...context.persist,
-    database: context.readDatabase,
-    adminDatabase: context.adminDatabase,
-    withPermit: context.adminLimiter,
-    store: context.storeOn(context.readDatabase),
-    schema: context.schema,
-    admin: context.eventLog.admin,
-    logName: context.eventLog.name,
-  });
+  const service = createAccountingService(context);
   return { rpcServices: [rpcService(AccountingService, ["event_log", "postgresql", "opensearch"], service)] };
 }

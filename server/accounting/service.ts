@@ -1,7 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
-import { type EventReader } from "#core/store/store.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin } from "#event-log/log.ts";
@@ -18,11 +17,10 @@ import {
   listLossPeriods,
   type LossPeriod,
 } from "#postgres/accounting/loss-periods.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { conditionOf } from "#postgres/db/errors.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { fromMicros, fromMillis } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
@@ -30,58 +28,51 @@ import { type ReadSource } from "../health/schema-watch.ts";
 import { checkEmpty } from "./empty-ranges.ts";
 import { readStorage } from "./storage.ts";
 
-/** Options for {@link createAccountingService}. */
-export interface AccountingServiceOptions {
-  /** A read-only pool with a statement timeout. */
-  readonly database: Database;
-  /** The primary, for the one method that writes. */
-  readonly adminDatabase: Database;
-  readonly withPermit: AdminLimiter;
-  readonly store: EventReader;
+interface AccountingContext extends AdminContext<"readDatabase" | "storeOn" | "persist"> {
   readonly schema: ReadSource;
-  readonly admin: Pick<Admin, "logRanges" | "readFrom" | "hasTopic">;
-  /** What messages call the event log. */
-  readonly logName: string;
-  /** The consumer group that stores events, and the topic that it consumes. */
-  readonly group: string;
-  readonly topic: string;
+  readonly eventLog: {
+    readonly name: string;
+    readonly admin: Pick<Admin, "logRanges" | "readFrom" | "hasTopic">;
+  };
 }
 
 /** Each audit occupies a connection, and concurrent audits return the same result. */
 const MAX_AUDITS = 2;
 
 /** Implements weir.admin.v1.AccountingService, which compares the event log with the database, and measures the store. */
-export function createAccountingService(
-  options: AccountingServiceOptions,
-): ServiceImpl<typeof AccountingService> {
+export function createAccountingService(server: AccountingContext): ServiceImpl<typeof AccountingService> {
   let running = 0;
   return {
     async *auditLog(_request, { signal }) {
       if (running === MAX_AUDITS) throw capacityReached();
       running += 1;
       try {
-        yield* auditLog(options, signal);
+        yield* auditLog(server, signal);
       } catch (error) {
-        throw toAuditError(error, options);
+        throw toAuditError(error, server);
       } finally {
         running -= 1;
       }
     },
     acknowledgeLoss: (_request, context) =>
-      options.withPermit(context, async () => ({
-        lossPeriods: (await acknowledgeLossPeriods(options.adminDatabase, options.topic)).map(toLossMessage),
-      })),
-    getStorage: (_request, { signal }) =>
-      readStorage(options, signal).catch((error: unknown) => {
-        throw toReadError(error, options.schema) ?? error;
+      server.adminLimiter(context, async () => {
+        const periods = await acknowledgeLossPeriods(server.adminDatabase, server.persist.topic);
+        return { lossPeriods: periods.map(toLossMessage) };
       }),
+    getStorage: (_request, { signal }) =>
+      readStorage(server.readDatabase, server.storeOn(server.readDatabase), signal).catch(
+        (error: unknown) => {
+          throw toReadError(error, server.schema) ?? error;
+        },
+      ),
   };
 }
 
 async function* auditLog(
-  { database, store, admin, group, topic }: AccountingServiceOptions,
+  { readDatabase: database, storeOn, eventLog: { admin }, persist: { group, topic } }: AccountingContext,
   signal: AbortSignal,
 ): AsyncGenerator<MessageInitShape<typeof AuditLogResponseSchema>> {
+  const store = storeOn(database);
   // Read the group's progress first, so that it cannot be ahead of the log end offsets.
   const passed = await readConsumedPartitions(database, { group, topic });
   if (!(await admin.hasTopic(topic))) throw topicMissing(topic);
@@ -147,13 +138,13 @@ function capacityReached(): ConnectError {
   });
 }
 
-function toAuditError(error: unknown, { schema, logName }: AccountingServiceOptions): unknown {
+function toAuditError(error: unknown, { schema, eventLog }: AccountingContext): unknown {
   if (!(error instanceof EventLogError)) return toReadError(error, schema) ?? error;
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: `${logName} ${conditionOf(error)}, so the log's offsets cannot be read. Retry later.`,
+      message: `${eventLog.name} ${conditionOf(error)}, so the log's offsets cannot be read. Retry later.`,
       retryAfterMs: 1_000,
     },
     error,

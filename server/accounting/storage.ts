@@ -9,7 +9,8 @@ import { fromMicros } from "../rpc/mappers.ts";
 
 /** Implements AccountingService/GetStorage. */
 export async function readStorage(
-  { database, store }: { readonly database: Database; readonly store: EventReader },
+  database: Database,
+  store: EventReader,
   signal: AbortSignal,
 ): Promise<MessageInitShape<typeof GetStorageResponseSchema>> {
   const { bytes, bytesPerEvent, oldestTime, detached } = await store.usage(signal);

@@ -5,10 +5,10 @@ import { auditWrites } from "./interceptor.ts";
 import { createAuditService } from "./service.ts";
 
 /** Records every call with the scope admin.write, in any feature, and serves the audit log. */
-export function auditFeature({ adminDatabase: database, adminLimiter, log }: ServerContext): FeatureParts {
-  const service = createAuditService({ database, withPermit: adminLimiter });
+export function auditFeature(context: ServerContext): FeatureParts {
+  const { adminDatabase: database, log } = context;
   return {
-    rpcServices: [rpcService(AuditService, ["postgresql"], service)],
+    rpcServices: [rpcService(AuditService, ["postgresql"], createAuditService(context))],
     wrapRouter: (router) => auditWrites(router, { database, log: log.scope("audit") }),
   };
 }

@@ -2,23 +2,14 @@ import { type JsonObject } from "@bufbuild/protobuf";
 import { type ServiceImpl } from "@connectrpc/connect";
 import { type AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { type AuditEntry, listEntries } from "#postgres/audit/entries.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
 import { readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { entryName } from "./interceptor.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
-/** Options for {@link createAuditService}. */
-export interface AuditServiceOptions {
-  readonly database: Database;
-  readonly withPermit: AdminLimiter;
-}
-
 /** Implements weir.admin.v1.AuditService, which lists the entries written by `auditWrites`. */
-export function createAuditService({
-  database,
-  withPermit,
-}: AuditServiceOptions): ServiceImpl<typeof AuditService> {
+export function createAuditService(server: AdminContext): ServiceImpl<typeof AuditService> {
+  const { adminDatabase: database, adminLimiter: withPermit } = server;
   return {
     async listAuditEntries(request, context) {
       const { after, limit, toPage } = readPage(request, rowTokens("audit entries, id desc"));

@@ -3,8 +3,7 @@ import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connec
 
 import { formatConsumerName, parseConsumerName } from "#core/consumers/name.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-import { type EventWriter } from "#core/store/writer.ts";
-import { type Admin, type LogRange } from "#event-log/log.ts";
+import { type LogRange } from "#event-log/log.ts";
 import {
   type ClearCheckpointsRequest,
   type ClearCheckpointsResponseSchema,
@@ -12,35 +11,21 @@ import {
 import { type Checkpoint, clearCheckpoints, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { lockIfStopped, readControl } from "#postgres/consumers/control.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { terminateStalledSessionsDuring } from "#postgres/consumers/stalled-sessions.ts";
-import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import { auditOutcome } from "../audit/interceptor.ts";
+import { type AdminContext } from "../context.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { describeForeignMember } from "./restart-runner.ts";
 
-/** Options for {@link createClearCheckpoints}. */
-export interface ClearOptions {
-  readonly database: Database;
-  readonly store: EventWriter<Tx>;
-  readonly admin: Pick<Admin, "committedOffsets" | "groupMembers" | "logRanges">;
-  /** The events topic. */
-  readonly topic: string;
-  readonly withPermit: AdminLimiter;
-  readonly requireKnownGroup: (group: string) => Promise<void>;
-}
-
 /** The ClearCheckpoints handler. The group must be stopped and have no members, even for a dry run. */
-export function createClearCheckpoints({
-  database,
-  store,
-  admin,
-  topic: eventsTopic,
-  withPermit,
-  requireKnownGroup,
-}: ClearOptions) {
+export function createClearCheckpoints(
+  server: AdminContext<"eventLog" | "persist" | "storeOn">,
+  requireKnownGroup: (group: string) => Promise<void>,
+) {
+  const { adminDatabase: database, adminLimiter: withPermit } = server;
+  const { admin } = server.eventLog;
   return (
     { name, dryRun }: ClearCheckpointsRequest,
     context: HandlerContext,
@@ -54,7 +39,7 @@ export function createClearCheckpoints({
       await requireNoMembers(group);
       const topics = new Set(checkpoints.map(({ topic }) => topic));
       // After `weir log move`, Kafka would reject this name.
-      if (eventsTopic !== POSTGRES_TOPICS.events) topics.delete(POSTGRES_TOPICS.events);
+      if (server.persist.topic !== POSTGRES_TOPICS.events) topics.delete(POSTGRES_TOPICS.events);
       const committed = await readCommitted(group, topics);
       const logs = await readLogs(committed);
       const cleared = await (dryRun === false
@@ -113,7 +98,7 @@ export function createClearCheckpoints({
   function clear(group: string, committed: Committed, logs: Logs): Promise<readonly Checkpoint[]> {
     const cleared = transaction(database, async (tx) => {
       if (!(await lockIfStopped(tx, group))) throw hasMembers(group, "is not stopped");
-      const checkpoints = await clearCheckpoints(tx, store, group);
+      const checkpoints = await clearCheckpoints(tx, server.storeOn(database), group);
       requireNothingSkipped(group, checkpoints, committed, logs);
       return checkpoints;
     });

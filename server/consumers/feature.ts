@@ -8,26 +8,13 @@ import { createConsumerAdmin } from "./service.ts";
 
 /** Lets operators inspect, pause, resume and restart consumers. */
 export function consumersFeature(context: ServerContext): FeatureParts {
-  const { config, adminDatabase: database, eventLog } = context;
-  const { admin, clientId } = eventLog;
-  const store = context.storeOn(database);
   const runner = createRestartRunner({
-    database,
-    store,
-    admin,
+    database: context.adminDatabase,
+    store: context.storeOn(context.adminDatabase),
+    admin: context.eventLog.admin,
     owner: `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`,
     log: context.log.scope("restarts"),
   });
-  const service = createConsumerAdmin({
-    ...context.persist,
-    database,
-    store,
-    admin,
-    clientId,
-    runner,
-    withPermit: context.adminLimiter,
-    stopping: context.streamsEnd,
-    maxWaiting: config.admin.concurrency + config.admin.queue,
-  });
+  const service = createConsumerAdmin(context, runner);
   return { rpcServices: [rpcService(ConsumerAdminService, ["postgresql"], service)], tasks: [runner] };
 }

@@ -8,16 +8,15 @@ import {
   type RestartConsumerResponseSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 
 import { auditOutcome } from "../audit/interceptor.ts";
 import { listChoices } from "../rpc/choices.ts";
 import { callerOf } from "../auth/auth.ts";
+import { type AdminContext } from "../context.ts";
 import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { type SnapshotSources, topicOf } from "./snapshot.ts";
+import { topicOf } from "./snapshot.ts";
 import { readControlRequest, commandRejected } from "./request.ts";
 import { type DoAndWait } from "./wait.ts";
 import { toSeekMessage } from "./mappers.ts";
@@ -25,12 +24,9 @@ import { distanceOf, planRestart, type Target } from "./restart-plan.ts";
 import { type RestartRunner } from "./restart-runner.ts";
 
 /** Options for {@link createRestartConsumer}. */
-export interface RestartOptions extends Pick<SnapshotSources, "group" | "topic"> {
+export interface RestartOptions {
   readonly doAndWait: DoAndWait;
-  readonly database: Database;
-  readonly admin: Pick<Admin, "logRanges" | "committedOffsets" | "offsetAt">;
   readonly runner: Pick<RestartRunner, "take" | "owner" | "leaseMs">;
-  readonly withPermit: AdminLimiter;
   readonly requireKnownGroup: (group: string) => Promise<void>;
   readonly describe: (group: string, signal: AbortSignal) => Promise<MessageInitShape<typeof ConsumerSchema>>;
 }
@@ -39,9 +35,10 @@ type RestartResponse = MessageInitShape<typeof RestartConsumerResponseSchema>;
 
 /** The RestartConsumer handler. It plans and begins a restart, which the runner then executes. */
 export function createRestartConsumer(
-  options: RestartOptions,
+  server: AdminContext<"eventLog" | "persist">,
+  { runner, doAndWait, requireKnownGroup, describe }: RestartOptions,
 ): (request: RestartConsumerRequest, context: HandlerContext) => Promise<RestartResponse> {
-  const { database, runner, withPermit, requireKnownGroup, describe } = options;
+  const { adminDatabase: database, adminLimiter: withPermit } = server;
   return async (request, context) => {
     const { group, wait } = readControlRequest(request);
     const respond = async (seeks: readonly Seek[]): Promise<RestartResponse> => ({
@@ -51,14 +48,14 @@ export function createRestartConsumer(
     });
     const plan = async (): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> => {
       await requireKnownGroup(group);
-      return resolve(options, group, request.target);
+      return resolve(server, group, request.target);
     };
     if (request.dryRun !== false) {
       const { seeks } = await withPermit(context, plan);
       auditOutcome(context, summarise(seeks));
       return respond(seeks);
     }
-    const { begun } = await options.doAndWait(group, wait, context, async () => {
+    const { begun } = await doAndWait(group, wait, context, async () => {
       const { kind, seeks } = await plan();
       const startedBy = callerOf(context).principal;
       const { owner, leaseMs } = runner;
@@ -82,13 +79,13 @@ export function createRestartConsumer(
 
 /** Resolves the request's target to offsets. */
 async function resolve(
-  { database, admin, ...own }: RestartOptions,
+  { adminDatabase: database, eventLog: { admin }, persist }: AdminContext<"eventLog" | "persist">,
   group: string,
   target: RestartConsumerRequest["target"],
 ): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> {
   const at = readTarget(target);
   const checkpoints = await listCheckpoints(database, group);
-  const topic = topicOf(own, group, checkpoints) ?? "";
+  const topic = topicOf(persist, group, checkpoints) ?? "";
   if (at === "STORED" && !checkpoints.some((each) => each.topic === topic && each.nextOffset !== undefined))
     throw noCheckpoints(group);
   const [log, committed] = await Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]);
@@ -135,7 +132,7 @@ function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
 
 async function toTarget(
   at: RequestedTarget,
-  admin: RestartOptions["admin"],
+  admin: Admin,
   topic: string,
   partitions: readonly number[],
 ): Promise<Target> {

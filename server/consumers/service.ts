@@ -3,7 +3,6 @@ import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
 import { parseConsumerName } from "#core/consumers/name.ts";
 import { type DesiredState as Desired, type GroupCommand } from "#core/consumers/state.ts";
-import { type Admin } from "#event-log/log.ts";
 import { type ConsumerAdminService, type ConsumerSchema } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { listGroups } from "#postgres/consumers/checkpoints.ts";
 import { type CommandResult, commandGroup, type GroupControl } from "#postgres/consumers/control.ts";
@@ -13,20 +12,15 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
+import { type AdminContext } from "../context.ts";
 import { valueOf } from "../rpc/errors.ts";
-import { type ClearOptions, createClearCheckpoints } from "./clear-checkpoints.ts";
-import { type SnapshotSources, takeSnapshot, type GroupRecord } from "./snapshot.ts";
+import { createClearCheckpoints } from "./clear-checkpoints.ts";
+import { takeSnapshot, type GroupRecord } from "./snapshot.ts";
 import { type ControlRequest, notFound, superseded, readControlRequest, commandRejected } from "./request.ts";
-import { createDoAndWait, type DoAndWaitOptions } from "./wait.ts";
+import { createDoAndWait } from "./wait.ts";
 import { DESIRED, toConsumerMessage } from "./mappers.ts";
-import { createRestartConsumer, type RestartOptions } from "./restart-consumer.ts";
-
-/** Options for {@link createConsumerAdmin}. */
-export interface ConsumerAdminOptions extends Omit<SnapshotSources, "admin">, DoAndWaitOptions {
-  readonly admin: SnapshotSources["admin"] & Pick<Admin, "offsetAt">;
-  readonly runner: RestartOptions["runner"];
-  readonly store: ClearOptions["store"];
-}
+import { createRestartConsumer } from "./restart-consumer.ts";
+import { type RestartRunner } from "./restart-runner.ts";
 
 type Command = Extract<GroupCommand, "PAUSE" | "RESUME" | "STOP" | "START">;
 
@@ -41,25 +35,30 @@ const WANTED: Readonly<Record<Command, Desired>> = {
  * Implements weir.admin.v1.ConsumerAdminService. Commands write a group's desired state to PostgreSQL, and the workers
  * act on it.
  */
-export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<typeof ConsumerAdminService> {
-  const { database, withPermit } = options;
+export function createConsumerAdmin(
+  server: AdminContext<"config" | "eventLog" | "persist" | "storeOn" | "streamsEnd">,
+  runner: RestartRunner,
+): ServiceImpl<typeof ConsumerAdminService> {
+  const { adminDatabase: database, adminLimiter: withPermit, config, eventLog, persist } = server;
+  const sources = { ...persist, database, admin: eventLog.admin, clientId: eventLog.clientId };
 
   async function knownGroups(): Promise<readonly string[]> {
-    return [...new Set([options.group, ...(await listGroups(database))])].toSorted();
+    return [...new Set([persist.group, ...(await listGroups(database))])].toSorted();
   }
 
   async function requireKnownGroup(group: string): Promise<void> {
-    if (group !== options.group && !(await knownGroups()).includes(group)) throw notFound(group);
+    if (group !== persist.group && !(await knownGroups()).includes(group)) throw notFound(group);
   }
 
   async function describe(
     group: string,
     signal: AbortSignal,
   ): Promise<MessageInitShape<typeof ConsumerSchema>> {
-    return toConsumerMessage(await takeSnapshot(options, group, signal));
+    return toConsumerMessage(await takeSnapshot(sources, group, signal));
   }
 
-  const doAndWait = createDoAndWait(options);
+  const maxWaiting = config.admin.concurrency + config.admin.queue;
+  const doAndWait = createDoAndWait({ database, withPermit, maxWaiting, stopping: server.streamsEnd });
 
   const command = (what: Command) => async (request: ControlRequest, context: HandlerContext) => {
     const { group, wait } = readControlRequest(request);
@@ -98,8 +97,8 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
     resumeConsumer: command("RESUME"),
     stopConsumer: command("STOP"),
     startConsumer: command("START"),
-    restartConsumer: createRestartConsumer({ ...options, doAndWait, requireKnownGroup, describe }),
-    clearCheckpoints: createClearCheckpoints({ ...options, requireKnownGroup }),
+    restartConsumer: createRestartConsumer(server, { runner, doAndWait, requireKnownGroup, describe }),
+    clearCheckpoints: createClearCheckpoints(server, requireKnownGroup),
   };
 }
 

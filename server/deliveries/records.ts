@@ -28,7 +28,7 @@ import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { type ChildRef, type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { fetchKeptEvents } from "#postgres/retention/kept-events.ts";
 import { hasScope, requireScope, tenantIdOf } from "../auth/auth.ts";
-import { type ServerContext } from "../context.ts";
+import { type AdminContext } from "../context.ts";
 import { RETRY_OUT_OF_ORDER, warnOfLosingEvents, warnOfRetry } from "../recoveries/warnings.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, toMicros } from "../rpc/mappers.ts";
@@ -57,7 +57,7 @@ const OVER_BUDGET = "The tenant has used up its allowance, so retries wait until
 
 /** The methods of DeliveryService that show, explain and repair deliveries without a recovery. */
 export function createRecordMethods(
-  { queueDatabase: database, adminLimiter: withPermit, viewerOf }: ServerContext,
+  { queueDatabase: database, adminLimiter: withPermit, viewerOf }: AdminContext<"queueDatabase" | "viewerOf">,
   store: EventLookup,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   async function find(name: ChildRef, signal?: AbortSignal): Promise<DeliveryView> {

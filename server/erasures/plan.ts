@@ -11,28 +11,17 @@ import { type FullKey } from "#core/store/writer.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
 import { judgeDeadLetters } from "#event-log/dead-letters/erased.ts";
-import { type Admin } from "#event-log/log.ts";
-import { type Topic } from "#event-log/topics.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import { type DeadLetterCursor, selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { matchKeptEvents } from "#postgres/erasures/kept-events.ts";
 
+import { type AdminContext } from "../context.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 
 /** What counting for an erasure needs. */
-export interface PlanOptions {
-  readonly database: Database;
-  readonly store: EventReader;
-  readonly admin: Admin;
-  /** The consumer group that stores events, and its topic. */
-  readonly group: string;
-  readonly topic: string;
-  /** The dead-letter topic. */
-  readonly letters: Topic;
-  /** How long a dry run reads dead letters. */
-  readonly scanMs: number;
-}
+export type PlanContext = AdminContext<
+  "config" | "readDatabase" | "storeOn" | "eventLog" | "persist" | "deadLettersTopic"
+>;
 
 const PAGE_SIZE = 1_000;
 /** A limit of pages, not of time, so that a dry run and its confirmation count the same. */
@@ -46,16 +35,16 @@ interface Counted {
 
 /** Counts the matches among the stored events and the first kept ones. */
 export async function countEvents(
-  options: PlanOptions,
+  server: PlanContext,
   query: ErasureQuery,
   signal: AbortSignal,
 ): Promise<Counted> {
-  const stored = await countStored(options, query, signal);
+  const stored = await countStored(server.storeOn(server.readDatabase), query, signal);
   const kept: string[] = [];
   let after: FullKey | undefined;
   for (let pages = 0; pages < MAX_KEPT_PAGES; pages += 1) {
     signal.throwIfAborted();
-    const { items, next } = await matchKeptEvents(options.database, query, after);
+    const { items, next } = await matchKeptEvents(server.adminDatabase, query, after);
     kept.push(...items.map(({ name }) => name));
     if ((after = next) === undefined) break;
   }
@@ -64,7 +53,7 @@ export async function countEvents(
 
 /** Above {@link MAX_UNCONFIRMED} matches, it may count some that are erased already. */
 async function countStored(
-  { store }: PlanOptions,
+  store: EventReader,
   { filter, now }: ErasureQuery,
   signal: AbortSignal,
 ): Promise<Counted> {
@@ -100,13 +89,13 @@ async function countStored(
 
 /** Counts the dead letters that match. Those that it has no time for count as unexamined. */
 export async function countMatchingDeadLetters(
-  { database, admin, group, topic, letters, scanMs }: PlanOptions,
+  { adminDatabase: database, config, eventLog, persist, deadLettersTopic }: PlanContext,
   query: ErasureQuery,
   signal: AbortSignal,
 ): Promise<ErasureCounts> {
-  const until = performance.now() + scanMs;
-  const reader = createDeadLetterBulkReader(admin, letters);
-  const of = { group, topic, letterTopic: letters.name };
+  const until = performance.now() + config.admin.deadLetterScanMs;
+  const reader = createDeadLetterBulkReader(eventLog.admin, deadLettersTopic);
+  const of = { ...persist, letterTopic: deadLettersTopic.name };
   let [deadLetters, undecided, judged] = [0, 0, 0];
   let after: DeadLetterCursor | undefined;
   do {

@@ -4,7 +4,7 @@ import { type ErasedItem, type ErasureCounts, MAX_UNCONFIRMED } from "#core/eras
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { expiryOf } from "#event-log/expiry.ts";
-import { type Topic } from "#event-log/topics.ts";
+import { type Admin } from "#event-log/log.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
 import {
   cancelErasure,
@@ -19,7 +19,7 @@ import { countNotStored } from "#postgres/erasures/storing.ts";
 
 import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
@@ -36,19 +36,16 @@ import {
   toErasureMessage,
   toItemMessage,
 } from "./mappers.ts";
-import { countEvents, countMatchingDeadLetters, type PlanOptions } from "./plan.ts";
-
-/** Options for {@link createErasureService}. */
-export interface ErasureServiceOptions extends PlanOptions {
-  readonly events: Topic;
-  /** The ids of the outboxes. */
-  readonly outboxes: readonly string[];
-  readonly withPermit: AdminLimiter;
-}
+import { countEvents, countMatchingDeadLetters, type PlanContext } from "./plan.ts";
 
 /** Implements weir.admin.v1.ErasureService. Workers do the erasing. */
-export function createErasureService(options: ErasureServiceOptions): ServiceImpl<typeof ErasureService> {
-  const { database, admin, topic, withPermit } = options;
+export function createErasureService(
+  server: PlanContext & AdminContext<"eventsTopic" | "outboxes">,
+): ServiceImpl<typeof ErasureService> {
+  const { adminDatabase: database, adminLimiter: withPermit } = server;
+  const { admin } = server.eventLog;
+  const { topic } = server.persist;
+  const outboxes = [...server.outboxes.databases.keys()];
 
   async function plan(
     reason: string,
@@ -61,8 +58,8 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
       counts,
       startedBy: callerOf(context).principal,
       startedAt: toMicrosWithin(now),
-      eventsExpireAt: await expiryOf(admin, options.events, now),
-      deadLettersExpireAt: await expiryOf(admin, options.letters, now),
+      eventsExpireAt: await expiryOf(admin, server.eventsTopic, now),
+      deadLettersExpireAt: await expiryOf(admin, server.deadLettersTopic, now),
     };
   }
 
@@ -72,7 +69,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     context: HandlerContext,
   ) {
     context.signal.throwIfAborted();
-    const row = await startErasure(database, { ...erasure, outboxes: [...options.outboxes] }, items);
+    const row = await startErasure(database, { ...erasure, outboxes }, items);
     auditOutcome(context, { erasure: formatErasureName(row.id) });
     return toErasureMessage(row);
   }
@@ -99,8 +96,8 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
 
   async function countUnreachable(ranges: LogRanges, signal: AbortSignal): Promise<ErasureCounts> {
     return {
-      detachedPartitions: (await options.store.usage(signal)).detached.count,
-      ...(await countNotStored(database, options, ranges, endsOf(ranges))),
+      detachedPartitions: (await server.storeOn(server.readDatabase).usage(signal)).detached.count,
+      ...(await countNotStored(database, server.persist, ranges, endsOf(ranges))),
     };
   }
 
@@ -119,7 +116,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
         const now = Date.now();
         const ranges = await admin.logRanges(topic);
         const query = { filter, now, topic, ends: endsOf(ranges) };
-        const { events, examples } = await countEvents(options, query, signal);
+        const { events, examples } = await countEvents(server, query, signal);
         if (request.dryRun === false) {
           confirmCount(events, request.expectedCount);
           const planned = await plan(request.reason, now, {}, context);
@@ -128,7 +125,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
         }
         const counts = {
           events,
-          ...(await countMatchingDeadLetters(options, query, signal)),
+          ...(await countMatchingDeadLetters(server, query, signal)),
           ...(await countUnreachable(ranges, signal)),
         };
         return { erasure: toDryRunMessage(await plan(request.reason, now, counts, context)), examples };
@@ -186,7 +183,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
   };
 }
 
-type LogRanges = Awaited<ReturnType<PlanOptions["admin"]["logRanges"]>>;
+type LogRanges = Awaited<ReturnType<Admin["logRanges"]>>;
 
 function endsOf(ranges: LogRanges): LogOffsets {
   return new Map(Array.from(ranges, ([partition, { end }]) => [partition, end]));

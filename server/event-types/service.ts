@@ -5,32 +5,24 @@ import { quote } from "#core/violations.ts";
 import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { whyNotASchema } from "#json-schema/not-a-schema.ts";
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
-import { type PublicTypes } from "#postgres/event-types/public-types.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
 import { auditCleared, auditKey } from "../audit/interceptor.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
-import { type AdminLimiter, type Limiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
+import { createLimiter } from "../rpc/admin-limiter.ts";
 import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { encrypted, idTokens, readPage } from "../rpc/fields/pages.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
 import { readQuery } from "../search/query.ts";
-import { OPERATOR, requireFull, type ViewerOf } from "../tenants/viewer.ts";
-import { type Catalogue, getPublicType, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";
+import { OPERATOR, requireFull } from "../tenants/viewer.ts";
+import { getPublicType, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";
 import { checkEvents, samplePayloads } from "./scans.ts";
-import { type SchemaRunner } from "./schema-runner.ts";
+import { schemaCapacityReached } from "./schema-runner.ts";
 import { checkSchemaAndExample, readChanges } from "./update.ts";
 
-/** Dependencies of EventTypeService. */
-export interface EventTypeServiceOptions extends Catalogue {
-  readonly viewerOf: ViewerOf;
-  /** Told of every change, so that it takes effect on this server at once. */
-  readonly publicTypes: Pick<PublicTypes, "invalidate">;
-  readonly runner: SchemaRunner;
-  /** Limits the short statements on the catalogue. */
-  readonly withPermit: AdminLimiter;
-  /** Limits the calls that read many events. */
-  readonly withScanPermit: Limiter;
-}
+/** Scans share the connections of searches, and so get few of them. */
+const SCANS = { concurrency: 2, queue: 50, waitMs: 10_000 };
 
 /** An update without an etag starts again if the type changed while it was being checked. */
 const UPDATE_TRIES = 5;
@@ -38,12 +30,15 @@ const TYPE_TOKENS = idTokens((type) => !type.includes("\0"));
 
 /** Implements weir.v1.EventTypeService. */
 export function createEventTypeService(
-  options: EventTypeServiceOptions,
+  server: AdminContext<"readDatabase" | "storeOn" | "schema" | "schemaRunner" | "viewerOf" | "publicTypes">,
 ): ServiceImpl<typeof EventTypeService> {
-  const { database, store, runner, viewerOf, publicTypes, withPermit, withScanPermit } = options;
+  const { adminDatabase: database, adminLimiter: withPermit, schemaRunner, viewerOf, publicTypes } = server;
+  const store = server.storeOn(server.readDatabase);
+  const catalogue = { database, store };
+  const withScanPermit = createLimiter(createSemaphore(SCANS), server.schema, schemaCapacityReached);
   const get = (name: string, context: HandlerContext, find = getType) => {
     const type = valueOf(parseEventTypeName(name));
-    return withPermit(context, (signal) => find(options, type, signal));
+    return withPermit(context, (signal) => find(catalogue, type, signal));
   };
 
   return {
@@ -56,7 +51,7 @@ export function createEventTypeService(
       const { after = "", size } = readPage(request, tokens, fields);
       const page = { after, containing: query, size, describedOnly };
       const { eventTypes, hasMore } = await withPermit(context, (signal) =>
-        listTypes(options, page, requireFull(viewer.visibility), signal),
+        listTypes(catalogue, page, requireFull(viewer.visibility), signal),
       );
       return { eventTypes, nextPageToken: hasMore ? tokens.encode(eventTypes.at(-1)!.type) : "" };
     },
@@ -72,13 +67,14 @@ export function createEventTypeService(
       const changes = readChanges(eventType, updateMask?.paths ?? []);
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const { description, count } = await withPermit(context, (signal) =>
-          lookUpType(options, type, signal),
+          lookUpType(catalogue, type, signal),
         );
         if (eventType.etag !== "" && eventType.etag !== description.etag) break;
         const changed = { ...description, ...changes };
         // Tenants can then read its events, and nobody may grant what they cannot do themselves.
         if (changed.public && !description.public) requireScope(context, "events.read");
-        if ("schema" in changes || "example" in changes) await checkSchemaAndExample(runner, changed, signal);
+        if ("schema" in changes || "example" in changes)
+          await checkSchemaAndExample(schemaRunner, changed, signal);
         const saved = validateOnly
           ? changed
           : await withPermit(context, () => saveDescription(database, changed));
@@ -114,7 +110,7 @@ export function createEventTypeService(
       const { signal } = context;
       const { type } = await get(name, context);
       const inferred = await withScanPermit(signal, async () =>
-        runner.infer(await samplePayloads(store, type, signal), signal),
+        schemaRunner.infer(await samplePayloads(store, type, signal), signal),
       );
       if (inferred.sampled > 0) return inferred;
       const message = `Found no stored event of the type ${quote(type)} with JSON data. Publish one first.`;
@@ -134,10 +130,10 @@ export function createEventTypeService(
         const message = `The type ${quote(type)} has no schema. Give it one, or pass one in the request.`;
         throw toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_MISSING", message });
       }
-      valueOf(await runner.check(schema, [], signal));
+      valueOf(await schemaRunner.check(schema, [], signal));
       const description = request.schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
       if (description !== undefined) throw invalidField("schema", "INVALID_SCHEMA", description);
-      return withScanPermit(signal, () => checkEvents(store, runner, { type, query, schema }, signal));
+      return withScanPermit(signal, () => checkEvents(store, schemaRunner, { type, query, schema }, signal));
     },
   };
 }

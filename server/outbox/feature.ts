@@ -9,16 +9,8 @@ import { type FeatureParts, rpcService } from "../feature.ts";
 import { createOutboxAdmin } from "./service.ts";
 
 /** Lets operators inspect and repair outboxes. The gauges come from the server, so that they exist without workers. */
-export function outboxFeature({
-  outboxes,
-  config,
-  adminLimiter,
-  adminDatabase,
-  storeOn,
-  persist,
-  telemetry,
-  resources,
-}: ServerContext): FeatureParts {
+export function outboxFeature(context: ServerContext): FeatureParts {
+  const { outboxes, telemetry, resources } = context;
   const observe = (
     name: keyof OutboxGauges,
     read: (status: OutboxStatus) => number,
@@ -38,14 +30,7 @@ export function outboxFeature({
   observe("weir.outbox.oldest.age", ({ oldestPendingAgeSeconds }) => oldestPendingAgeSeconds);
   observe("weir.outbox.relays", ({ relays }) => relays.filter(({ error }) => error === null).length);
 
-  const service = createOutboxAdmin({
-    outboxes,
-    database: adminDatabase,
-    retained: (signal) => storeOn(adminDatabase).retained(persist.topic, signal),
-    outboxRetentionMs: config.outbox.retentionMs,
-    maxDataBytes: config.limits.eventBytes,
-    withPermit: adminLimiter,
-  });
+  const service = createOutboxAdmin(context);
   return {
     // Requeuing, resending and discarding write an audit entry to Weir's own database.
     rpcServices: [rpcService(OutboxAdminService, ["postgresql"], service)],

@@ -1,14 +1,12 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatEntryName, formatOutboxName, parseEntryName, parseOutboxName } from "#core/outbox/name.ts";
 import { recordedAttributes } from "#core/outbox/recorded-event.ts";
-import { type Retained } from "#core/store/log.ts";
 import {
   type DiscardOutboxEntriesRequest,
   type OutboxAdminService,
   OutboxEntryState,
   type RequeueOutboxEntriesRequest,
 } from "#gen/weir/admin/v1/outbox_pb.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
 import {
   type EntryState,
@@ -20,26 +18,13 @@ import {
 import { listWatchedTables } from "#postgres/outbox/watches.ts";
 import { auditOutcome } from "../audit/interceptor.ts";
 import { hasScope } from "../auth/auth.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
 import { invalidField, toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { toEntryMessage, toOutboxMessage } from "./mappers.ts";
-import { type Outboxes } from "./outboxes.ts";
 import { readResendRequest, toResendToken } from "./resend-request.ts";
 import { resendEntries } from "./resend.ts";
-
-/** Options for {@link createOutboxAdmin}. */
-export interface OutboxAdminOptions {
-  readonly outboxes: Outboxes;
-  readonly database: Database;
-  /** Describes what retention has left in the event store. */
-  readonly retained: (signal: AbortSignal) => Promise<Retained>;
-  readonly outboxRetentionMs: number;
-  /** The largest payload that GetOutboxEntry returns. */
-  readonly maxDataBytes: number;
-  readonly withPermit: AdminLimiter;
-}
 
 type ResolveRequest = RequeueOutboxEntriesRequest | DiscardOutboxEntriesRequest;
 
@@ -51,8 +36,10 @@ const RESEND_BUDGET_MS = 3_000;
 const RETRY_AFTER_MS = 1_000;
 
 /** Implements weir.admin.v1.OutboxAdminService. */
-export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<typeof OutboxAdminService> {
-  const { outboxes, withPermit } = options;
+export function createOutboxAdmin(
+  server: AdminContext<"config" | "outboxes" | "persist" | "storeOn">,
+): ServiceImpl<typeof OutboxAdminService> {
+  const { adminDatabase: database, adminLimiter: withPermit, outboxes, config } = server;
 
   async function describe(db: OutboxDatabase): Promise<ReturnType<typeof toOutboxMessage>> {
     const check = await outboxes.check(db);
@@ -116,7 +103,8 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
     getOutboxEntry({ name }, context) {
       const { outbox, seq } = valueOf(parseEntryName(name));
       return withOutbox(outbox, context, async (db) => {
-        const found = await getEntry(db, seq, hasScope(context, "events.read") ? options.maxDataBytes : -1);
+        const maxDataBytes = hasScope(context, "events.read") ? config.limits.eventBytes : -1;
+        const found = await getEntry(db, seq, maxDataBytes);
         if (found === undefined) throw entryNotFound(name);
         const { entry, event } = found;
         const recordedEvent = {
@@ -133,12 +121,12 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
       const selection = readResendRequest(request);
       return withOutbox(id, context, async (outbox) => {
         // The store also knows what an earlier, shorter retention has removed.
-        const kept = await options.retained(context.signal);
+        const kept = await server.storeOn(database).retained(server.persist.topic, context.signal);
         const { resent, erased, expired, deadLettered, warnings, rest } = await resendEntries({
           ...selection,
-          db: options.database,
+          db: database,
           outbox,
-          outboxRetentionMs: options.outboxRetentionMs,
+          outboxRetentionMs: config.outbox.retentionMs,
           expiredBefore:
             kept.hasRemovedEvents && kept.since !== undefined ? BigInt(kept.since) * 1_000n : undefined,
           isRelayed: true,

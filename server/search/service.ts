@@ -6,11 +6,9 @@ import { type EventSearch, type ScanQuery } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { type GetEventRequest, type SearchService } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Telemetry } from "#runtime/telemetry.ts";
-import { type ErrorMapper } from "../rpc/error-mapper.ts";
+import { type ServerContext } from "../context.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type ReadSource } from "../health/schema-watch.ts";
 import { createGetEventChain } from "../journey/chain.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
 import { notStored } from "../journey/not-found.ts";
@@ -20,33 +18,25 @@ import { readPageSize } from "../rpc/fields/pages.ts";
 import { exportMessages } from "./export.ts";
 import { type AdmitExport } from "./export-admission.ts";
 import { readQuery } from "./query.ts";
-import { createReadRunner } from "./reads.ts";
+import { createReadRunner, type ReadsOptions } from "./reads.ts";
 import { readSummaries, summarize } from "./summaries.ts";
-import { type SharedSemaphore } from "../tenants/shares.ts";
-import { type ViewerOf } from "../tenants/viewer.ts";
 import { workOf } from "../tenants/work.ts";
 import { fromMicros, shownTo, toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
 
 /** Dependencies of SearchService. */
-export interface SearchServiceOptions {
+export interface SearchServiceOptions extends ReadsOptions, Pick<ServerContext, "viewerOf" | "mapError"> {
   /** Read-only. Has the rest of an event's journey. */
   readonly database: Database;
   /** Uses the connections of `database`. */
   readonly store: EventReader;
   /** Has connections of its own. */
   readonly exportStore: EventSearch;
-  readonly schema: ReadSource;
-  /** Limits concurrent reads: one permit per connection of `database`. */
-  readonly semaphore: SharedSemaphore;
   /** Limits concurrent exports: one permit per connection of `exportStore`. */
   readonly admitExport: AdmitExport;
   /** The time budget of requests with allow_partial. */
   readonly budgetMs: number;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
-  readonly telemetry: Telemetry;
-  readonly viewerOf: ViewerOf;
-  readonly mapError: ErrorMapper;
   /** The events topic and the consumer group that stores it, for GetEventJourney. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
   readonly outboxes: JourneyOptions["outboxes"];
@@ -57,9 +47,9 @@ const MAX_PAGE_SIZE = 500;
 
 /** Implements weir.v1.SearchService. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
-  const { database, store, exportStore, schema, admitExport, viewerOf } = options;
+  const { store, exportStore, schema, admitExport, viewerOf } = options;
   const runRead = createReadRunner(options);
-  const summaries = { ...options, runRead };
+  const parts = { ...options, ...options.log, ...options.waits, runRead };
   return {
     async searchEvents(request, context) {
       const fields = createRequestFields();
@@ -87,7 +77,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         },
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
-      const summarized = summarize(summaries, query, wanted, signal);
+      const summarized = summarize(parts, query, wanted, signal);
       const { events, next, starts } = await page;
       return {
         events: events.map((event, index) =>
@@ -113,26 +103,9 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       };
     },
 
-    getEventJourney: createGetEventJourney({
-      ...options.log,
-      outboxes: options.outboxes,
-      database,
-      store,
-      runRead,
-      viewerOf,
-    }),
-
-    getEventChain: createGetEventChain({ database, store, runRead, viewerOf }),
-
-    waitForEvent: createWaitForEvent({
-      ...options.waits,
-      group: options.log.group,
-      outboxes: options.outboxes,
-      database,
-      store,
-      runRead,
-      viewerOf,
-    }),
+    getEventJourney: createGetEventJourney(parts),
+    getEventChain: createGetEventChain(parts),
+    waitForEvent: createWaitForEvent(parts),
 
     async *exportEvents(request, context) {
       const viewer = await viewerOf(context);

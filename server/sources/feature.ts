@@ -1,5 +1,4 @@
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
-import { createKeyring } from "#destinations/keyring.ts";
 import { SourceService } from "#gen/weir/v1/source_pb.ts";
 import { saveActivity } from "#postgres/sources/activity.ts";
 import { type ServerContext } from "../context.ts";
@@ -14,7 +13,6 @@ export function sourcesFeature(context: ServerContext): FeatureParts {
   const { config, sources, adminDatabase: database } = context;
   const { eventBytes } = config.limits;
   const log = context.log.scope("sources");
-  const keyring = createKeyring(config.webhooks.secretKeys ?? []);
   const activity = createActivityLog((bySource) => saveActivity(database, bySource), log);
 
   // Apart from the budget of other requests, which unsigned ones must not use up.
@@ -26,15 +24,7 @@ export function sourcesFeature(context: ServerContext): FeatureParts {
     limits: { body: eventBytes, source: share(1 / 8), total: share(1 / 2) },
     publicUrl: config.tenants.publicUrl,
   });
-  const service = createSourceService({
-    linkBaseOf: context.linkBaseOf,
-    database,
-    withPermit: context.adminLimiter,
-    keyring,
-    publicUrl: config.tenants.publicUrl,
-    // The change is made even if this fails, and the next load applies it.
-    refresh: () => sources.reload().catch(() => {}),
-  });
+  const service = createSourceService(context);
   return {
     rpcServices: [rpcService(SourceService, ["postgresql"], service)],
     httpRoutes: [route],

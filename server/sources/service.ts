@@ -6,9 +6,8 @@ import { checkKey } from "#core/signatures/key-pair.ts";
 import { checkSecret, formatOf, readScheme, type Scheme, signsUrl } from "#core/signatures/scheme.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
-import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
+import { createKeyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { listRejections } from "#postgres/sources/activity.ts";
 import {
   createSource,
@@ -22,36 +21,26 @@ import {
 } from "#postgres/sources/sources.ts";
 import { auditCleared } from "../audit/interceptor.ts";
 import { requireScope } from "../auth/auth.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
 import { idTokens, readPage, SERIAL_TOKENS } from "../rpc/fields/pages.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
-import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
 import { applyMask, onlySettings, readSettings } from "./validation.ts";
 
-/** Dependencies of SourceService. */
-export interface SourceServiceOptions {
-  readonly database: Database;
-  readonly withPermit: AdminLimiter;
-  readonly keyring: Keyring;
-  /** Where providers reach Weir, if the settings say. */
-  readonly publicUrl: string | undefined;
-  readonly linkBaseOf: LinkBaseOf;
-  /** Applies a change in this process at once. Others notice it by themselves. Never rejects. */
-  readonly refresh: () => Promise<unknown>;
-}
-
 const DAY_MS = 24 * 60 * 60_000;
 
 /** Implements weir.v1.SourceService. */
-export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
-  const { database, withPermit, keyring, publicUrl, refresh } = options;
+export function createSourceService(
+  server: AdminContext<"config" | "sources" | "linkBaseOf">,
+): ServiceImpl<typeof SourceService> {
+  const { adminDatabase: database, adminLimiter: withPermit, config } = server;
+  const keyring = createKeyring(config.webhooks.secretKeys ?? []);
 
   function show(found: FoundSource, context: HandlerContext): Source {
-    const { url, warning = "" } = options.linkBaseOf(context);
+    const { url, warning = "" } = server.linkBaseOf(context);
     return { ...toSourceMessage(found, url, decryptSecrets(keyring, found.source)), urlWarning: warning };
   }
 
@@ -65,13 +54,14 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
     work: () => Promise<FoundSource | undefined>,
   ): Promise<{ source: Source }> {
     const found = existing(await withPermit(context, work), id);
-    await refresh();
+    // Other servers notice the change by themselves, and so does this server if the reload fails.
+    await server.sources.reload().catch(() => {});
     return { source: show(found, context) };
   }
 
   /** Throws unless the servers can verify a scheme. */
   function checkScheme(scheme: Scheme): void {
-    if (publicUrl === undefined && signsUrl(formatOf(scheme))) {
+    if (config.tenants.publicUrl === undefined && signsUrl(formatOf(scheme))) {
       const message =
         "This scheme signs the source's URL. Set WEIR_PUBLIC_URL on every server to the address at which the provider reaches Weir.";
       throw toConnectError({ code: Code.FailedPrecondition, reason: "PUBLIC_URL_MISSING", message });

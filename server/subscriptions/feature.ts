@@ -5,28 +5,17 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { rejectIfHeld } from "../restores/check.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
-import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
 
 /** Creates, changes and tests subscriptions. */
 export function subscriptionsFeature(context: ServerContext): FeatureParts {
-  const { config, resources, adminDatabase, adminLimiter, storeOn, tenantLimits } = context;
-  const destinations = resources.use(createDestinations(config.webhooks));
+  const destinations = context.resources.use(createDestinations(context.config.webhooks));
   const checkHold = (): Promise<void> =>
-    rejectIfHeld(adminDatabase.pool).catch((error: unknown) => {
+    rejectIfHeld(context.adminDatabase.pool).catch((error: unknown) => {
       throw toReadError(error) ?? error;
     });
-  const service = createSubscriptionService({
-    database: context.queueDatabase,
-    withPermit: adminLimiter,
-    outboundFor: destinations.outboundFor,
-    tenantLimits,
-    requireFeature: (feature, call) => requireFeature(context, feature, call),
-    webhookDefaults: context.webhookDefaults,
-    setup: createDestinationSetup(destinations, checkHold),
-    findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
-  });
+  const setup = createDestinationSetup(destinations, checkHold);
+  const service = createSubscriptionService(context, destinations, setup);
   return { rpcServices: [rpcService(SubscriptionService, ["postgresql"], service)] };
 }

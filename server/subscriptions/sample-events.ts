@@ -4,18 +4,16 @@ import { ALERT_SUBSCRIPTION, TEST_ALERT } from "#core/alerts/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { parseEventName } from "#core/event-name.ts";
 import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.ts";
-import { type EventLookup } from "#core/store/lookup.ts";
 import { formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { SUBSCRIPTION_EVENT_PREFIX } from "#core/subscriptions/subscription.ts";
 import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
 import { quote } from "#core/violations.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 import { ormRead } from "#postgres/db/orm.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { findDescription } from "#postgres/event-types/descriptions.ts";
 import { readVisibility } from "#postgres/event-types/public-types.ts";
 import { requireScope } from "../auth/auth.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
 import { invalidField, throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 
 /**
@@ -29,11 +27,9 @@ export type FindSample = (
   context: HandlerContext,
 ) => Promise<OutgoingEvent>;
 
-export function createSampleFinder(
-  database: Database,
-  store: EventLookup,
-  withPermit: AdminLimiter,
-): FindSample {
+export function createSampleFinder(server: AdminContext<"storeOn">): FindSample {
+  const { adminDatabase: database, adminLimiter: withPermit } = server;
+  const store = server.storeOn(database);
   async function stored(
     name: string,
     tenant: string | undefined,

@@ -13,8 +13,6 @@ import {
   SubscriptionSchema,
   type SubscriptionService,
 } from "#gen/weir/v1/subscription_pb.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { type GatedFeature } from "#postgres/db/version-gate.ts";
 import { RecoveryLimitError, startCatchUp } from "#postgres/recoveries/catch-up.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
@@ -32,13 +30,13 @@ import {
 
 import { auditCleared, auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
-import { type ServerContext } from "../context.ts";
+import { type AdminContext } from "../context.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
 import { fromMillis } from "../rpc/mappers.ts";
+import { requireFeature } from "../rpc/version-gate.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { checkCreation, checkUpdate } from "./conflicts.ts";
@@ -48,7 +46,7 @@ import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
 import { readOwner, readSubscriptionName } from "./names.ts";
 import { createPreviewWebhook } from "./preview.ts";
 import { createReportMethods } from "./reports.ts";
-import { type FindSample } from "./sample-events.ts";
+import { createSampleFinder } from "./sample-events.ts";
 import { readTrend } from "./trend.ts";
 import { applyUpdateMask } from "./update-mask.ts";
 import {
@@ -61,16 +59,6 @@ import {
 } from "./validation.ts";
 import { fillDefaults } from "./webhook-defaults.ts";
 
-export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits" | "webhookDefaults"> {
-  readonly database: Database;
-  readonly withPermit: AdminLimiter;
-  readonly outboundFor: Destinations["outboundFor"];
-  readonly setup: DestinationSetup;
-  readonly findSample: FindSample;
-  /** Rejects while a process that lacks the feature is running. */
-  readonly requireFeature: (feature: GatedFeature, context: HandlerContext) => Promise<void>;
-}
-
 const OPERATOR_LIMITS = { subscriptions: MAX_SUBSCRIPTIONS, recoveries: Infinity };
 const DAY_MS = 86_400_000;
 /** An update without an etag starts again if the subscription changed while it was being prepared. */
@@ -78,9 +66,12 @@ const UPDATE_TRIES = 5;
 
 /** Implements weir.v1.SubscriptionService. No permit or lock is held while an endpoint is contacted. */
 export function createSubscriptionService(
-  options: SubscriptionServiceOptions,
+  server: AdminContext<"queueDatabase" | "progressDatabase" | "storeOn" | "tenantLimits" | "webhookDefaults">,
+  { outboundFor }: Destinations,
+  setup: DestinationSetup,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
+  const { queueDatabase: database, adminLimiter: withPermit, tenantLimits } = server;
+  const findSample = createSampleFinder(server);
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -115,8 +106,8 @@ export function createSubscriptionService(
   ): Promise<void> {
     const { maxAttempts } = spec.retry;
     if (maxAttempts !== undefined && maxAttempts !== before?.retry.maxAttempts)
-      await options.requireFeature("maximum attempts", context);
-    if (spec.failureEvents && !before?.failureEvents) await options.requireFeature("failure events", context);
+      await requireFeature(server, "maximum attempts", context);
+    if (spec.failureEvents && !before?.failureEvents) await requireFeature(server, "failure events", context);
   }
 
   /** Checks an update. Returns the subscription after it, the destination before it, and what to tell the caller. */
@@ -175,7 +166,7 @@ export function createSubscriptionService(
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
         fields.add("subscription_id", "INVALID_NAME", description);
       }
-      const filled = fillDefaults(subscription, owner === undefined ? undefined : options.webhookDefaults);
+      const filled = fillDefaults(subscription, owner === undefined ? undefined : server.webhookDefaults);
       const read = metered(context, () => readSubscription(filled, outboundFor(id), fields));
       const { spec } = read;
       checkSecret(given, spec, fields);
@@ -312,7 +303,7 @@ export function createSubscriptionService(
       return { attempt: toAttemptMessage(visibleTo(context, attempt, false)) };
     },
 
-    previewWebhook: createPreviewWebhook(findSample, options.webhookDefaults),
+    previewWebhook: createPreviewWebhook(findSample, server.webhookDefaults),
   };
 }
 

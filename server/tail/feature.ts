@@ -8,7 +8,7 @@ import { readingReplicas } from "./stored.ts";
 
 /** Streams events to clients as they are stored. */
 export function tailFeature(context: ServerContext): FeatureParts {
-  const { config, telemetry, resources, schema } = context;
+  const { config, telemetry, resources } = context;
   const topic = context.eventsTopic.name;
   const store = context.storeOn(openPool(context, "tail", READING));
   const live = context.storeOn(context.progressDatabase);
@@ -24,16 +24,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
   });
   resources.use(telemetry.observe("weir.tail.streams", () => [[{}, reader.tails]]));
   resources.use(telemetry.observe("weir.tail.ring.size", () => [[{}, reader.ring.bytes]]));
-  const service = createTailService({
-    ...config.tail,
-    tenantsOnly: config.tenants.tenantsOnly,
-    store,
-    primary: hasReplica ? context.storeOn(context.adminDatabase) : store,
-    schema,
-    reader,
-    viewerOf: context.viewerOf,
-    ...context.persist,
-    telemetry,
-  });
+  const primary = hasReplica ? context.storeOn(context.adminDatabase) : store;
+  const service = createTailService(context, reader, store, primary);
   return { rpcServices: [rpcService(TailService, ["postgresql", "opensearch"], service)] };
 }

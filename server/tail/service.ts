@@ -1,13 +1,11 @@
 import { type ServiceImpl } from "@connectrpc/connect";
 import { type StoredLog } from "#core/store/log.ts";
 import { type TailService } from "#gen/weir/v1/tail_pb.ts";
-import { type Telemetry } from "#runtime/telemetry.ts";
+import { type ServerContext } from "../context.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type ReadSource } from "../health/schema-watch.ts";
 import { wantsJson } from "../search/service.ts";
-import { type ViewerOf } from "../tenants/viewer.ts";
 import { workOf } from "../tenants/work.ts";
 import { createCursorOf, type CursorOf } from "./cursors.ts";
 import { tailMessages } from "./messages.ts";
@@ -18,48 +16,38 @@ import { createOpenTail } from "./moved-log.ts";
 import { createCatchUp } from "./catch-up.ts";
 import { createSharedCounter, createSharedSemaphore } from "../tenants/shares.ts";
 
-/** Dependencies of TailService. */
-export interface TailServiceOptions {
-  /** Has `reads` connections plus one for the reader. */
-  readonly store: StoredLog;
-  /** The same as `store`, unless that reads a replica. */
-  readonly primary: Pick<StoredLog, "logProgress">;
-  readonly schema: ReadSource;
-  readonly reader: TailReader;
-  readonly viewerOf: ViewerOf;
-  /** The consumer group that stores events. */
-  readonly group: string;
-  /** The events topic. */
-  readonly topic: string;
-  /** The limit on open tails. */
-  readonly streams: number;
-  /** The limit on tails reading from the database at once. */
-  readonly reads: number;
-  /** Whether the server has no calls of the operator, for whom some reads and tails are otherwise kept free. */
-  readonly tenantsOnly: boolean;
-  readonly telemetry: Telemetry;
-}
-
 /** How long a tail waits for a read permit before it checks whether a heartbeat is due. */
 const PERMIT_WAIT_MS = 500;
 const ADVICE = "Request fewer events, or narrow the filter with a more selective condition.";
 
-/** Implements weir.v1.TailService with the shared reader for new events and the database for older ones. */
-export function createTailService(options: TailServiceOptions): ServiceImpl<typeof TailService> {
-  const { reader, schema, topic, streams, reads } = options;
+/**
+ * Implements weir.v1.TailService with the shared reader for new events and the database for older ones.
+ *
+ * @param primary the same as `store`, unless that reads a replica.
+ */
+export function createTailService(
+  server: Pick<ServerContext, "config" | "persist" | "schema" | "telemetry" | "viewerOf">,
+  reader: TailReader,
+  store: StoredLog,
+  primary: Pick<StoredLog, "logProgress">,
+): ServiceImpl<typeof TailService> {
+  const { config, persist, schema, telemetry, viewerOf } = server;
+  const { streams, reads } = config.tail;
+  const { topic } = persist;
   const semaphore = createSharedSemaphore(
     { concurrency: reads, queue: streams, waitMs: PERMIT_WAIT_MS },
-    options.tenantsOnly,
+    config.tenants.tenantsOnly,
   );
-  const slots = createSharedCounter(streams, options.tenantsOnly);
+  const slots = createSharedCounter(streams, config.tenants.tenantsOnly);
   const plainCursorOf = createCursorOf(topic);
-  const catchUp = createCatchUp({ ...options, semaphore });
-  const openTail = createOpenTail({ ...options, semaphore }, options.primary);
+  const options = { ...persist, store, schema, reader, reads, semaphore, telemetry };
+  const catchUp = createCatchUp(options);
+  const openTail = createOpenTail(options, primary);
   return {
     async *tailEvents(request, context) {
-      const viewer = await options.viewerOf(context);
+      const viewer = await viewerOf(context);
       const cursorOf: CursorOf = (position) => viewer.encrypt(plainCursorOf(position));
-      const parts = { ...options, catchUp, cursorOf, semaphore, work: workOf(context) };
+      const parts = { ...options, catchUp, cursorOf, work: workOf(context) };
       const query = readTailRequest(request, { topic, now: Date.now(), viewer });
       const { signal, responseHeader } = context;
       if (!slots.add(viewer.share, 1)) throw tailCapacityReached(streams, viewer.share, "WEIR_TAIL_STREAMS");

@@ -2,9 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
-import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { readTenantHealth } from "#postgres/subscriptions/read.ts";
 import { markForRemoval } from "#postgres/subscriptions/removals.ts";
 import { changeSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
@@ -18,44 +16,34 @@ import {
 } from "#postgres/tenants/tenants.ts";
 import { createToken, deleteToken, deleteTokens, listTokens } from "#postgres/tenants/tokens.ts";
 import { deleteKeysWithoutTenant } from "#postgres/tenants/viewer-keys.ts";
-import { type TenantsConfig } from "#runtime/settings/tenants.ts";
 import { auditCleared, auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminContext } from "../context.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { idTokens, readPage, SERIAL_TOKENS } from "../rpc/fields/pages.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
-import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { viewerTokenCreator } from "./create-viewer.ts";
 import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mappers.ts";
-import { type SigningKeyOf } from "./signing-keys.ts";
-import { generateSecret, NO_TENANT, type TenantTokens } from "./tokens.ts";
-
-/** Dependencies of TenantService. */
-export interface TenantServiceOptions {
-  readonly database: Database;
-  readonly queueDatabase: Database;
-  readonly withPermit: AdminLimiter;
-  readonly tokens: Pick<TenantTokens, "refresh">;
-  readonly config: TenantsConfig;
-  readonly linkBaseOf: LinkBaseOf;
-  readonly signingKeyOf: SigningKeyOf;
-  readonly webhookDefaults: Webhook;
-}
+import { createSigningKeyOf } from "./signing-keys.ts";
+import { generateSecret, NO_TENANT } from "./tokens.ts";
 
 const HOUR_MS = 3_600_000;
 const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
 
 /** Implements weir.v1.TenantService. */
-export function createTenantService(options: TenantServiceOptions): ServiceImpl<typeof TenantService> {
-  const { database, withPermit, tokens, config, webhookDefaults } = options;
+export function createTenantService(
+  server: AdminContext<
+    "config" | "log" | "queueDatabase" | "tenantTokens" | "linkBaseOf" | "webhookDefaults"
+  >,
+): ServiceImpl<typeof TenantService> {
+  const { adminDatabase: database, adminLimiter: withPermit, tenantTokens, webhookDefaults } = server;
 
   async function describe(views: readonly TenantView[], signal?: AbortSignal): Promise<Tenant[]> {
     const ids = views.map(({ id }) => id);
-    const health = await readTenantHealth(options.queueDatabase, ids, signal);
-    return views.map((view) => toTenantMessage(view, health.get(view.id), config.limits));
+    const health = await readTenantHealth(server.queueDatabase, ids, signal);
+    return views.map((view) => toTenantMessage(view, health.get(view.id), server.config.tenants.limits));
   }
 
   async function show(id: string, signal?: AbortSignal): Promise<{ tenant: Tenant }> {
@@ -83,15 +71,15 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       };
       const token = toTokenMessage(await withPermit(context, () => createToken(database, values)));
       auditOutcome(context, { token: token.name });
-      const { url, warning = "" } = options.linkBaseOf(context);
+      const { url, warning = "" } = server.linkBaseOf(context);
       return { token, secret, portalUrl: `${url}/portal/#token=${secret}`, urlWarning: warning };
     },
 
-    createViewerToken: viewerTokenCreator(options.signingKeyOf),
+    createViewerToken: viewerTokenCreator(createSigningKeyOf(server)),
 
     async deleteViewerTokens(_, context) {
       await withPermit(context, () => deleteKeysWithoutTenant(database));
-      tokens.refresh(NO_TENANT);
+      tenantTokens.refresh(NO_TENANT);
       return {};
     },
 
@@ -107,7 +95,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
     async deleteTenantToken({ name }, context) {
       const token = valueOf(parseTokenName(name));
       const row = await withPermit(context, () => deleteToken(database, token));
-      tokens.refresh(token.tenant);
+      tenantTokens.refresh(token.tenant);
       if (row !== undefined) return { token: toTokenMessage(row) };
       const message = `${name} does not exist. It may have been deleted, or have expired.`;
       throw toConnectError({ code: Code.NotFound, reason: "TENANT_TOKEN_NOT_FOUND", message });
@@ -116,7 +104,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
     async deleteTenantTokens({ parent }, context) {
       const tenant = valueOf(parseTenantName(parent, "parent"));
       const count = await withPermit(context, () => deleteTokens(database, tenant));
-      tokens.refresh(tenant);
+      tenantTokens.refresh(tenant);
       auditOutcome(context, { count });
       return { count };
     },
@@ -156,7 +144,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       const changes = readChanges(tenant, updateMask?.paths ?? []);
       return withPermit(context, async () => {
         const { displayName, limits } = await updateTenant(database, id, changes);
-        tokens.refresh(id);
+        tenantTokens.refresh(id);
         const { tenant: after } = await show(id);
         const before = create(TenantSchema, { displayName, limits });
         const cleared = findCleared(TenantSchema, updateMask?.paths ?? [], {
@@ -176,7 +164,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
         if (!dryRun) {
           // Tokens first, so that the tenant does not add subscriptions meanwhile.
           await deleteTenant(database, id);
-          tokens.refresh(id);
+          tenantTokens.refresh(id);
           for (const subscription of await listSubscriptionIds(database, id)) {
             signal.throwIfAborted();
             await changeSubscription(

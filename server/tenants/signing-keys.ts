@@ -20,7 +20,7 @@ const PAUSE_MS = 5;
  * Concurrent calls share their statements, so a burst of page views takes no admin permits. Keys are not cached, because
  * another server may have just revoked one.
  */
-export function createSigningKeyOf(context: ServerContext): SigningKeyOf {
+export function createSigningKeyOf(context: Pick<ServerContext, "adminDatabase" | "log">): SigningKeyOf {
   const share = (run: typeof findSigningKeys) =>
     createSharedQuery({
       async run(owners: readonly KeyOwner[]) {

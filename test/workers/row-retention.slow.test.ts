@@ -109,17 +109,19 @@ test("retention removes only expired rows that nothing needs, so the audit and t
   // An audit that read the log start just before Kafka and retention deleted anything.
   const stale = [earlier];
   const service = createAccountingService({
-    logName: "Kafka",
-    ...owner,
-    database: db,
+    persist: owner,
+    readDatabase: db,
     adminDatabase: db,
-    withPermit: ({ signal }, work) => work(signal),
-    store: createEventStore(db),
+    adminLimiter: ({ signal }, work) => work(signal),
+    storeOn: createEventStore,
     schema: { behind: undefined },
-    admin: {
-      logRanges: async (topic) => stale.pop() ?? admin.logRanges(topic),
-      hasTopic: (topic) => admin.hasTopic(topic),
-      readFrom: (...args) => admin.readFrom(...args),
+    eventLog: {
+      name: "Kafka",
+      admin: {
+        logRanges: async (topic) => stale.pop() ?? admin.logRanges(topic),
+        hasTopic: (topic) => admin.hasTopic(topic),
+        readFrom: (...args) => admin.readFrom(...args),
+      },
     },
   });
   const transport = createRouterTransport((router) => router.service(AccountingService, service));
