@@ -1,6 +1,6 @@
-import { checkScans, costOf, countConditions } from "#core/filter/cost.ts";
+import { checkScans, costOf } from "#core/filter/cost.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
-import { type Filter } from "#core/filter/tree.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { isExpectation, isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { MAX_TENANT_IN_FLIGHT } from "#core/tenants/limits.ts";
 import { type Check } from "#destinations/driver.ts";
@@ -58,7 +58,7 @@ export function checkTenantLimits(
 
 /** Returns why a filter is too costly for a tenant, or undefined. One that is not new may have any number of scans. */
 export function checkTenantFilter(filter: Filter, isNew: boolean): string | undefined {
-  if (countConditions(filter, (condition) => costOf(condition) > 0) > MAX_PAYLOAD_CONDITIONS)
+  if (conditionsOf(filter).filter((condition) => costOf(condition) > 0).length > MAX_PAYLOAD_CONDITIONS)
     return `At most ${MAX_PAYLOAD_CONDITIONS} conditions may test the payload or search for text.`;
   return isNew ? checkScans(filter, MAX_SCANS) : undefined;
 }

@@ -1,6 +1,6 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { allowedFieldsOf } from "#core/filter/field.ts";
-import { type Filter } from "#core/filter/tree.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
 import { isPush, MAX_DELAY_MS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { type Outbound, type Plain } from "#destinations/driver.ts";
@@ -153,20 +153,5 @@ function checkFilter(text: string, path: string, tenant: string | undefined, fie
 }
 
 function hasRelativeTime(filter: Filter): boolean {
-  switch (filter.kind) {
-    case "and":
-    case "or":
-      return filter.of.some(hasRelativeTime);
-    case "not":
-      return hasRelativeTime(filter.of);
-    case "compare":
-      return filter.value.kind === "now";
-    case "visible":
-    case "erased":
-    case "glob":
-    case "numeric":
-    case "present":
-    case "text":
-      return false;
-  }
+  return conditionsOf(filter).some((each) => each.kind === "compare" && each.value.kind === "now");
 }

@@ -1,5 +1,4 @@
-import { countConditions } from "#core/filter/cost.ts";
-import { type FieldName, type Filter } from "#core/filter/tree.ts";
+import { conditionsOf, type FieldName, type Filter } from "#core/filter/tree.ts";
 import { type Result } from "#core/reason.ts";
 import { isKnownScope } from "#core/scope-claims.ts";
 import { reject } from "#core/violations.ts";
@@ -37,7 +36,7 @@ export function readViewerFilter(text: string): Result<string> {
     return invalid(
       `A viewer token needs a filter, such as ext.user = "u-7". For all of a tenant's events, create a tenant token.`,
     );
-  if (countConditions(filter, () => true) > MAX_CONDITIONS || Buffer.byteLength(canonical) > MAX_BYTES)
+  if (conditionsOf(filter).length > MAX_CONDITIONS || Buffer.byteLength(canonical) > MAX_BYTES)
     return invalid(`Use at most ${MAX_CONDITIONS} conditions and ${MAX_BYTES} bytes.`);
   if (!isAllowedForViewers(filter))
     return invalid("Use * only at the end of a value. For the character itself, write \\*.");

@@ -1,6 +1,6 @@
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { fullTextOf } from "./full-text.ts";
-import { type Condition, type Field, type Filter } from "./tree.ts";
+import { conditionsOf, type Condition, type Field, type Filter } from "./tree.ts";
 
 /** How much of an event a condition must read: its attributes (0), its payload (1) or all of its text (2). */
 export type Cost = 0 | 1 | 2;
@@ -17,23 +17,8 @@ const FIELD_COSTS: Readonly<Record<Field["kind"], Cost>> = {
 
 /** The cost of the filter's most expensive condition. */
 export function costOf(filter: Filter): Cost {
-  switch (filter.kind) {
-    case "and":
-    case "or":
-      return filter.of.map(costOf).reduce((a, b) => (a > b ? a : b));
-    case "not":
-      return costOf(filter.of);
-    case "visible":
-    case "erased":
-      return 0;
-    case "text":
-      return 2;
-    case "compare":
-    case "glob":
-    case "numeric":
-    case "present":
-      return FIELD_COSTS[filter.field.kind];
-  }
+  const costs = conditionsOf(filter).map((each) => (each.kind === "text" ? 2 : FIELD_COSTS[each.field.kind]));
+  return costs.reduce((a, b) => (a > b ? a : b), 0);
 }
 
 /** Sorts filters by cost, so that short-circuit evaluation can skip the expensive ones. The sort is stable. */
@@ -41,28 +26,12 @@ export function cheapestFirst(filters: readonly Filter[]): readonly Filter[] {
   return filters.toSorted((a, b) => costOf(a) - costOf(b));
 }
 
-/** The number of a filter's conditions that pass a test. */
-export function countConditions(filter: Filter, test: (condition: Condition) => boolean): number {
-  switch (filter.kind) {
-    case "and":
-    case "or":
-      return filter.of.reduce((sum, each) => sum + countConditions(each, test), 0);
-    case "not":
-      return countConditions(filter.of, test);
-    case "visible":
-    case "erased":
-      return 0;
-    default:
-      return Number(test(filter));
-  }
-}
-
 /**
  * Returns why a filter has too many conditions that scan the payload, or undefined if it does not. The payload is parsed
  * once for all conditions, and after that only these take time in proportion to its size.
  */
 export function checkScans(filter: Filter, limit: number): string | undefined {
-  return countConditions(filter, isScan) > limit
+  return conditionsOf(filter).filter(isScan).length > limit
     ? `At most ${limit} conditions may scan the payload: with [*], with a pattern such as "*text*", or by searching for text other than one word.`
     : undefined;
 }

@@ -3,7 +3,6 @@ import { type Result } from "../reason.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 import { type ConditionParts, filterOf, numericFilterOf } from "./condition.ts";
 import { joinFilters } from "./conjuncts.ts";
-import { countConditions } from "./cost.ts";
 import { takeField } from "./field.ts";
 import { reportForeignWord } from "./foreign-syntax.ts";
 import { OPERATORS, takeOperator, takeValue } from "./operand.ts";
@@ -18,7 +17,7 @@ import {
   type Literal,
   bareLiteral,
 } from "./scanner.ts";
-import { type Filter } from "./tree.ts";
+import { conditionsOf, type Filter } from "./tree.ts";
 
 /** The size limit of a filter in UTF-8 bytes. It applies to the text as written and to its canonical form. */
 export const MAX_FILTER_BYTES = 4_096;
@@ -70,7 +69,7 @@ function reportTooLarge(scanner: Scanner, what: string, actual: number, limit: n
 }
 
 function checkSize(scanner: Scanner, filter: Filter): void {
-  const conditions = countConditions(filter, () => true);
+  const conditions = conditionsOf(filter).length;
   const depth = depthOf(filter);
   if (conditions > MAX_CONDITIONS)
     reportTooLarge(

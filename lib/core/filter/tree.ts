@@ -197,3 +197,19 @@ export interface SeverityValue {
   readonly low: number;
   readonly high: number;
 }
+
+/** A filter's conditions, from left to right. `skipNegated` leaves out those that are inside a `not`. */
+export function conditionsOf(filter: Filter, options?: { readonly skipNegated: boolean }): Condition[] {
+  switch (filter.kind) {
+    case "and":
+    case "or":
+      return filter.of.flatMap((each) => conditionsOf(each, options));
+    case "not":
+      return options?.skipNegated ? [] : conditionsOf(filter.of);
+    case "visible":
+    case "erased":
+      return [];
+    default:
+      return [filter];
+  }
+}

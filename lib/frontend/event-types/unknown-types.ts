@@ -1,7 +1,7 @@
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { createGlob } from "#core/filter/strings.ts";
-import { type Filter } from "#core/filter/tree.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { type WeirEventTypeClient } from "#sdk/event-types.ts";
 
 /** A type that a filter names, in full or with wildcards. */
@@ -34,31 +34,18 @@ export function typesNamedIn(filter: string): readonly NamedType[] {
 
 /** The types or the sources in a parsed filter, with repeats. */
 export function namedIn(filter: Filter, field: "type" | "source"): NamedType[] {
-  switch (filter.kind) {
-    case "and":
-    case "or":
-      return filter.of.flatMap((each) => namedIn(each, field));
-    case "not":
-      return namedIn(filter.of, field);
-    case "compare":
-    case "glob": {
-      if (filter.field.kind !== "string" || filter.field.name !== field) return [];
-      const text = printFilter(filter).slice(`${field} = `.length);
-      if (filter.kind === "glob") {
-        const part = filter.runs.reduce((a, b) => (b.length > a.length ? b : a));
-        return [{ text, part, matches: createGlob(filter.runs) }];
-      }
-      if (filter.op !== "=" || filter.value.kind !== "string") return [];
-      const part = filter.value.text;
-      return [{ text, part, matches: (type) => type === part }];
+  return conditionsOf(filter).flatMap((condition): NamedType[] => {
+    if (condition.kind !== "compare" && condition.kind !== "glob") return [];
+    if (condition.field.kind !== "string" || condition.field.name !== field) return [];
+    const text = printFilter(condition).slice(`${field} = `.length);
+    if (condition.kind === "glob") {
+      const part = condition.runs.reduce((a, b) => (b.length > a.length ? b : a));
+      return [{ text, part, matches: createGlob(condition.runs) }];
     }
-    case "visible":
-    case "erased":
-    case "numeric":
-    case "present":
-    case "text":
-      return [];
-  }
+    if (condition.op !== "=" || condition.value.kind !== "string") return [];
+    const part = condition.value.text;
+    return [{ text, part, matches: (type) => type === part }];
+  });
 }
 
 /**

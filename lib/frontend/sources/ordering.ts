@@ -1,5 +1,5 @@
 import { parseStoredFilter } from "#core/filter/parse.ts";
-import { type Filter } from "#core/filter/tree.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { PROVIDER_NAMES } from "#core/signatures/providers.ts";
 import { inboundOf, NO_ID } from "#core/sources/locations.ts";
 import { SOURCE_PREFIX, sourceIdIn, sourceName } from "#core/sources/name.ts";
@@ -26,26 +26,14 @@ export async function orderingWarnings(
 }
 
 function sourcesNamedIn(filter: Filter): string[] {
-  switch (filter.kind) {
-    case "and":
-    case "or":
-      return filter.of.flatMap(sourcesNamedIn);
-    case "compare": {
-      const { field, op, value } = filter;
-      if (op !== "=" || field.kind !== "string" || value.kind !== "string") return [];
-      if (field.name === "principal" && value.text.startsWith(SOURCE_PREFIX)) return [value.text];
-      const id = field.name === "source" ? sourceIdIn(value.text) : undefined;
-      return id === undefined ? [] : [sourceName(id)];
-    }
-    case "not":
-    case "visible":
-    case "erased":
-    case "glob":
-    case "numeric":
-    case "present":
-    case "text":
-      return [];
-  }
+  return conditionsOf(filter, { skipNegated: true }).flatMap((condition) => {
+    if (condition.kind !== "compare") return [];
+    const { field, op, value } = condition;
+    if (op !== "=" || field.kind !== "string" || value.kind !== "string") return [];
+    if (field.name === "principal" && value.text.startsWith(SOURCE_PREFIX)) return [value.text];
+    const id = field.name === "source" ? sourceIdIn(value.text) : undefined;
+    return id === undefined ? [] : [sourceName(id)];
+  });
 }
 
 function hasKeyPerEvent({ scheme, locations }: Source): boolean {
