@@ -1,12 +1,15 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
+import { type EventReader } from "#core/store/store.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin } from "#event-log/log.ts";
 import {
   type AccountingService,
   type AuditLogResponseSchema,
+  type GetStorageResponseSchema,
   type LossPeriodSchema,
 } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
@@ -18,6 +21,9 @@ import {
   type LossPeriod,
 } from "#postgres/accounting/loss-periods.ts";
 import { conditionOf } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { readDatabaseSize } from "#postgres/db/size.ts";
+import { countKeptEvents } from "#postgres/retention/kept-events.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type AdminContext } from "../context.ts";
@@ -26,7 +32,6 @@ import { fromMicros, fromMillis } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { checkEmpty } from "./empty-ranges.ts";
-import { readStorage } from "./storage.ts";
 
 interface AccountingContext extends AdminContext<"readDatabase" | "storeOn" | "persist"> {
   readonly schema: ReadSource;
@@ -149,4 +154,27 @@ function toAuditError(error: unknown, { schema, eventLog }: AccountingContext): 
     },
     error,
   );
+}
+
+/** Implements AccountingService/GetStorage. */
+async function readStorage(
+  database: Database,
+  store: EventReader,
+  signal: AbortSignal,
+): Promise<MessageInitShape<typeof GetStorageResponseSchema>> {
+  const { bytes, bytesPerEvent, oldestTime, detached } = await store.usage(signal);
+  const endHour = Math.floor(Date.now() / 3_600_000) + 1;
+  const lastDay = { firstHour: endHour - 24, endHour, intervalHours: 24 };
+  const { histogram } = await store.overview({ ...lastDay, visibility: ALL_EVENTS, values: 1 }, signal);
+  const events = histogram.buckets.reduce((sum, { count }) => sum + count, 0);
+  return {
+    bytes: BigInt(bytes),
+    // The size of an event is overestimated while the store's statistics lag.
+    bytesPerDay: BigInt(Math.min(bytes, Math.round(events * bytesPerEvent))),
+    ...(oldestTime !== undefined && { oldestEventTime: fromMicros(oldestTime) }),
+    detachedPartitions: detached.count,
+    detachedBytes: BigInt(detached.bytes),
+    heldEvents: await countKeptEvents(database, signal),
+    databaseBytes: await readDatabaseSize(database, signal),
+  };
 }

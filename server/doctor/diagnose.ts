@@ -1,26 +1,29 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { type UsedLog } from "#event-log/log.ts";
 import { diagnoseEventLog, loadEventLogLibraries } from "#event-log/open.ts";
-import { diagnosePostgres } from "#postgres/diagnose.ts";
+import { topicsOf } from "#event-log/topics.ts";
+import { diagnosePostgres, openDoctorPool } from "#postgres/diagnose.ts";
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { UNSAFE_NODE } from "#runtime/versions/unsafe-node.ts";
 
+import { describeLoss } from "../outbox/losses.ts";
 import { RESTORE_CHECKS } from "../restores/diagnose.ts";
 import { checkApiKeys } from "./api-keys.ts";
-import { checkAuditLog } from "./audit-log.ts";
 import { reportChosenDatabase } from "./chosen-database.ts";
 import { checkDisk } from "./disk.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
-import { checkLostEvents } from "./lost-events.ts";
 import { isHealthy } from "./report.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkLogChoice, checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
+import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
+import { listLosses } from "#postgres/restores/losses.ts";
 import { checkStoring } from "./storing.ts";
 import { checkTokens } from "./tokens.ts";
-import { findUsedLog } from "./used-log.ts";
 import { checkWebhooks } from "./webhooks.ts";
 
 const TURNS_MS = 5_000;
@@ -99,5 +102,61 @@ async function run<G extends keyof Config>(
     if (error instanceof ConfigError) return [];
     const message = `The check failed: ${error instanceof Error ? error.message : String(error)}.`;
     return [{ check, status: "problem", message, remedy: "Fix the cause and check again." }];
+  }
+}
+
+/** Notes an audit log that has entries and no retention. */
+async function checkAuditLog({
+  database,
+  maintenance,
+}: Pick<Config, "database" | "maintenance">): Promise<Finding[]> {
+  if (maintenance.auditLogRetention !== undefined) return [];
+  await using db = openDoctorPool(database);
+  const text =
+    "select pg_size_pretty(pg_total_relation_size('admin.audit_entry')) as size from admin.audit_entry limit 1";
+  // The PostgreSQL checks report a database that is unavailable or not migrated.
+  const { rows } = await db.pool.query<{ size: string }>(text).catch(() => ({ rows: [] }));
+  return rows.map(({ size }) => ({
+    check: "Audit log",
+    status: "note",
+    message: `It takes ${size}, and its entries are kept forever.`,
+    remedy: "To limit it, set WEIR_RETENTION_AUDIT_LOG for the workers, such as to 13mo.",
+  }));
+}
+
+/** Reports the outboxes whose events a server has found to be lost. */
+async function checkLostEvents({
+  database,
+  outbox,
+}: Pick<Config, "database" | "outbox">): Promise<Finding[]> {
+  if (outbox.outboxes.length === 0) return [];
+  await using db = openDoctorPool(database);
+  // The PostgreSQL checks report a database that is unavailable or not migrated.
+  const losses = await listLosses(db).catch(() => undefined);
+  return outbox.outboxes.flatMap(({ id }) => {
+    const since = losses?.get(id);
+    if (since === undefined) return [];
+    const { title, detail } = describeLoss(id, since);
+    return { check: "Lost events", status: "problem", message: `${title}.`, remedy: detail };
+  });
+}
+
+/**
+ * What the database knows about the events topic. Undefined if no worker has read it, or if that cannot be told: the
+ * other checks report invalid settings, and a database that is unavailable or not migrated.
+ */
+async function findUsedLog(): Promise<UsedLog | undefined> {
+  try {
+    const config = loadConfig(["database", "kafka", "topics", "workers"]);
+    const { database, workers } = config;
+    const [events] = topicsOf(config);
+    await using db = openDoctorPool(database);
+    const all = await listCheckpoints(db, workers.persistGroup).catch(() => []);
+    const own = all.filter(({ topic }) => topic === events.name);
+    if (own.length === 0) return undefined;
+    return { isReplacedBy: (topicId) => own.some(({ logId }) => isDifferentLog(logId, topicId)) };
+  } catch (error) {
+    if (error instanceof ConfigError) return undefined;
+    throw error;
   }
 }

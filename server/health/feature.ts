@@ -1,15 +1,16 @@
 import { type ConnectRouter } from "@connectrpc/connect";
+import { type ClusterHealth } from "#event-store/index.ts";
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { probeWrites } from "#postgres/db/probe.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
 import { type Dependency, dependencyName } from "#runtime/dependency.ts";
+import { type Probe } from "#runtime/service.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
-import { type ServerContext } from "../context.ts";
+import { type ServerContext, type ServerProcess } from "../context.ts";
 import { type RpcService } from "../feature.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type TopicSetup } from "../topic-setup.ts";
-import { watchCluster } from "./opensearch.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
 import { createHealthService } from "./service.ts";
 import { briefReadyzRoute, healthzRoute, metricsRoute, readyzRoute } from "./status-routes.ts";
@@ -99,4 +100,20 @@ export function createHealth(
     publicRoutes: [healthzRoute, briefReadyzRoute(readiness)],
     metricsRoute: metricsRoute(context.telemetry),
   };
+}
+
+const STATUSES = ["green", "yellow", "red", "unreachable"] as const;
+
+/** Returns the cluster's probe for /readyz, and reports what it last found in a note and a gauge. */
+function watchCluster(
+  readHealth: () => Promise<ClusterHealth>,
+  { resources, telemetry }: ServerProcess,
+): { readonly probe: Probe; readonly note: () => string | undefined } {
+  let last: ClusterHealth | undefined;
+  resources.use(
+    telemetry.observe("weir.opensearch.status", () =>
+      last === undefined ? [] : STATUSES.map((status) => [{ status }, Number(status === last!.status)]),
+    ),
+  );
+  return { probe: async () => (last = await readHealth()).reason, note: () => last?.note };
 }

@@ -1,4 +1,5 @@
 import { type ErasedItem } from "#core/erasures/erasure.ts";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
@@ -14,6 +15,7 @@ import {
   placeHold,
   releaseHold,
 } from "#postgres/restores/hold.ts";
+import { type LateSubscription, listLateSubscriptions } from "#postgres/restores/late-changes.ts";
 import { noteOutboxes } from "#postgres/restores/outboxes.ts";
 import { lastAuditedBefore, listForReview, type Review } from "#postgres/restores/review.ts";
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
@@ -22,7 +24,6 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { formatErasureName } from "../erasures/mappers.ts";
 import { describeHold, formatTime } from "./describe.ts";
-import { warnOfLateChanges } from "./late-changes.ts";
 import { resendAfterRestore, warnBeforeStarting, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
 
 const command = (args: string): string => `\`${weirCommand(args)}\``;
@@ -169,4 +170,28 @@ function describeList(hold: Hold, erased: readonly ErasedItem[] | undefined): st
 function describeReview({ title, command: args, count, names }: Review): string {
   const more = count > names.length ? [`and ${count - names.length} more: ${weirCommand(args)}`] : [];
   return [`  ${title}: ${count}`, ...names, ...more].join("\n    ");
+}
+
+const CHANGES: Readonly<Record<LateSubscription["change"], string>> = {
+  created: "It was created.",
+  filter: "Its filter was changed.",
+  publicType: "An event type was made public.",
+};
+
+/** Returns a warning if subscriptions were changed too late for the events that were stored during a hold that has ended. */
+async function warnOfLateChanges(tx: Tx, hold: Hold): Promise<string[]> {
+  const { lastStoredAt } = hold;
+  const late = await listLateSubscriptions(tx, hold);
+  if (late.length === 0) return [];
+  // `--since` selects by the event's own time, which can be far older than the backup.
+  const filter = lastStoredAt === null ? "" : ` --filter 'receive_time >= "${formatTime(lastStoredAt)}"'`;
+  const lines = late.map(({ id, change }) => {
+    const name = formatSubscriptionName(id);
+    const recover = `deliveries recover ${name} --mode missing --since ${formatTime(0n)}${filter}`;
+    return `  ${name}: ${CHANGES[change]}\n    ${weirCommand(recover)}`;
+  });
+  return [
+    "WARNING: These subscriptions were changed after storing had started, so they can lack deliveries of the events since the " +
+      `backup. Nothing was queued. Each command shows what is missing, and queues it if you add --yes.\n${lines.join("\n")}`,
+  ];
 }

@@ -1,11 +1,11 @@
 import { misconfigurationsOf } from "#core/deliveries/misconfiguration.ts";
-import { listFaults } from "#postgres/consumers/worker-faults.ts";
+import { type Fault, listFaults } from "#postgres/consumers/worker-faults.ts";
 import { isMaintainMissing } from "#postgres/db/maintainers.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
+import { listProcessFaults, type ProcessFault } from "#runtime/process-faults.ts";
 
 import { type Finding } from "./finding.ts";
-import { describeProcessFaults } from "./processes.ts";
 
 /** What is wrong on one worker is often wrong on all. */
 const MAX_NAMED = 3;
@@ -79,4 +79,39 @@ export async function checkFaults(database: Database, signal: AbortSignal): Prom
     detail: `A transaction such as a backup is using the tables. Weir tries again every minute, and there is still time. Postponed: ${[...new Set(tasks.map(({ message }) => message))].join(", ")}.`,
   }));
   return [...describeProcessFaults(all), ...problems, ...notes];
+}
+
+type Wording = Pick<Finding, "severity" | "title"> & { readonly remedy: string };
+
+const WORDING: Readonly<Record<ProcessFault["code"], Wording>> = {
+  TASK_STUCK: {
+    severity: "problem",
+    title: "A background task is stuck",
+    remedy: "Look for a lock or a dependency that does not respond. If there is none, restart the process.",
+  },
+  AUDIT_LINES_DROPPED: {
+    severity: "warning",
+    title: "A server's log is missing audited changes",
+    remedy: "Fix the program that reads the log, and then take a backup.",
+  },
+};
+
+/** Returns one finding for each kind of fault that a process has reported, or that this process has. */
+function describeProcessFaults(reported: readonly Fault[]): Finding[] {
+  // This process may be unable to save its own report.
+  const all = [...reported, ...listProcessFaults()];
+  return Object.entries(WORDING).flatMap(([code, { remedy, ...wording }]) => {
+    const faults = all.filter((fault) => fault.code === code);
+    if (faults.length === 0) return [];
+    const messages = new Set(faults.map(({ message }) => message));
+    const processes = new Set(faults.map(({ process }) => process));
+    return {
+      ...wording,
+      code,
+      resource: "",
+      part: "processes",
+      detail: [...messages, remedy].join(" "),
+      lastError: `Affected processes: ${[...processes].join(", ")}.`,
+    };
+  });
 }
