@@ -192,6 +192,7 @@ async function warnOfLateChanges(tx: Tx, hold: Hold): Promise<string[]> {
   });
   return [
     "WARNING: These subscriptions were changed after storing had started, so they can lack deliveries of the events since the " +
-      `backup. Nothing was queued. Each command shows what is missing, and queues it if you add --yes.\n${lines.join("\n")}`,
+      "backup. Nothing was queued. Each command shows what is missing, and queues it if you add --yes. If workers ran on this " +
+      `database before the hold, as after a failover, move the filter's time to well before the loss.\n${lines.join("\n")}`,
   ];
 }

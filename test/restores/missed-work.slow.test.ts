@@ -52,6 +52,9 @@ test("the end of a hold names the subscriptions that were changed after storing 
   await change("subscriptions create own --tenant acme --pull");
   await publish("in-backup", Stage.STORED);
   await original.stop();
+  // The backup has this event only in the log, and another partition's checkpoint has moved since it was accepted.
+  await publish("unstored", Stage.ACCEPTED);
+  await db.pool.query("update consumer.checkpoint set updated_at = now()");
 
   await holdRestored(db, []);
   await publish("recent", Stage.ACCEPTED);
@@ -59,7 +62,7 @@ test("the end of a hold names the subscriptions that were changed after storing 
   await change("subscriptions update early --filter 'type = refund'");
   await change("subscriptions create new-early --pull --filter 'type = refund'");
   await startWorkerOnce();
-  const all = ["backdated", "recent"];
+  const all = ["backdated", "recent", "unstored"];
   for (const id of ["early", "new-early"])
     await expect.poll(() => eventsOf(`subscriptions/${id}`), SLOWLY).toEqual(all);
 

@@ -31,6 +31,8 @@ export interface Claim {
    * after a failover the records that were read may be gone, and their offsets be those of new ones.
    */
   readonly serverStart?: string | undefined;
+  /** The hold's `lastStoredAt` in milliseconds, if the partition was taken over during the hold after a restore. */
+  readonly backupTime?: number | undefined;
   /** The worker that holds the claim. */
   readonly owner: string;
 }
@@ -56,7 +58,8 @@ returning epoch, generation, next_offset, high_water, log_id, log_since::text, (
   where skip.group_id = known.group_id and skip.topic = known.topic and skip.partition = known.partition and recorded_at >= known.log_since
   order by from_offset desc limit 1
 ) as skipped_to, batches = 0 and generation = 1 and (log_id <> '${REJECTED_LOG}' or exists (select from admin.restore)) as has_begun,
-  (select pg_postmaster_start_time()::text from event_log.topic where name = known.topic) as server_start`;
+  (select pg_postmaster_start_time()::text from event_log.topic where name = known.topic) as server_start,
+  (select date_part('epoch', last_stored_at) * 1000 from admin.restore where released_at is null) as backup_time`;
 
 const SET_LOG_ID = `
 update consumer.checkpoint
@@ -75,6 +78,7 @@ interface TakeOverRow {
   readonly skipped_to: string | null;
   readonly has_begun: boolean | null;
   readonly server_start: string | null;
+  readonly backup_time: number | null;
 }
 
 /**
@@ -149,6 +153,7 @@ export async function takeOver(
     logId: row.log_id ?? undefined,
     logSince: row.log_since,
     serverStart: row.server_start ?? undefined,
+    backupTime: row.backup_time ?? undefined,
   };
 }
 

@@ -16,6 +16,7 @@ import {
 } from "../db/tx.ts";
 import { fanOut, type LocalReceivers } from "../deliveries/fan-out.ts";
 import { RUNNING_ERASURES, withholdErased } from "../erasures/running.ts";
+import { noteUnstoredEvent } from "../restores/hold.ts";
 import { findPastOutcomes, hasOldEvents, type PastOutcomes } from "../retention/rereads.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
 import { type Claim } from "../consumers/claims.ts";
@@ -146,6 +147,7 @@ export async function commitBatches(
     logSince: claim.logSince,
     isReread: isReread(claim, batch),
   }));
+  await noteBackupBacklog(db, batches);
   const past = await findPastOutcomes(db.pool, offered);
   const write = await store.write(
     batches.map(({ claim, batch }) => ({
@@ -200,6 +202,7 @@ export async function commitNewEvents(
 ): Promise<"stored" | "wrong-assumption" | "maybe-not-new"> {
   const events = batches.flatMap(({ batch }) => batch.events);
   if (insertNew === undefined || hasOldEvents(events)) return "maybe-not-new";
+  await noteBackupBacklog(db, batches);
   const [inserts, delivered] = [insertNew(events), toDeliver(events)];
 
   function lockAndAssume(tx: Tx, { checks, locked }: Assumed): Locked {
@@ -228,6 +231,18 @@ export async function commitNewEvents(
     if (isUniqueViolation(error)) return "maybe-not-new";
     if (isWrongAssumption(error)) return "wrong-assumption";
     throw error;
+  }
+}
+
+/**
+ * Makes the recovery that `weir restore --release` prints cover the events that were still in the log at the backup. It runs
+ * before the transaction, so that workers do not wait for each other's lock on the hold.
+ */
+async function noteBackupBacklog(db: TransactionSource, batches: readonly ClaimedBatch[]): Promise<void> {
+  for (const { claim, batch } of batches) {
+    if (claim.backupTime === undefined) continue;
+    const oldest = batch.events.reduce((min, { acceptTime }) => Math.min(min, acceptTime), Infinity);
+    if (oldest < claim.backupTime) await noteUnstoredEvent(db.pool, oldest);
   }
 }
 

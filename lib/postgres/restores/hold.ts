@@ -29,6 +29,16 @@ const STORING_SINCE =
 export const NOTE_STORING: string = `update admin.restore set storing_since = coalesce(${STORING_SINCE}, now())
   where released_at is null and storing_since is null`;
 
+/** Lowers the current hold's `lastStoredAt` to the accept time of an event that the backup had not stored, in milliseconds. */
+export async function noteUnstoredEvent(
+  pool: Pick<Database["pool"], "query">,
+  acceptTime: number,
+): Promise<void> {
+  const text =
+    "update admin.restore set last_stored_at = $1 where released_at is null and last_stored_at > $1";
+  await pool.query({ text, values: [new Date(acceptTime)] });
+}
+
 /** Returns the current hold, if there is one. */
 export async function findHold(target: Queryable): Promise<Hold | undefined> {
   const [hold] = await selectHold(target);

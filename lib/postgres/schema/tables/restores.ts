@@ -15,7 +15,7 @@ export const restores = pgSchema("admin").table("restore", {
   resendSince: timestampMicros("resend_since"),
   /** For the id of each outbox, whether those entries have been made pending again. */
   outboxes: jsonb().$type<Readonly<Record<string, boolean>>>().notNull().default({}),
-  /** When a checkpoint of the backup last changed. */
+  /** When a checkpoint of the backup last changed. Workers lower it to the oldest accept time that they read during the hold. */
   lastStoredAt: timestampMicros("last_stored_at"),
   /** When a worker first set out to store events during the hold. */
   storingSince: timestampMicros("storing_since"),
