@@ -754,7 +754,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.Attempt.skipped": "The attempt succeeded without running a handler, because the consumer's inbox had already handled the event. False if the\nconsumer did not report that, or if a server of Weir 0.9 or earlier recorded the attempt.",
   "weir.v1.DeliverySelection": "Selects deliveries by what happened to them. A delivery must meet every condition that is set, and a pending one is never selected.",
   "weir.v1.DeliverySelection.error": "The key of a group in a summary by error: the retrying and failed deliveries whose latest attempt had that error.",
-  "weir.v1.DeliverySelection.consumer": "The consumer of the latest attempt. A name that ends in \"*\" selects all that begin with the rest.",
+  "weir.v1.DeliverySelection.consumer": "The consumer of the latest attempt. A name that ends in \"*\" selects all that begin with the rest. If that attempt was skipped\nas a duplicate, the delivery is selected for each earlier consumer that may have done the work instead, if Weir knows any.",
   "weir.v1.DeliverySelection.consumer_version": "That consumer's version.",
   "weir.v1.DeliverySelection.finished_since": "Only deliveries that finished at or after this time, however old their events are.",
   "weir.v1.DeliverySelection.finished_until": "Only deliveries that finished before this time.",

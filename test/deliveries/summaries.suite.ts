@@ -274,6 +274,44 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
       });
     });
 
+    it.each([
+      ["old nack, new skip", "old"],
+      ["old release, new skip", "old"],
+      ["old backoff, new skip", "old"],
+      ["old release, new release, new skip", "old new"],
+      ["old release, new ack", "new"],
+      ["old ack, new skip, new skip", "old"],
+      ["old release, old nack, new ack, old skip", "new"],
+      ["new skip", "new"],
+    ])("after %s, a delivery is selected for the versions: %s", async (history, expected) => {
+      const queue = await fixtureOf().pull({}, RETRY_IN_AN_HOUR);
+      const subscription = queue.name;
+      await queue.publish("a");
+      for (const step of history.split(", ")) {
+        const [consumerVersion, action] = step.split(" ") as [string, string];
+        const { name, endTime } = await queue.delivery("a");
+        if (endTime) await api().retryDelivery({ name });
+        const { deliveries } = await api().pullDeliveries({
+          subscription,
+          consumerVersion,
+          wait: millis(10_000),
+        });
+        const request = { subscription, ackIds: [deliveries[0]!.ackId] };
+        if (action === "nack") await api().nackDeliveries({ ...request, delay: millis(1) });
+        else if (action === "release") await api().releaseDeliveries(request);
+        else if (action === "backoff") await api().releaseDeliveries({ ...request, backoff: millis(1) });
+        else
+          await api().ackDeliveries({ ...request, skippedAckIds: action === "skip" ? request.ackIds : [] });
+      }
+      for (const consumerVersion of ["old", "new"]) {
+        const { deliveries } = await api().listDeliveries({
+          parent: subscription,
+          selection: { consumerVersion },
+        });
+        expect(deliveries).toHaveLength(expected.includes(consumerVersion) ? 1 : 0);
+      }
+    });
+
     it("selects the same deliveries in a summary, a list and a recovery, as does the time of finishing", async () => {
       const queue = await fixtureOf().pull();
       await handle(queue, "a", { consumer: "billing-1", consumerVersion: "good" });

@@ -1,4 +1,5 @@
-import { execFile, execFileSync, spawn } from "node:child_process";
+import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { promisify } from "node:util";
 import { compileFunction } from "node:vm";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
@@ -14,7 +15,7 @@ import {
 } from "../../sdk/index.ts";
 import { createInbox } from "../../sdk/outbox.ts";
 import { runInProcess } from "../support/cli/command.ts";
-import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { untilCompleted } from "../support/deliveries/recovery.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { type Application, begin, createApplication } from "../support/outbox/application.ts";
@@ -46,7 +47,7 @@ afterAll(() => stack.disposeAsync());
 const rowsOf = async (sql: string): Promise<unknown[]> => (await shop.superuser.query(sql)).rows;
 
 /** Runs a program until the test ends. */
-function start(program: string, subscription = "invoicing"): void {
+function start(program: string, subscription = "invoicing"): ChildProcess {
   const flags = ["--import", "./examples/resolve-sdk.ts", "--input-type=module-typescript"];
   const child = spawn(process.execPath, [...flags, "-e", program.replace("invoicing", subscription)], {
     cwd: ROOT,
@@ -54,6 +55,7 @@ function start(program: string, subscription = "invoicing"): void {
     stdio: "ignore",
   });
   onTestFinished(() => void child.kill("SIGKILL"));
+  return child;
 }
 
 async function weir(command: string): Promise<string> {
@@ -181,18 +183,22 @@ test("a monthly run happens once, when metering has caught up, and a missed one 
     .toMatch(/silent/i);
 });
 
+const RUNBOOK = blocksOf("docs/operating/runbook.md").map(({ text }) => text);
+const [inspect, tryFix, deleteMarks, redo] = RUNBOOK.slice(
+  RUNBOOK.findIndex((text) => text.includes("--by version")),
+);
+
+/** Runs a block of the runbook on a subscription, and returns the output. */
+async function follow(block: string, subscription: string): Promise<string> {
+  let output = "";
+  for (const line of block.trim().split("\n"))
+    output += await weir(line.replace(/ +#.*/, "").replace("invoicing", subscription));
+  return output;
+}
+
 test("the runbook leads from a bad deploy to the corrected totals", async () => {
-  const blocks = blocksOf("docs/operating/runbook.md").map(({ text }) => text);
-  const [inspect, tryFix, deleteMarks, redo] = blocks.slice(
-    blocks.findIndex((text) => text.includes("--by version")),
-  );
   const queue = await fixture.pull();
-  async function run(block: string): Promise<string> {
-    let output = "";
-    for (const line of block.trim().split("\n"))
-      output += await weir(line.replace(/ +#.*/, "").replace("invoicing", queue.name));
-    return output;
-  }
+  const run = (block: string) => follow(block, queue.name);
   await shop.owner.query("create table totals (order_id text primary key, cents int)");
   const SAVE =
     "insert into totals values ($1, $2) on conflict (order_id) do update set cents = excluded.cents";
@@ -267,3 +273,69 @@ test("the runbook leads from a bad deploy to the corrected totals", async () => 
   expect(handled.filter((each) => each.startsWith("2 ")).toSorted()).toEqual(["2 early", "2 late"]);
   expect(await run(inspect!)).not.toContain("3f2a9c1");
 });
+
+/** A consumer that appends a row for each event. It dies right after it has committed the event `lastId`. */
+const ledgerProgram = (version: string, lastId = ""): string => `
+  import { createWeirClient } from "@weir/sdk";
+  import { createInbox } from "@weir/sdk/outbox";
+  import postgres from "postgres";
+  const sql = postgres(process.env.DATABASE_URL);
+  let isLast = false;
+  const inbox = createInbox(async (run) => {
+    const result = await sql.begin(run);
+    if (isLast) process.kill(process.pid, "SIGKILL");
+    return result;
+  }, { name: "billing" });
+  await createWeirClient({ baseUrl: process.env.WEIR_URL, token: process.env.WEIR_TOKEN }).consume("invoicing", {
+    async "*"({ source, id }, { tx }) {
+      await tx.unsafe("insert into ledger values ($1, $2, '${version}')", [source, id]);
+      isLast = id === "${lastId}";
+    },
+  }, { inbox, version: "${version}", concurrency: 1, prefetch: true });`;
+
+// An expired lease is recorded as an attempt, but an expired run of an ordered key is not.
+test.each([false, true])(
+  "the runbook redoes exactly the work of a version that was killed (ordered: %s)",
+  async (ordered) => {
+    const queue = await fixture.pull(
+      { lease: millis(1_000) },
+      { ordered, retry: { delays: [millis(1_000)], maxAttempts: 9 } },
+    );
+    await shop.owner.query("create table if not exists ledger (source text, id text, version text)");
+    const ledger = async () =>
+      (await rowsOf(
+        `select id, version from ledger where source = '${queue.source}' order by id, version`,
+      )) as { id: string; version: string }[];
+    const backlog = Array.from({ length: 40 }, (_, index) => `${100 + index}`);
+    const ids = [...backlog, "last"];
+    async function untilDelivered(some: readonly string[]): Promise<void> {
+      for (const id of some) await queue.until(id, "DELIVERED");
+    }
+    const deployedAt = new Date().toISOString();
+    await queue.publish(...backlog.map((id) => ({ id, partitionkey: "customer" })));
+    await once(start(ledgerProgram("3f2a9c1", "130"), queue.name), "exit");
+    const fixed = start(ledgerProgram("good"), queue.name);
+    await untilDelivered(backlog);
+    fixed.kill("SIGKILL");
+    await once(fixed, "exit");
+    // The good version is killed before an acknowledgement too, and that work must not be repeated.
+    await queue.publish("last");
+    await once(start(ledgerProgram("good", "last"), queue.name), "exit");
+    start(ledgerProgram("good"), queue.name);
+    expect((await queue.until("last", "DELIVERED")).lastAttempt).toMatchObject({ skipped: true });
+    const wrong = (await ledger()).filter(({ version }) => version !== "good");
+    expect((await queue.delivery("130")).lastAttempt).toMatchObject({
+      skipped: true,
+      consumerVersion: "good",
+    });
+
+    await follow(inspect!, queue.name);
+    await shop.owner.query("delete from ledger where version = '3f2a9c1'");
+    // As after a rolling deploy, the period also covers inbox rows of the good version.
+    await shop.owner.query(deleteMarks!.replace(/between .*/, `between '${deployedAt}' and now()`));
+    const name = /^Recovery +(.*)$/m.exec(await follow(redo!, queue.name))![1]!;
+    expect((await untilCompleted(fixture.clients, { name })).counts!.replayed).toBe(BigInt(wrong.length));
+    await untilDelivered(ids);
+    expect(await ledger()).toEqual(ids.map((id) => ({ id, version: "good" })));
+  },
+);

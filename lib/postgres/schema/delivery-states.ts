@@ -56,7 +56,11 @@ const leaseEnd = (ms: string): string => `statement_timestamp() + ${ms}::float8 
 /** A delayed or postponed delivery keeps its time through every change but `cancelSchedule`. */
 const notEarly = (time: string): string => `greatest(${time}, not_before)`;
 
-const RELEASE = `leased_at = null, due_at = ${notEarly("queued_at")}`;
+const MAX_EARLIER_HOLDERS = 10;
+/** Ends a lease without an attempt. The holder may have committed its work, so a selection by consumer must still find it. */
+const END_LEASE = `leased_at = null,
+  earlier_holders = (array_prepend(leased_by, array_remove(earlier_holders, leased_by)))[:${MAX_EARLIER_HOLDERS}]`;
+const RELEASE = `${END_LEASE}, due_at = ${notEarly("queued_at")}`;
 const NO_HOLDER = "leased_by = null, leased_by_at = null";
 const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
 const UNCANCEL = "failure_reason = null, cancelled_at = null";
@@ -107,12 +111,14 @@ export const CHANGE = {
       leased_by = ${table}.holder, leased_by_at = now()
     from ${table} where ${isListedIn(table)} and ${unindexed(IS.waiting)}`,
 
-  acknowledge: (ids: string): string =>
+  /** `skippedIds` are the deliveries in `ids` for which no handler ran. */
+  acknowledge: (ids: string, skippedIds: string): string =>
     update(
       ids,
       IS.leased,
       `state = 'DELIVERED', attempt_count = attempt_count + 1, failure_reason = null, suspicion = null, leased_at = null,
-      ${NO_HOLDER}, due_at = null, finished_at = clock_timestamp()`,
+      ${NO_HOLDER}, due_at = null, finished_at = clock_timestamp(),
+      earlier_holders = case when id = any(${skippedIds}) then earlier_holders end`,
     ),
 
   extendLease: (ids: string, leaseMs: string): string =>
@@ -123,7 +129,7 @@ export const CHANGE = {
 
   /** Like `release`, but the deliveries are not due before `time`. That is no schedule, so they become late as usual. */
   backOff: (ids: string, time: string): string =>
-    update(ids, IS.leased, `leased_at = null, due_at = ${notEarly(time)}, suspicion = ${LEAVE_RUN}`),
+    update(ids, IS.leased, `${END_LEASE}, due_at = ${notEarly(time)}, suspicion = ${LEAVE_RUN}`),
 
   /** Like `release`, but the deliveries join no other run until they have had an attempt. */
   expireRun: (ids: string): string => update(ids, IS.inRun, `${RELEASE}, suspicion = 'RUN_EXPIRED'`),

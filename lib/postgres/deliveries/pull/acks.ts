@@ -39,7 +39,7 @@ with current as materialized (
       ${microsSql("leased_at")} as leased_at, ${LEASE_DURATION_MS} as duration_ms, ${LEASEHOLDER} as holder
     from delivery.delivery where id = lease.delivery and ${unindexed("subscription = $1 and leased_at = lease.time")} offset 0
   ) as found
-), changed as (${CHANGE.acknowledge("array(select delivery from current)")})
+), changed as (${CHANGE.acknowledge("array(select delivery from current)", "array(select delivery from current where skipped)")})
 select * from current`;
 
 const UNPARK = unparkFirstOf(`(

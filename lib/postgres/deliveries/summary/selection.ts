@@ -41,7 +41,7 @@ export function errorKey(pattern: string): string {
 
 /** SQL: the selection has the delivery. It offers the planner no index, so the statement must find the deliveries by other means. */
 export function isSelected(selection: CallerSelection): SQL {
-  const { error, consumer, consumerVersion, finishedSince, finishedUntil } = selection;
+  const { error, finishedSince, finishedUntil } = selection;
   const time = (micros: string) => sql.param(BigInt(micros), deliveries.finishedAt);
   const ofDelivery = and(
     sql`delivery.state = any(${sql.param(selectableStates(selection))}::text[])`,
@@ -49,8 +49,7 @@ export function isSelected(selection: CallerSelection): SQL {
     finishedUntil === undefined ? undefined : sql`delivery.finished_at < ${time(finishedUntil)}`,
   );
   const ofAttempt = and(
-    consumer === undefined ? undefined : isConsumer(consumer),
-    consumerVersion === undefined ? undefined : sql`latest.consumer_version = ${consumerVersion}`,
+    wasHandledBy(selection),
     error === undefined ? undefined : sql`${sql.raw(errorKey(errorPattern(selection)))} = ${error}`,
   );
   const hasAttempt =
@@ -58,10 +57,28 @@ export function isSelected(selection: CallerSelection): SQL {
   return sql`case when ${ofDelivery} then ${hasAttempt ?? sql`true`} else false end`;
 }
 
+// The consumers that may have done the work of a skipped duplicate: the last whose handler succeeded, and all that have held
+// the delivery since. A consumer can commit and then be killed, or fail because the reply to its commit was lost.
+const POSSIBLE_HANDLERS = `
+  select consumer, consumer_version from delivery.attempt where attempt.delivery = delivery.id and not skipped and time >= all (
+    select time from delivery.attempt where attempt.delivery = delivery.id and not skipped and outcome = 'SUCCEEDED')
+  union all
+  select nullif(split_part(holder, chr(9), 1), ''), split_part(holder, chr(9), 2) from unnest(delivery.earlier_holders) as holder`;
+
+/** SQL: the selected consumer made the attempt `latest`. A skip counts for the possible handlers instead, if Weir knows any. */
+function wasHandledBy({ consumer, consumerVersion }: DeliverySelection): SQL | undefined {
+  // The columns are unqualified, because this condition is applied both to `handler` and to `latest`.
+  const matches = and(
+    consumer === undefined ? undefined : isConsumer(consumer),
+    consumerVersion === undefined ? undefined : sql`consumer_version = ${consumerVersion}`,
+  );
+  if (matches === undefined) return undefined;
+  const anyHandlerMatches = sql`(select bool_or((${matches}) is true) from (${sql.raw(POSSIBLE_HANDLERS)}) as handler)`;
+  return sql`coalesce(case when latest.skipped then ${anyHandlerMatches} end, ${matches})`;
+}
+
 function isConsumer(name: string): SQL {
-  return name.endsWith("*")
-    ? sql`starts_with(latest.consumer, ${name.slice(0, -1)})`
-    : sql`latest.consumer = ${name}`;
+  return name.endsWith("*") ? sql`starts_with(consumer, ${name.slice(0, -1)})` : sql`consumer = ${name}`;
 }
 
 /** Returns the states of those of these deliveries that meet a condition, such as {@link isSelected}, by id. */

@@ -62,7 +62,7 @@ export async function summarizeDeliveries(
     from (
       select ${sql.raw(values[by])} as value, delivery.id, delivery.state, latest.skipped,
         coalesce(latest.time, delivery.finished_at, now()) as time
-      from (${candidates(query, "id, state, finished_at, failure_reason")} limit ${limit}) as delivery ${sql.raw(LATEST_ATTEMPT)}
+      from (${candidates(query, "id, state, finished_at, failure_reason, earlier_holders")} limit ${limit}) as delivery ${sql.raw(LATEST_ATTEMPT)}
       where ${and(isSelected(selection), by === "ERROR" ? undefined : sql`latest.time is not null`)} offset 0
     ) as examined group by value) as groups`;
   const reader = ormRead(db, signal);

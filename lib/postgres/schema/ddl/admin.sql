@@ -240,7 +240,7 @@ COMMENT ON TABLE admin.restore IS 'Each hold that `weir restore` has placed. It 
 COMMENT ON COLUMN admin.restore.erasure IS 'The erasure of the last list that was given. Null if there was none, or it was empty.';
 COMMENT ON COLUMN admin.restore.resend_since IS 'The backup may lack the outbox entries that were published since then. Null if the event log is Kafka.';
 COMMENT ON COLUMN admin.restore.outboxes IS 'For the id of each outbox, whether those entries have been made pending again.';
-COMMENT ON COLUMN admin.restore.last_stored_at IS 'When a checkpoint of the backup last changed. Null if it has none.';
+COMMENT ON COLUMN admin.restore.last_stored_at IS 'When a checkpoint of the backup last changed, or the oldest accept time that was read during the hold, if that is earlier. Null if the backup has no checkpoint.';
 COMMENT ON COLUMN admin.restore.storing_since IS 'When a worker first set out to store events during the hold.';
 
 ALTER TABLE admin.restore ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (

@@ -276,7 +276,8 @@ CREATE TABLE delivery.delivery (
     overdue text COLLATE pg_catalog."C",
     postpone_count integer DEFAULT 0 NOT NULL,
     leased_by text,
-    leased_by_at timestamp with time zone
+    leased_by_at timestamp with time zone,
+    earlier_holders text[]
 )
 WITH (autovacuum_vacuum_scale_factor='0.02', autovacuum_vacuum_threshold='10000');
 COMMENT ON COLUMN delivery.delivery."position" IS 'The order within the queue. A manual retry assigns a new one.';
@@ -296,6 +297,7 @@ COMMENT ON COLUMN delivery.delivery.overdue IS 'Why the last look for its event'
 COMMENT ON COLUMN delivery.delivery.postpone_count IS 'How often a consumer has postponed it. Weir 0.8 and earlier do not count.';
 COMMENT ON COLUMN delivery.delivery.leased_by IS 'Who pulled it: the name of the consumer, its version and its principal, with tabs between them.';
 COMMENT ON COLUMN delivery.delivery.leased_by_at IS 'The leased_at of that pull. Weir 0.8 sets neither column, so after its pulls the two times differ.';
+COMMENT ON COLUMN delivery.delivery.earlier_holders IS 'The latest values of leased_by whose leases ended without an attempt. Cleared when a handler succeeds.';
 
 ALTER TABLE delivery.delivery ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME delivery.delivery_id_seq

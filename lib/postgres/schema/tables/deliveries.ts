@@ -118,6 +118,7 @@ export const deliveries = schema.table("delivery", {
   postponeCount: integer("postpone_count").notNull().default(0),
   leasedBy: text("leased_by"),
   leasedByAt: timestampMicros("leased_by_at"),
+  earlierHolders: text("earlier_holders").array(),
 });
 
 const outcome = customType<{ data: Outcome }>({ dataType: () => "delivery.outcome" });

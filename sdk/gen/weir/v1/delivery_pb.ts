@@ -326,7 +326,8 @@ export type DeliverySelection = Message<"weir.v1.DeliverySelection"> & {
   error: string;
 
   /**
-   * The consumer of the latest attempt. A name that ends in "*" selects all that begin with the rest.
+   * The consumer of the latest attempt. A name that ends in "*" selects all that begin with the rest. If that attempt was skipped
+   * as a duplicate, the delivery is selected for each earlier consumer that may have done the work instead, if Weir knows any.
    *
    * @generated from field: string consumer = 2;
    */
