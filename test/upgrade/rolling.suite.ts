@@ -28,6 +28,7 @@ import { hasHistory } from "../support/repository.ts";
 import { createCaller } from "../support/traced-caller.ts";
 import { install, type Installation } from "./installation.ts";
 import { isAtLeast, type Release, VERSIONS, libraryFile } from "../support/programs/released.ts";
+import { expectRolledBack, prepareRollback } from "./rollback.ts";
 
 // From a release to this code and back, while events flow. The tests run in order.
 
@@ -284,9 +285,10 @@ function declareTests(version: Release): void {
   );
 
   test(
-    "the release starts again on the new schema, and takes everything back",
+    "after the manual's rollback steps, the release starts again on the new schema, and takes everything back",
     { timeout: SLOW },
     async () => {
+      const imports = await prepareRollback(current!);
       const settings = { retry: { maxAttempts: 1 }, failureEvents: true };
       const { name } = await current!.pull({}, settings);
       [previous, previousWorker] = await start(installation.released.root);
@@ -299,6 +301,7 @@ function declareTests(version: Release): void {
       const stopping = Promise.all([currentWorker!.stop(), current!.weir.server.stop()]);
       await Promise.all([stopping, sendUntilShared(previous, [previousWorker])]);
       expect(faults()).toEqual(NONE);
+      await expectRolledBack(previous, imports);
     },
   );
 
