@@ -34,7 +34,7 @@ const NO_LIST =
 
 const CANCELLATIONS_UNDONE =
   "Deliveries that were cancelled after the backup are no longer cancelled, and are sent once the hold ends. Cancel them " +
-  "again before that, when the outboxes have no resent entries pending. docs/reference/restores.md says how.";
+  "again before that, when the outboxes have no resent entries pending. docs/operating/backup.md says how.";
 
 const LOG_RESTORED =
   "The event log is in this database, so events that were accepted after the backup are lost, unless an outbox or their " +

@@ -40,7 +40,9 @@ const env = {
 };
 
 function block(has: string): string {
-  const { text } = blocksOf("docs/operating/backup.md").find((each) => each.text.includes(has))!;
+  const { text } = blocksOf("docs/operating/backup.md").find(
+    (each) => each.language === "sh" && each.text.includes(has),
+  )!;
   return text.replaceAll("weir.persist.v1", env.WEIR_PERSIST_GROUP);
 }
 

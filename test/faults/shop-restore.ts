@@ -31,7 +31,11 @@ export async function backUpAndRestore(platform: Platform, orders: number): Prom
   using folder = mkdtempDisposableSync(join(tmpdir(), "weir-backup-"));
   const sh = (script: string) => runAsOperator(platform, script, folder.path);
   const follow = (has: string) =>
-    sh(blocksOf("docs/operating/backup.md").find(({ text }) => text.includes(has))!.text);
+    sh(
+      blocksOf("docs/operating/backup.md").find(
+        ({ language, text }) => language === "sh" && text.includes(has),
+      )!.text,
+    );
   const until = (condition: string) =>
     poll(condition, async () => (await queryOnce(applicationUrl, `select from run where ${condition}`))[0]);
   const share = Math.floor(orders / 6);
