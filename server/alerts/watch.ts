@@ -66,7 +66,15 @@ export function isBrokenChannel({ resource, severity, isWorking }: Finding): boo
 }
 
 function toObserved({ findings }: Judgement): Map<string, ObservedFinding[]> {
-  const observed = ({ code, severity, resource, title, detail, level = 0 }: Finding): ObservedFinding | [] =>
+  const observed = ({
+    code,
+    severity,
+    resource,
+    title,
+    detail,
+    level = 0,
+    newestAt = 0,
+  }: Finding): ObservedFinding | [] =>
     severity === "note"
       ? []
       : {
@@ -76,6 +84,7 @@ function toObserved({ findings }: Judgement): Map<string, ObservedFinding[]> {
           title,
           detail,
           level: severity === "problem" ? PROBLEM_LEVEL + level : level,
+          newestAt,
         };
   return new Map(Array.from(findings, ([check, found]) => [check, found.flatMap(observed)]));
 }

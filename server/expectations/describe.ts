@@ -34,14 +34,18 @@ export function describeExpectation(view: SubscriptionView): Description | undef
   };
 }
 
-function describeSilence({ subscription, lastMatchAt, watchedSince }: SubscriptionView): Description {
+function describeSilence({ subscription, lastMatchAt, watchedSince, outage }: SubscriptionView): Description {
   const last =
     lastMatchAt === null
       ? `none has come since Weir began to watch at ${formatTime(watchedSince!)}`
       : `the last one came at ${formatTime(lastMatchAt)}`;
+  const period = outage?.map((time) => formatTime(BigInt(time))).join(" to ");
+  const cause = period ? ` The likely cause is that Weir itself was unavailable from about ${period}.` : "";
   return {
-    detail: `An event is expected every ${formatMillis(subscription.expectEveryMs!)}, but ${last}.`,
-    advice: `Check its producer. If such a gap is normal, allow more time with: weir subscriptions update ${subscription.id} --expect-every DURATION`,
+    detail: `An event is expected every ${formatMillis(subscription.expectEveryMs!)}, but ${last}.${cause}`,
+    advice: period
+      ? "Resend any event that could not be published during the outage. The next event clears this warning."
+      : `Check its producer. If such a gap is normal, allow more time with: weir subscriptions update ${subscription.id} --expect-every DURATION`,
     missingFilter: subscription.filter,
   };
 }

@@ -6,6 +6,7 @@ import { listProcessFaults } from "#runtime/process-faults.ts";
 import { statuszRoute } from "../alerts/route.ts";
 import { createAlertWatch, WATCH_INTERVAL_MS } from "../alerts/watch.ts";
 import { type ServerContext } from "../context.ts";
+import { createIngestHeartbeat } from "../expectations/heartbeat.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { type Readiness } from "../health/readiness.ts";
 import { createCheckpointAges } from "./checkpoint-ages.ts";
@@ -41,7 +42,9 @@ export function statusFeature(context: ServerContext, readiness: () => Readiness
     tasks: [
       createFaultReporter(database, context.log),
       // A server for tenants may lack the settings that the checks need.
-      ...(context.config.tenants.tenantsOnly ? [] : [{ name: "alerts", ready: Promise.resolve(), run }]),
+      ...(context.config.tenants.tenantsOnly
+        ? []
+        : [{ name: "alerts", ready: Promise.resolve(), run }, createIngestHeartbeat(context, readiness)]),
     ],
     note: () =>
       listProcessFaults()

@@ -14,8 +14,10 @@ export interface Finding {
   readonly since?: bigint | undefined;
   /** Its row in `weir status`. The default is `resource`, or else the name of its check. */
   readonly part?: string;
-  /** How bad it is within its severity, from 0, which is the default. Alerts announce a lasting change, so keep it coarse. */
+  /** How bad it is within its severity. The default is 0. Alerts announce a lasting change, so keep it coarse. */
   readonly level?: number;
+  /** When its newest case began, in milliseconds since 1970. Alerts announce new cases at a limited rate. */
+  readonly newestAt?: number;
   /** The resource does its work, as a subscription does whose only failures are in the past. */
   readonly isWorking?: boolean;
   /** Set if it is about events that have not come: their filter, and its detail with a sentence on what may have kept them out. */

@@ -146,7 +146,12 @@ function toFinding(view: SubscriptionView): Finding | [] {
       ...about,
       detail: `${detail} ${advice}`,
       ...(filter !== undefined && { missing: { filter, detailWith } }),
-      level: condition === "OVERDUE" ? levelOfCount(Math.min(view.overdue!.count, MAX_COUNT_FOR_LEVEL)) : 0,
+      // Once the outage no longer explains the silence, a higher level makes an alert say so.
+      level: condition === "SILENT" && view.outage !== null ? -1 : 0,
+      ...(condition === "OVERDUE" && {
+        level: levelOfCount(Math.min(view.overdue!.count, MAX_COUNT_FOR_LEVEL)),
+        newestAt: view.overdue!.newestAt,
+      }),
     };
   }
   const format = (count: number): string => `${count.toLocaleString("en")}${count >= countLimit ? "+" : ""}`;

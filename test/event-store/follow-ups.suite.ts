@@ -18,6 +18,7 @@ interface Sketch {
   /** Its time, in minutes from its arrival. */
   readonly at?: number;
   readonly id?: string;
+  readonly hasOtherSource?: boolean;
   readonly isErased?: boolean;
 }
 
@@ -32,8 +33,8 @@ export function testFollowUps(subject: StoreUnderTest): void {
     const [source, now] = [`/${randomUUID()}`, Date.now()];
     const stored = await commit(
       subject,
-      sketches.map(({ type = "created", subject, json, ext = {}, at = 0, id }, index) => ({
-        source,
+      sketches.map(({ type = "created", subject, json, ext = {}, at = 0, id, hasOtherSource }, index) => ({
+        source: hasOtherSource ? `${source}/other` : source,
         id: id ?? `e${index}`,
         type,
         subject,
@@ -48,7 +49,7 @@ export function testFollowUps(subject: StoreUnderTest): void {
     if (erased.length > 0) await erase(subject, erased, now);
     const expectation = {
       selection: filterOf(`source = "${source}" type = created`),
-      filter: filterOf(`source = "${source}" type = ${expected}`),
+      filter: filterOf(`source = "${source}*" type = ${expected}`),
       match: parseMatch(match) as Match,
     };
     const firsts = stored.filter(({ event }) => event.type === "created");
@@ -72,15 +73,54 @@ export function testFollowUps(subject: StoreUnderTest): void {
       "followed NO_FOLLOW_UP NO_FOLLOW_UP NO_VALUE",
     ],
     [
-      "a clock may be a minute behind, but last month's payment does not count",
+      "another source's clock may be a minute behind, but last month's payment does not count",
       "subject",
       [
         { subject: "a" },
         { subject: "b" },
-        paid({ subject: "a", at: -1 }),
-        paid({ subject: "b", at: -43_200 }),
+        paid({ subject: "a", at: -1, hasOtherSource: true }),
+        paid({ subject: "b", at: -43_200, hasOtherSource: true }),
       ],
       "followed NO_FOLLOW_UP",
+    ],
+    [
+      "within one source, a follow-up may be four seconds early, but the end of the previous run does not count",
+      "subject",
+      [
+        { subject: "a" },
+        { subject: "b" },
+        paid({ subject: "a", at: -4 / 60 }),
+        paid({ subject: "b", at: -1.5 }),
+      ],
+      "followed NO_FOLLOW_UP",
+    ],
+    [
+      "one tenant's payment does not settle another tenant's invoice",
+      "subject",
+      [
+        { subject: "a", ext: { tenant: "acme" } },
+        { subject: "a", ext: { tenant: "globex" } },
+        paid({ subject: "a", ext: { tenant: "acme" } }),
+      ],
+      "followed NO_FOLLOW_UP",
+    ],
+    [
+      "a follow-up needs no tenant",
+      "subject",
+      [{ subject: "a", ext: { tenant: "acme" } }, paid({ subject: "a" })],
+      "followed",
+    ],
+    [
+      "a first event needs no tenant",
+      "subject",
+      [{ subject: "a" }, paid({ subject: "a", ext: { tenant: "acme" } })],
+      "followed",
+    ],
+    [
+      "a match by cause ignores tenants",
+      "cause",
+      [{ id: "a", ext: { tenant: "acme" } }, paid({ ext: { causationid: "a", tenant: "globex" } })],
+      "followed",
     ],
     [
       "one follow-up serves every earlier event, and no later one",

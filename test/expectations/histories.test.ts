@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import fc from "fast-check";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
@@ -15,6 +15,7 @@ import { commitBatches } from "#postgres/persist/commit.ts";
 import { lockHold, placeHold, releaseHold } from "#postgres/restores/hold.ts";
 import { type LockedQueue, withQueue } from "#postgres/subscriptions/queue.ts";
 import { getSubscription } from "#postgres/subscriptions/read.ts";
+import { recordIngestHeartbeat } from "#postgres/subscriptions/silence.ts";
 import {
   createSubscription,
   deleteSubscription,
@@ -207,6 +208,9 @@ async function run(history: readonly Step[]): Promise<ReturnType<typeof owed>> {
         listed: overdue.toSorted(),
         isSilent,
       });
+      const newest = ledger.events.find((each) => each.id === overdue.at(-1));
+      const { newestAt = 0 } = findings.find(({ code }) => code === "SUBSCRIPTION_OVERDUE") ?? {};
+      expect(Math.ceil(newestAt)).toBeGreaterThanOrEqual(newest ? newest.acceptedAt + WITHIN_MS : 0);
     }
     return owed(ledger, clock.now());
   } finally {
@@ -259,6 +263,41 @@ test.each<[string, Step[], string[], boolean]>([
   ],
 ])("%s", async (_, history, overdue, isSilent) => {
   expect(await run(history)).toEqual({ overdue, isSilent });
+});
+
+test("a silence is blamed on Weir's outage only while the outage can explain it", async () => {
+  const values = {
+    description: "",
+    filter: "",
+    ordered: false,
+    retry: { delaysMs: [], statuses: [] },
+    expectEveryMs: 210_000,
+    delayMs: WITHIN_MS,
+    destination: { kind: "follow-up", filter: "", match: "subject" },
+    secrets: null,
+  } as const;
+  const created = await createSubscription(db, { id: "heartbeats", restriction }, values, 1_000);
+  if (typeof created === "string") throw new Error(created);
+  onTestFinished(async () => void (await withQueue(db, created.subscription.key, deleteSubscription)));
+  async function findingsAfter(heartbeats: number, secondsApart: number) {
+    for (let beat = 0; beat < heartbeats; beat++) {
+      await clock.advance(secondsApart * 1_000);
+      await recordIngestHeartbeat(db);
+    }
+    const due = await listDueExpectations(db, 0);
+    await checkExpectations({ db, store: createEventStore(db) }, due, clock.now(), signal);
+    return (await checkSubscriptions(db, signal)).findings;
+  }
+
+  expect(await findingsAfter(12, 15)).toEqual([]);
+  const [afterOutage] = await findingsAfter(1, 60);
+  expect(afterOutage!.detail).toContain("Weir itself was unavailable");
+  expect(afterOutage!.detail).not.toContain("producer");
+  const [anIntervalLater] = await findingsAfter(15, 15);
+  expect(anIntervalLater!.detail).toContain("Check its producer");
+  expect(anIntervalLater!.level).toBeGreaterThan(afterOutage!.level!);
+  // The silence is older than this second outage.
+  expect(await findingsAfter(1, 60)).toMatchObject([{ detail: anIntervalLater!.detail }]);
 });
 
 test(

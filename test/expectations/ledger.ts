@@ -20,7 +20,8 @@ export interface Entry {
   isDismissed?: boolean;
 }
 
-const MAX_SKEW_MS = 120_000;
+/** All events of a history have the same source. */
+const MAX_SKEW_MS = 5_000;
 
 /** The time up to which storing has come. */
 export function storedUntil({ events }: Ledger, now: number): number {

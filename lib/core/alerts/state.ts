@@ -34,6 +34,9 @@ export interface TrackedFinding {
   readonly announcedLevel?: number;
   /** Since when `level` has been above, at or below `announcedLevel`. */
   readonly levelSince?: number;
+  /** When its newest case began, and the newest case that an announcement has covered. */
+  readonly newestAt?: number;
+  readonly announcedNewestAt?: number;
   /** It is over, and is still open only because its resource has another finding. */
   readonly hasEnded?: boolean;
   /** The summary of its code stays open until this finding is resolved. */

@@ -6,10 +6,18 @@ import { track } from "./tracking.ts";
 
 const START = Date.UTC(2027, 0, 1);
 
-/** A finding is written as "resource", "resource:CODE" or "resource:CODE:level", which is also its title. */
+/** A finding is written as "resource", "resource:CODE", "resource:CODE:level" or "resource:CODE:level:newestAt", which is also its title. */
 function parse(title: string) {
-  const [resource = "", code = "FAILING", level = 0] = title.split(":");
-  return { code, severity: "", resource, title, detail: "", level: Number(level) };
+  const [resource = "", code = "FAILING", level = 0, newestAt = 0] = title.split(":");
+  return {
+    code,
+    severity: "",
+    resource,
+    title,
+    detail: "",
+    level: Number(level),
+    newestAt: Number(newestAt),
+  };
 }
 
 function createTracker() {
@@ -74,6 +82,21 @@ test("a finding that only one server has stays open until that server is gone", 
     observe(second + 1, [], "two");
   }
   expect(events).toEqual(["60 opened a", "781 resolved a"]);
+});
+
+test("new cases are announced once, five minutes after the last alert, and dismissed cases are not", () => {
+  const { keep, events, messages } = createTracker();
+  keep(2, ["a:OVERDUE:0:1"]);
+  keep(120, ["a:OVERDUE:0:6"]);
+  keep(120, ["a:OVERDUE:0:5"]);
+  expect(events).toEqual(["60 opened a:OVERDUE:0:1", "360 opened a:OVERDUE:0:6"]);
+  expect(messages[1]!.finding.detail).toContain("new cases");
+});
+
+test("a steady stream of new cases slows down to one alert an hour", () => {
+  const { keep, events } = createTracker();
+  for (let minute = 0; minute < 240; minute++) keep(1, [`a:OVERDUE:0:${minute}`]);
+  expect(events.map((each) => Number(each.split(" ")[0]) / 60)).toEqual([1, 6, 12, 24, 48, 96, 156, 216]);
 });
 
 test("an incomplete list opens findings, and resolves none", () => {

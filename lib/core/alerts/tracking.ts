@@ -32,6 +32,8 @@ import {
 export interface ObservedFinding extends PublishedFinding {
   /** Higher is worse. It is compared only with earlier levels of the same finding. */
   readonly level: number;
+  /** When its newest case began, if it counts cases such as overdue events. */
+  readonly newestAt?: number;
 }
 
 /** What one server found. */
@@ -48,11 +50,14 @@ const LASTING_MS = 60_000;
 /** A server that has not seen a finding again within this time has probably stopped. */
 const STALE_MS = 120_000;
 const HOUR_MS = 3_600_000;
+/** The shortest time from an announcement to the next announcement of new cases. */
+const NEW_CASES_MS = 300_000;
 /** The count of flaps at which good news waits longest, which is 64 minutes. */
 const MAX_FLAPS = 6;
 
 /** How the detail begins when an open finding is announced again. */
 const WORSE = "This has become worse. ";
+const NEW_CASES = "There are new cases since the last alert. ";
 const STILL_OPEN = "This is still open. ";
 
 /** Applies an observation. */
@@ -90,7 +95,7 @@ function observe(
   const seen = new Map<string, TrackedFinding>();
   const isStale = ({ seenAt }: TrackedFinding): boolean => now - seenAt > STALE_MS;
   for (const [check, found] of findings) {
-    for (const { level, ...finding } of found) {
+    for (const { level, newestAt = 0, ...finding } of found) {
       const old = unseen.get(keyOf(finding));
       const { announcedLevel = level, level: oldLevel = level, levelSince = now } = old ?? {};
       const continues = old !== undefined && old.isPresent && !isStale(old);
@@ -103,6 +108,8 @@ function observe(
         isPresent: true,
         level,
         announcedLevel,
+        newestAt,
+        announcedNewestAt: old?.announcedNewestAt ?? newestAt,
       };
       const times = {
         since: continues ? old.since : now,
@@ -146,10 +153,10 @@ function decide(related: readonly TrackedFinding[], complete: ReadonlySet<string
     announcements.push({ kind, finding: { ...each.finding, detail: intro + each.finding.detail } });
     const levels = { announcedLevel: each.level ?? 0, levelSince: now };
     const state = storedState(kind === "opened" ? "open" : "resolved", flaps);
-    return { ...each, ...levels, ...state, announcedAt: now };
+    return { ...each, ...levels, ...state, announcedAt: now, announcedNewestAt: each.newestAt ?? 0 };
   }
 
-  /** Announces a finding that is present, if it is new, has returned, or has become worse or milder. */
+  /** Announces a finding that is present, if it is new, has returned, has new cases, or has become worse or milder. */
   function announceChange(each: TrackedFinding): TrackedFinding {
     const { level = 0, announcedLevel = level, levelSince = now } = each;
     const state = stateOf(each);
@@ -159,6 +166,7 @@ function decide(related: readonly TrackedFinding[], complete: ReadonlySet<string
     if (state === "ended") return announce(each, "opened", oneMoreFlap);
     if (level > announcedLevel && now - levelSince >= LASTING_MS)
       return announce(each, "opened", flaps, WORSE);
+    if (hasNewCasesDue(each, now)) return announce(each, "opened", flaps, NEW_CASES);
     if (level < announcedLevel && now - levelSince >= goodNewsDelay(each))
       return announce(each, "opened", oneMoreFlap, STILL_OPEN);
     return each;
@@ -179,6 +187,13 @@ function decide(related: readonly TrackedFinding[], complete: ReadonlySet<string
   const restate = (each: TrackedFinding): TrackedFinding =>
     hasLasted(each) ? announce(each, "opened", flapsOf(each), STILL_OPEN) : each;
   return { tracked: isOutdated ? tracked.map(restate) : tracked, announcements };
+}
+
+/** The wait grows with the finding's age, so that a steady stream of new cases ends up with one alert an hour. */
+function hasNewCasesDue(tracked: TrackedFinding, now: number): boolean {
+  const { newestAt = 0, announcedNewestAt = 0, announcedAt, since } = tracked;
+  const waitMs = Math.min(Math.max(announcedAt - since, NEW_CASES_MS), HOUR_MS);
+  return newestAt > announcedNewestAt && now - announcedAt >= waitMs;
 }
 
 /** How long good news must last. Doubling for each flap quiets a finding that comes and goes, even if its own events cause that. */

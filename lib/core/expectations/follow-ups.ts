@@ -5,6 +5,7 @@ import { examine, type ExaminedEvent } from "../filter/examine.ts";
 import { type Filter } from "../filter/tree.ts";
 import { CAUSATION_SOURCE } from "../journey/causes.ts";
 import { type Continuation, type EventSearch, type Page, type ScanQuery } from "../store/search.ts";
+import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 import { ALL_EVENTS } from "../tenants/visibility.ts";
 import { hasValue, type Match, valuesOf } from "./match.ts";
 
@@ -19,7 +20,7 @@ export interface Expectation {
 export type OverdueReason = "NO_FOLLOW_UP" | "NO_VALUE";
 
 /** How far the clock of a follow-up's producer may be behind. Anything older belongs to an earlier event with the same value. */
-const MAX_SKEW_MICROS = 120_000_000n;
+const MAX_SKEW_MICROS = { withinSource: 5_000_000n, betweenSources: 120_000_000n };
 const VALUES_PER_SEARCH = 100;
 /** A slow search reports its progress after this long, instead of timing out. */
 const BUDGET_MS = 2_000;
@@ -97,7 +98,8 @@ function candidatesOf(
     "or",
     [...open.keys()].flatMap((value) => hasValue(followUp, value)),
   );
-  const micros = [...open.values()].flat().map(earliestFollowUp).reduce(min);
+  const firsts = [...open.values()].flat();
+  const micros = firsts.map((first) => earliestFollowUp(first)).reduce(min);
   const isRecent: Filter = {
     kind: "compare",
     field: { kind: "time", name: "time" },
@@ -106,8 +108,19 @@ function candidatesOf(
   };
   return joinFilters(
     "and",
-    [anyValue, filter, isByCause ? undefined : isRecent].filter((each) => each !== undefined),
+    [anyValue, filter, ...(isByCause ? [] : [isRecent, withoutOtherTenants(firsts)])].filter(
+      (each) => each !== undefined,
+    ),
   );
+}
+
+/** Narrows the search, because all tenants may use the same value, such as the subject "sync". */
+function withoutOtherTenants(firsts: readonly ExaminedEvent[]): Filter | undefined {
+  const tenants = new Set(firsts.map(({ stored }) => stored.event.extensions.get(TENANT_EXTENSION)));
+  if (tenants.has(undefined) || tenants.size > VALUES_PER_SEARCH) return undefined;
+  const field = { kind: "extension", name: TENANT_EXTENSION } as const;
+  const sameTenant = [...tenants].flatMap((tenant) => hasValue(field, tenant!));
+  return joinFilters("or", [{ kind: "not", of: { kind: "present", field } }, ...sameTenant]);
 }
 
 async function firstPage(
@@ -132,14 +145,18 @@ function follows(
     return false;
   if (match.isByCause)
     return (event.extensions.get(CAUSATION_SOURCE) ?? firstEvent.source) === firstEvent.source;
-  if (candidate.time() < earliestFollowUp(first)) return false;
+  const [tenant, firstTenant] = [event, firstEvent].map(({ extensions }) => extensions.get(TENANT_EXTENSION));
+  if (tenant !== undefined && firstTenant !== undefined && tenant !== firstTenant) return false;
+  if (candidate.time() < earliestFollowUp(first, event.source === firstEvent.source)) return false;
   // In a series of like events, such as progress reports, the allowance for clocks would let the last two follow each other.
   return !isSelected(candidate, 0) || isLater(candidate, first);
 }
 
 /** An event that is dated in the future can still be followed from the moment of its arrival. */
-function earliestFollowUp(first: ExaminedEvent): bigint {
-  return min(first.time(), first.receiveTime()) - MAX_SKEW_MICROS;
+function earliestFollowUp(first: ExaminedEvent, isSameSource = false): bigint {
+  return (
+    min(first.time(), first.receiveTime()) - MAX_SKEW_MICROS[isSameSource ? "withinSource" : "betweenSources"]
+  );
 }
 
 function isLater(a: ExaminedEvent, b: ExaminedEvent): boolean {

@@ -47,10 +47,10 @@ const MAX_EXAMINED = 100_000;
 
 const NOW = "(select clock_timestamp())";
 
-const byOwnStart = (comparison: string, limit: number): string => `(
+const byOwnStart = (comparison: string, limit: number, direction = "asc"): string => `(
   select * from ${ITS_DELIVERIES} and ${IS_UNFINISHED} and ${OWN_START} ${comparison}
     and ${OWN_START} >= ${backlogFrom("subscription.key")}
-  order by ${OWN_START} limit ${limit}) as delivery`;
+  order by ${OWN_START} ${direction} limit ${limit}) as delivery`;
 
 /** SQL: a table `delivery` with the first unfinished deliveries by {@link OWN_START}, scheduled or not. */
 export function firstUnfinished(limit: number): string {
@@ -60,6 +60,11 @@ export function firstUnfinished(limit: number): string {
 /** SQL: a table `delivery` with the oldest unfinished deliveries that were created by `time`, and have no later `not_before`. */
 export function oldestUnfinished(time: string, limit: number): string {
   return byOwnStart(`<= ${time}`, limit);
+}
+
+/** SQL: like {@link oldestUnfinished}, but with the newest deliveries. */
+export function newestUnfinished(time: string, limit: number): string {
+  return byOwnStart(`<= ${time}`, limit, "desc");
 }
 
 /** Deliveries 2, 4 and 3 of the example. */

@@ -2,7 +2,7 @@ import { microsSql } from "../db/encoding/columns.ts";
 import { IS_HELD } from "../restores/hold.ts";
 import { IS } from "../schema/delivery-states.ts";
 import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
-import { oldestUnfinished } from "./backlog.ts";
+import { newestUnfinished, oldestUnfinished, OWN_START } from "./backlog.ts";
 
 // Deliveries join the backlog at their deadline, and are checked in that order. So the overdue ones are at its front, and need no
 // index of their own. Every expression here is about the row `subscription`.
@@ -17,6 +17,8 @@ export interface Overdue {
   /** The id of the oldest, and its deadline in microseconds since 1970, in decimal. */
   readonly oldest: string;
   readonly since: string;
+  /** When the newest joined the backlog, in milliseconds since 1970. */
+  readonly newestAt: number;
 }
 
 /** SQL: what follows `from` to select the overdue deliveries among the first `limit` of the backlog. */
@@ -32,6 +34,9 @@ const HAS_OVERDUE = `subscription.${EXPECTS_FOLLOW_UPS} and exists (select from 
 /** SQL: whether the subscription warns of overdue deliveries. */
 export const IS_OVERDUE: string = `(${HAS_OVERDUE} and subscription.state = 'ACTIVE' and not ${IS_HELD})`;
 
+/** Searches from the back, past the deliveries that await their first check, because counting may stop before the newest. */
+const NEWEST_START = `(select ${OWN_START} from ${newestUnfinished("now()", 10_000)} where ${IS.overdue} limit 1)`;
+
 /** SQL: the {@link Overdue} as JSON, or null if there is none. Counting stops at `limit`. */
 export function selectOverdue(limit: number): string {
   const examined = Math.max(limit, MAX_EXAMINED);
@@ -41,6 +46,7 @@ export function selectOverdue(limit: number): string {
       'isCapped', count(*) = ${examined},
       'withoutValue', count(*) filter (where overdue = 'NO_VALUE'),
       'oldest', (array_agg(id order by not_before, id))[1]::text,
+      'newestAt', date_part('epoch', greatest(max(${OWN_START}), ${NEWEST_START})) * 1000,
       'since', ${microsSql("min(not_before)")}::text)
     from ${overdueAmongFirst(examined)}) end`;
 }

@@ -13,7 +13,7 @@ import { MISSING_KEY, type MissingKey } from "./missing-keys.ts";
 import { type Overdue, selectOverdue } from "./overdue.ts";
 import { type SubscriptionRow } from "./queue.ts";
 import { FINISHED_PER_SECOND } from "./rates.ts";
-import { IS_SILENT, LAST_MATCH_AT, WATCHED_SINCE } from "./silence.ts";
+import { IS_SILENT, LAST_MATCH_AT, OUTAGE_IN_SILENCE, WATCHED_SINCE } from "./silence.ts";
 import { IS_EXPECTATION } from "../schema/destination.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { BACKLOG_SINCE, countUnfinished, type UnfinishedCounts } from "./backlog.ts";
@@ -56,6 +56,8 @@ export interface SubscriptionView extends UnfinishedCounts {
   /** With `expectEveryMs`, when the last matching event was accepted, and since when Weir has been watching. */
   readonly lastMatchAt: bigint | null;
   readonly watchedSince: bigint | null;
+  /** Weir's own outage, if it can explain a silence. The times are microseconds since 1970, in decimal. */
+  readonly outage: readonly [start: string, end: string] | null;
   /** How fast deliveries have finished in the last minute. It is measured only if some are late. */
   readonly finishedPerSecond: number | null;
 }
@@ -127,6 +129,7 @@ export function withoutDeliveries(
     isSilent: false,
     lastMatchAt: null,
     watchedSince: null,
+    outage: null,
     finishedPerSecond: null,
     failures: null,
     worker: null,
@@ -321,6 +324,7 @@ async function selectViews(
       overdue: sql<Overdue | null>`${sql.raw(selectOverdue(lateLimit))}`,
       isSilent: sql<boolean>`${sql.raw(IS_SILENT)}`,
       lastMatchAt: sql.raw(LAST_MATCH_AT).mapWith(deliveries.createdAt),
+      outage: sql<SubscriptionView["outage"]>`${sql.raw(OUTAGE_IN_SILENCE)}`,
       watchedSince: sql.raw(WATCHED_SINCE).mapWith(deliveries.createdAt),
       finishedPerSecond: sql<
         number | null

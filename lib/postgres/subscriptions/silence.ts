@@ -1,6 +1,7 @@
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
@@ -75,3 +76,24 @@ export async function noteStoredUntil(db: Database, key: number, timeMs: number)
     encodeTimestamptz(BigInt(timeMs) * 1_000n),
   ]);
 }
+
+const IS_AFTER_OUTAGE = "beat_at < now() - interval '20 s'";
+const HEARTBEAT = `
+update admin.ingest_heartbeat set beat_at = now(),
+  outage_start = case when ${IS_AFTER_OUTAGE} then beat_at else outage_start end,
+  outage_end = case when ${IS_AFTER_OUTAGE} then now() else outage_end end
+where exists (select from delivery.last_match)`;
+
+/** Notes that a server can accept events. Returns false, and writes nothing, if no subscription watches for silence. */
+export async function recordIngestHeartbeat(db: Database): Promise<boolean> {
+  return (await db.pool.query(HEARTBEAT)).rowCount === 1;
+}
+
+/**
+ * SQL: the start and end of Weir's latest outage if it can explain a silence of the row `subscription`, or null. An outage explains
+ * nothing once the producer has had a whole interval since.
+ */
+export const OUTAGE_IN_SILENCE: string = ofLastMatch(`(
+  select json_build_array(${microsSql("outage_start")}::text, ${microsSql("outage_end")}::text) from admin.ingest_heartbeat
+  where outage_start between watched_since and ${DEADLINE}
+    and outage_end > now() - subscription.expect_every_ms * interval '1 ms')`);

@@ -177,6 +177,15 @@ COMMENT ON COLUMN admin.event_type.schema IS 'A JSON Schema as it was written, o
 COMMENT ON COLUMN admin.event_type.example IS 'An example payload as JSON text, or empty.';
 COMMENT ON COLUMN admin.event_type.etag IS 'Replaced by every update, to detect concurrent changes.';
 
+CREATE TABLE admin.ingest_heartbeat (
+    only_row boolean DEFAULT true NOT NULL,
+    beat_at timestamp with time zone,
+    outage_start timestamp with time zone,
+    outage_end timestamp with time zone,
+    CONSTRAINT ingest_heartbeat_only_row_check CHECK (only_row)
+);
+COMMENT ON TABLE admin.ingest_heartbeat IS 'When a server could last accept events, and the latest long gap between heartbeats. Written only while a subscription has expect_every_ms.';
+
 CREATE TABLE admin.outbox_check (
     outbox text NOT NULL,
     checked_until timestamp with time zone NOT NULL,
@@ -399,6 +408,9 @@ ALTER TABLE ONLY admin.event_log
 ALTER TABLE ONLY admin.event_type
     ADD CONSTRAINT event_type_pkey PRIMARY KEY (type);
 
+ALTER TABLE ONLY admin.ingest_heartbeat
+    ADD CONSTRAINT ingest_heartbeat_pkey PRIMARY KEY (only_row);
+
 ALTER TABLE ONLY admin.outbox_check
     ADD CONSTRAINT outbox_check_pkey PRIMARY KEY (outbox);
 
@@ -458,6 +470,7 @@ COMMENT ON INDEX admin.erasure_open_idx IS 'Finds the erasures that have work le
 COMMENT ON INDEX admin.erasure_pkey IS 'Finds an erasure by id, and lists the erasures, newest first.';
 COMMENT ON INDEX admin.event_log_pkey IS 'Allows only one row.';
 COMMENT ON INDEX admin.event_type_pkey IS 'Finds the description of an event type, and lists the descriptions.';
+COMMENT ON INDEX admin.ingest_heartbeat_pkey IS 'Keeps the table to one row.';
 COMMENT ON INDEX admin.outbox_check_pkey IS 'Finds how far an outbox has been compared with the event log.';
 
 CREATE UNIQUE INDEX redrive_open_idx ON admin.redrive USING btree (group_id) WHERE (ended_at IS NULL);
