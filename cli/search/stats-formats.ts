@@ -45,6 +45,7 @@ function toText(stats: Stats, { sum, by }: Fields): string {
   // Groups are often in different units, such as currencies, so the last line has no sum.
   const total =
     by.length === 0 ? [] : ["", `${plural(stats.count, "event")} in ${plural(rows.length, "group")}.`];
+  if (stats.timeZone) total.push(`Dates are in the time zone ${withoutControls(stats.timeZone)}.`);
   const lines = rows.length === 0 ? ["No events match."] : [...toTable(titles, rows), ...total];
   if (!stats.complete)
     lines.push(
@@ -67,7 +68,15 @@ function toCsv(stats: Stats, { sum, by }: Fields): string {
   // CSV cannot escape control characters, and a terminal would act on them.
   const cellOf = (text: string | null): string => toCell(withoutControls(text ?? ""));
   const sumColumns = sum === undefined ? [] : ["sum", "missing", "not_numbers"];
-  const header = [...by.map(cellOf), "count", ...sumColumns, "erased", "complete"];
+  const zone = stats.timeZone === undefined ? [] : [cellOf(stats.timeZone)];
+  const header = [
+    ...by.map(cellOf),
+    "count",
+    ...sumColumns,
+    "erased",
+    "complete",
+    ...zone.map(() => "time_zone"),
+  ];
   // A sum is not users' text, so a negative one stays a number.
   const rowOf = (group: StatsGroup) => [
     ...group.key.map(cellOf),
@@ -75,6 +84,7 @@ function toCsv(stats: Stats, { sum, by }: Fields): string {
     ...(sum === undefined ? [] : [group.sum, group.missing, group.notNumbers]),
     group.erased,
     stats.complete,
+    ...zone,
   ];
   // The byte order mark makes Excel read the file as UTF-8.
   return `\ufeff${[header, ...stats.groups.map(rowOf)].map((cells) => `${cells.join(",")}\r\n`).join("")}`;

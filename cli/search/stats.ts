@@ -1,10 +1,12 @@
-import { Option } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 
 import { describeAbsentFields, describeGaps, filterErrors } from "../../lib/frontend/search/stats.ts";
 import { createWeirClient, type Stats, StatsError, type StatsProgress } from "../../sdk/index.ts";
+import { createCalendar } from "../../sdk/stats/days.ts";
 import { filterArgument, repeated, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { fromMillis } from "../command/duration.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { formatTimestamp, type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -28,16 +30,20 @@ export function define(command: WeirCommand): void {
   command
     .description(
       "Count the stored events that match, and sum one of their fields exactly, in all or by group.\n\n" +
-        "The result says if it may be incomplete: if values are missing or are not numbers, or if erasure or retention " +
+        "The result says if it may be incomplete: if values are missing or are not numbers, if accepted events are not stored yet, or if erasure or retention " +
         "may have taken events. The command reads every match, as weir export does, and prints nothing if it is interrupted.",
     )
     .addArgument(filterArgument("type = com.acme.refund.issued"))
-    .option("--since <time>", "only events from this time on, such as now-7d", timestamp)
-    .option("--until <time>", "only events before this time", timestamp)
+    .option(
+      "--since <time>",
+      "only events from this time on, such as now-7d, or 2026-11-01 in the local time zone",
+      timeOrDate,
+    )
+    .option("--until <time>", "only events before this time, or before this date begins", timeOrDate)
     .option("--sum <field>", "the field to sum, such as data.amount")
     .option(
       "--by <field>",
-      "group by a field, such as data.currency, or by day in the local time zone; repeat for up to three",
+      "group by a field, such as data.currency, or by day or month in the local time zone; repeat for up to three",
       repeated,
     )
     .addOption(
@@ -53,6 +59,20 @@ export function define(command: WeirCommand): void {
       3: "reading failed or was interrupted",
     })
     .handler(printStats);
+}
+
+/** Parses a time, or a date, which stands for the start of that day in the time zone of `--by day`. */
+function timeOrDate(text: string): Timestamp {
+  if (!/^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])$/.test(text)) return timestamp(text);
+  try {
+    // In every time zone, midnight or noon in UTC falls on the same date.
+    const days = ["00", "12"].map((hour) => Date.parse(`${text}T${hour}:00Z`)).map(createCalendar("day"));
+    const day = days.find(({ date }) => date === text);
+    if (day !== undefined) return fromMillis(day.start);
+  } catch (error) {
+    throw error instanceof StatsError ? new InvalidArgumentError(withoutControls(error.message)) : error;
+  }
+  throw new InvalidArgumentError("That date does not exist.");
 }
 
 async function printStats(options: Options, filter = ""): Promise<number> {

@@ -1,19 +1,35 @@
 import { StatsError } from "./stats-error.ts";
 
-/** A calendar day in a time zone. Its times are in milliseconds since 1970. */
-export interface Day {
-  /** Such as "2026-11-30". */
+/** A calendar day or month in a time zone. Its times are in milliseconds since 1970. */
+export interface Period {
+  /** Such as "2026-11-30" or "2026-11". */
   readonly date: string;
   readonly start: number;
-  /** The start of the next day. */
+  /** The start of the next period. */
   readonly end: number;
 }
 
-/** Longer than any day, even one on which a zone changed its offset. */
-const MAX_DAY_MS = 49 * 3_600_000;
+/** Longer than any month, even if a zone changed its offset in that month. */
+const MAX_PERIOD_MS = 33 * 86_400_000;
+/** The forms of TZ that are not names: a path, an offset, or a POSIX rule such as "UTC0". */
+const UNNAMED_ZONE = /^:?\/|^[<+-]|^[a-z]+[+-]?\d/i;
 
-/** Returns a function that finds the day of a time. It is fast if the times come in order. */
-export function createCalendar(timeZone: string | undefined): (time: number) => Day {
+/** Whether a name in `by` stands for a calendar period instead of a field. */
+export function isPeriod(name: string): name is "day" | "month" {
+  return name === "day" || name === "month";
+}
+
+/** The name of this computer's time zone. If Intl does not recognise TZ, this is the text of TZ. */
+export function localTimeZone(): string {
+  const { process } = globalThis as { process?: { env?: Record<string, string | undefined> } };
+  const name = new Intl.DateTimeFormat().resolvedOptions().timeZone as string | undefined;
+  return name && name !== "Etc/Unknown" ? name : process?.env?.["TZ"] || "UTC";
+}
+
+/** Returns a function that finds the day or month of a time. It is fast if the times come in order. */
+export function createCalendar(unit: "day" | "month", givenZone?: string): (time: number) => Period {
+  // Intl silently uses UTC if TZ is misspelt, but rejects the same name as an option.
+  const timeZone = givenZone ?? (UNNAMED_ZONE.test(localTimeZone()) ? undefined : localTimeZone());
   let format: Intl.DateTimeFormat;
   try {
     format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
@@ -25,16 +41,17 @@ export function createCalendar(timeZone: string | undefined): (time: number) => 
     const [, sign, hours = 0, minutes = 0, seconds = 0] =
       /GMT(\D)(\d+):(\d+)(?::(\d+))?/.exec(format.format(time)) ?? [];
     const offset = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1_000;
-    return new Date(sign === "+" ? time + offset : time - offset).toISOString().split("T")[0]!;
+    const date = new Date(sign === "+" ? time + offset : time - offset).toISOString().split("T")[0]!;
+    return unit === "day" ? date : date.slice(0, -"-01".length);
   };
-  let day: Day | undefined;
+  let period: Period | undefined;
   return (time) => {
-    if (day !== undefined && time >= day.start && time < day.end) return day;
+    if (period !== undefined && time >= period.start && time < period.end) return period;
     const date = dateOf(time);
-    // Daylight saving time can skip or repeat midnight, so the ends of the day are found by bisection.
-    const start = firstTime(time - MAX_DAY_MS, time, (each) => dateOf(each) === date);
-    const end = firstTime(time, time + MAX_DAY_MS, (each) => dateOf(each) !== date);
-    return (day = { date, start, end });
+    // Daylight saving time can skip or repeat midnight, so the ends of the period are found by bisection.
+    const start = firstTime(time - MAX_PERIOD_MS, time, (each) => dateOf(each) === date);
+    const end = firstTime(time, time + MAX_PERIOD_MS, (each) => dateOf(each) !== date);
+    return (period = { date, start, end });
   };
 }
 

@@ -12,7 +12,7 @@ import { SEVERITY_NAMES } from "../../lib/core/search/severity.ts";
 import { ANY_ELEMENT } from "../../lib/core/search/terms.ts";
 import { attributeOf, dataOf } from "../cloudevents/cloud-event.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
-import { createCalendar } from "./days.ts";
+import { createCalendar, isPeriod, type Period } from "./days.ts";
 import { StatsError } from "./stats-error.ts";
 
 // Reads the fields of exported events. Payloads and numbers are read by the code that filters use.
@@ -39,16 +39,16 @@ export function createNumberReader(name: string): (event: Event) => (Decimal | u
     valuesOf(event, field).map((value) => (typeof value === "string" ? numberOf(value) : asDecimal(value)));
 }
 
-/** Returns the grouping by a field, or by "day". */
+/** Returns the grouping by a field, "day" or "month". */
 export function createGrouping(name: string, timeZone: string | undefined): Grouping {
-  if (name === "day") return dayGrouping(timeZone);
+  if (isPeriod(name)) return periodGrouping(createCalendar(name, timeZone));
   const field = fieldOf(name, "group by");
   if (field.kind === "tags" || (field.kind === "data" && field.path.includes(ANY_ELEMENT))) {
     const message = `Cannot group by "${name}", because an event can have several values there. Use a field with one value.`;
     throw new StatsError("INVALID_QUERY", message);
   }
   if (field.kind === "time" || field.kind === "position")
-    throw new StatsError("INVALID_QUERY", `Cannot group by "${name}". To group by time, use day.`);
+    throw new StatsError("INVALID_QUERY", `Cannot group by "${name}". To group by time, use day or month.`);
   const valueOf = (event: Event): string | null => {
     const [value = null] = valuesOf(event, field);
     if (value === null || typeof value === "string") return value;
@@ -59,9 +59,9 @@ export function createGrouping(name: string, timeZone: string | undefined): Grou
   return { valueOf, filterOf: (event) => conditionOf(field, valueOf(event)) };
 }
 
-/** Whether an erased event is still in its group by this field, or by "day". */
+/** Whether an erased event is still in its group by this field, "day" or "month". */
 export function isKeptByErasure(name: string): boolean {
-  return name === "day" || survivesErasure(fieldOf(name, "group by"));
+  return isPeriod(name) || survivesErasure(fieldOf(name, "group by"));
 }
 
 /** When an event happened, or else when it was received, in milliseconds since 1970, rounded down. */
@@ -71,12 +71,11 @@ export function timeOf({ cloudEvent, receiveTime }: Event): number {
   return Number(seconds) * 1_000 + Math.floor(nanos / 1_000_000);
 }
 
-function dayGrouping(timeZone: string | undefined): Grouping {
-  const dayOf = createCalendar(timeZone);
+function periodGrouping(periodOf: (time: number) => Period): Grouping {
   return {
-    valueOf: (event) => dayOf(timeOf(event)).date,
+    valueOf: (event) => periodOf(timeOf(event)).date,
     filterOf(event) {
-      const { start, end } = dayOf(timeOf(event));
+      const { start, end } = periodOf(timeOf(event));
       return `time >= "${new Date(start).toISOString()}" AND time < "${new Date(end).toISOString()}"`;
     },
   };

@@ -50,6 +50,20 @@ test.each([
   expect(groups).toMatchObject([{ key: [day], count: 2, filter }, { count: 1 }]);
 });
 
+test("groups by the months of a time zone, in order, and names the zone", () => {
+  const events = ["2026-10-31T23:00:00Z", "2026-11-30T22:59:59Z", "2026-09-30T22:00:00Z"].map((time) => ({
+    time,
+  }));
+  const filter = 'time >= "2026-09-30T22:00:00.000Z" AND time < "2026-10-31T23:00:00.000Z"';
+  expect(addUp({ by: ["month"], timeZone: "Europe/Berlin" }, events)).toMatchObject({
+    timeZone: "Europe/Berlin",
+    groups: [
+      { key: ["2026-10"], count: 1, filter },
+      { key: ["2026-11"], count: 2 },
+    ],
+  });
+});
+
 test("rejects more groups, or longer values, than it can keep", () => {
   const events = Array.from({ length: 10_001 }, (_, index) => ({ id: String(index) }));
   expect(addUp({ by: ["id"] }, events.slice(1)).groups).toHaveLength(10_000);

@@ -2,10 +2,11 @@ import { compareDecimals, type Decimal } from "../../lib/core/filter/decimal.ts"
 import { parseFilter } from "../../lib/core/filter/parse.ts";
 import { compareStrings } from "../../lib/core/filter/strings.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
+import { isPeriod, localTimeZone } from "./days.ts";
 import { createGrouping, createNumberReader } from "./fields.ts";
 import { StatsError } from "./stats-error.ts";
 import { Sum } from "./sum.ts";
-import { type StatsGroup, type StatsQuery, type StatsTotals } from "./types.ts";
+import { type Stats, type StatsGroup, type StatsQuery, type StatsTotals } from "./types.ts";
 
 const MAX_FIELDS = 3;
 const MAX_GROUPS = 10_000;
@@ -16,7 +17,7 @@ const MAX_KEY_CHARACTERS = 10_000_000;
 export interface Groups {
   /** Throws a StatsError if the event would exceed a limit. */
   add(event: Event): void;
-  result(): StatsTotals & { readonly groups: readonly StatsGroup[] };
+  result(): StatsTotals & Pick<Stats, "groups" | "timeZone">;
 }
 
 interface Tally {
@@ -58,7 +59,7 @@ export function createGroups({ sum, by = [], timeZone }: StatsQuery): Groups {
   }
 
   const totalsOf = (tally: Tally): StatsTotals => ({ ...tally, sum: numbersOf && tally.sum.text });
-  const dayAt = by.indexOf("day");
+  const periodAt = by.indexOf(by.includes("day") ? "day" : "month");
   return {
     add(event) {
       const numbers = numbersOf?.(event);
@@ -66,10 +67,11 @@ export function createGroups({ sum, by = [], timeZone }: StatsQuery): Groups {
     },
     result: () => ({
       ...totalsOf(all),
+      timeZone: by.some(isPeriod) ? (timeZone ?? localTimeZone()) : undefined,
       groups: Array.from(groups, ([id, group]) => ({ ...group, id, value: group.tally.sum.value }))
         .toSorted(
           (a, b) =>
-            compareStrings(a.key[dayAt] ?? "", b.key[dayAt] ?? "") ||
+            compareStrings(a.key[periodAt] ?? "", b.key[periodAt] ?? "") ||
             compareDecimals(b.value, a.value) ||
             b.tally.count - a.tally.count ||
             compareStrings(a.id, b.id),

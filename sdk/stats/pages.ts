@@ -1,11 +1,13 @@
-import { type Client } from "@connectrpc/connect";
+import { type Client, Code, ConnectError } from "@connectrpc/connect";
 import { type ExportEventsResponse, type SearchService, Summary } from "../gen/weir/v1/search_pb.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
 
 /** Some events, and where the rest continue. */
-export type Page = Pick<ExportEventsResponse, "events" | "nextPageToken" | "searchedTo">;
+export type Page = Pick<ExportEventsResponse, "events" | "nextPageToken" | "searchedTo"> & {
+  readonly storingBehind?: boolean;
+};
 
 /** Reads all matching events, each once, and resumes after a transient failure. */
 export interface PageReader {
@@ -30,7 +32,8 @@ export function createPageReader(
     for (let [pageToken, attempts] = ["", 0]; ;) {
       try {
         for await (const page of open(pageToken)) {
-          [pageToken, attempts] = [page.nextPageToken, 0];
+          // A report of the backlog is no progress, and every retry would repeat it.
+          if (!page.storingBehind) [pageToken, attempts] = [page.nextPageToken, 0];
           yield page;
           signal?.throwIfAborted();
         }
@@ -54,11 +57,15 @@ export function createPageReader(
         const end = (): void => done.abort();
         signal?.throwIfAborted();
         signal?.addEventListener("abort", end);
+        const request = { filter, orderBy: "time desc", pageToken, allowPartial: true };
+        const callOptions = { signal: done.signal, timeoutMs: 0 };
         try {
-          yield* search.exportEvents(
-            { filter, orderBy: "time desc", pageToken, allowPartial: true },
-            { signal: done.signal, timeoutMs: 0 },
-          );
+          yield* search.exportEvents({ ...request, waitForStoring: true }, callOptions);
+        } catch (error) {
+          // Over a JSON transport, Weir 0.9 and earlier reject the field that they do not know.
+          const { code, rawMessage } = ConnectError.from(error);
+          if (code !== Code.InvalidArgument || !/wait_?for_?storing/i.test(rawMessage)) throw error;
+          yield* search.exportEvents(request, callOptions);
         } finally {
           signal?.removeEventListener("abort", end);
           end();

@@ -24,6 +24,7 @@ export async function computeStats(
   const reader = createPageReader(search, hasFreshTokens, options.signal);
   const startedAt = Date.now();
   let count = 0;
+  let storingBehind = false;
   const report = ({ events, searchedTo }: Page): void => {
     if (searchedTo !== undefined) onProgress?.({ count, searchedTo: timestampDate(searchedTo) });
     else if (events.length > 0) onProgress?.({ count, searchedTo: new Date(timeOf(events.at(-1)!)) });
@@ -31,6 +32,7 @@ export async function computeStats(
 
   for await (const page of reader.exportEvents(filter)) {
     for (const event of page.events) groups.add(event);
+    if (page.storingBehind) storingBehind = true;
     count += page.events.length;
     report(page);
   }
@@ -49,7 +51,8 @@ export async function computeStats(
   const isOnlyCounted =
     query.sum === undefined && erasedFilter === undefined && (query.by ?? []).every(isKeptByErasure);
   const leftOut = totals.missing + totals.notNumbers + (isOnlyCounted ? 0 : totals.erased) + possiblyErased;
-  return { complete: leftOut === 0 && keptSince === undefined, possiblyErased, keptSince, ...totals };
+  const complete = leftOut === 0 && keptSince === undefined && !storingBehind;
+  return { complete, storingBehind, possiblyErased, keptSince, ...totals };
 }
 
 function checkQuery(query: StatsQuery): void {

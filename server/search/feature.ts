@@ -6,6 +6,7 @@ import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createExportAdmission } from "./export-admission.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
+import { waitForStoring } from "./wait-for-storing.ts";
 
 /** Reads stored events: search, export, overview, and the journey of an event (../journey). */
 export function searchFeature(context: ServerContext): FeatureParts {
@@ -23,6 +24,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     schema,
     semaphore,
     admitExport: createExportAdmission(exports, tenantsOnly),
+    waitForStoring: (signal) => waitForStoring(context, signal),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,

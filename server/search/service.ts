@@ -4,6 +4,7 @@ import { PREVIEW_BYTES } from "#core/search/preview.ts";
 import { type EventKey } from "#core/store/lookup.ts";
 import { type EventSearch, type ScanQuery } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { isLimited } from "#core/tenants/visibility.ts";
 import { type GetEventRequest, type SearchService } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type ServerContext } from "../context.ts";
@@ -33,6 +34,8 @@ export interface SearchServiceOptions extends ReadsOptions, Pick<ServerContext, 
   readonly exportStore: EventSearch;
   /** Limits concurrent exports: one permit per connection of `exportStore`. */
   readonly admitExport: AdmitExport;
+  /** Resolves to whether the events that have been accepted so far were stored within a few seconds. */
+  readonly waitForStoring: (signal: AbortSignal) => Promise<boolean>;
   /** The time budget of requests with allow_partial. */
   readonly budgetMs: number;
   /** The extension attributes that have a facet. */
@@ -115,6 +118,10 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const { signal } = context;
       try {
         using turns = await admitExport(viewer.share, workOf(context), signal);
+        // The backlog would tell a restricted reader about events that it may not see.
+        const readsAll = !isLimited(viewer.visibility) && viewer.visibility.tenant === undefined;
+        const waits = request.waitForStoring && request.pageToken === "" && readsAll;
+        if (waits && !(await options.waitForStoring(signal))) yield { storingBehind: true };
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
         const read = (rest: ScanQuery) => turns.inTurn(exportStore.export({ ...rest, budgetMs }, signal));
         yield* exportMessages(read, query, viewer, wantsJson(context));

@@ -152,6 +152,31 @@ test("nothing is missing until storing has passed the deadline", async () => {
   expect(await findingsOf(waiting)).toEqual([]);
 }, 180_000);
 
+test("a sum is incomplete while accepted events are not stored", async () => {
+  const orders = await fixture.pull();
+  await orders.publish({ id: "a", amount: "10" });
+  const query = { filter: `source = "${orders.source}" time >= now-1h`, sum: "ext.amount" };
+  const name = `consumers/${fixture.weir.group}`;
+  await admin.consumers.pauseConsumer({ name, wait: { seconds: 30n } });
+  try {
+    await sdk.publish({ source: orders.source, type: "order", extensions: { amount: "5" } });
+    const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
+    const narrow = await fixture.weir.token({ scope: "events.read:order" });
+    const [stats, printed, restricted] = await Promise.all([
+      sdk.stats(query),
+      runWithEnv(env, ["stats", "type = order time >= now-1h"]),
+      createWeirClient({ baseUrl: fixture.weir.baseUrl, token: narrow }).stats(query),
+    ]);
+    expect(stats).toMatchObject({ sum: "10", complete: false, storingBehind: true });
+    expect(printed.stdout).toMatch(/No events match[^]*may not be stored yet/);
+    expect(restricted).toMatchObject({ complete: true, storingBehind: false });
+  } finally {
+    await admin.consumers.resumeConsumer({ name, wait: { seconds: 30n } });
+  }
+  await sdk.publish({ source: orders.source, type: "order", extensions: { amount: "1" } });
+  expect(await sdk.stats(query)).toMatchObject({ sum: "16", complete: true, storingBehind: false });
+});
+
 test("silence says when the last event came, and only a new event or a pause ends it", async () => {
   const watcher = await expecting({ expectEvery: HOUR });
   const pull = await expecting({ expectEvery: HOUR }, { case: "pull", value: {} } as never);
@@ -168,6 +193,15 @@ test("silence says when the last event came, and only a new event or a pause end
       detail: expect.stringMatching(/every 1h, but the last one came at \d{4}-/),
     },
   ]);
+
+  // The server's next heartbeat finds a gap that spans the deadline.
+  await queryOnce(
+    fixture.weir.databaseUrl,
+    "update admin.ingest_heartbeat set beat_at = now() - interval '10 min'",
+  );
+  await expect
+    .poll(async () => (await findingsOf(watcher))[0]!.detail, { timeout: 60_000, interval: 500 })
+    .toContain("Weir itself was unavailable");
 
   const { deliveries, subscriptions } = fixture.clients;
   await deliveries.cancelDelivery({ name: (await pull.delivery("created-g")).name });

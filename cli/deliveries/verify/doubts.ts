@@ -48,15 +48,19 @@ export async function findUnstored(
     if (oldestPendingTime !== undefined && timestampMs(oldestPendingTime) <= untilMs)
       return `Its effect may be in ${name}, which is behind.`;
   }
-  const limitMs = Math.min(STORING_BEHIND_MS, Date.now() - untilMs);
-  for (const { lag, oldestAge } of (await admin.consumers.listConsumers({})).consumers) {
-    if (lag !== 0n && (oldestAge === undefined || durationMs(oldestAge) >= limitMs))
-      return "Its effect may be in the event log, because storing is behind.";
-  }
+  if (await hasUnstoredBefore(client, Math.max(untilMs, Date.now() - STORING_BEHIND_MS)))
+    return "Its effect may be in the event log, because storing is behind.";
   const query = { filter: `time >= "${since}"`, unresolved: true, pageSize: 1 };
   const { deadLetters } = await admin.deadLetters.listDeadLetters(query);
   if (deadLetters.length === 0) return undefined;
   return "Its effect may be an unresolved dead letter. Replay or resolve those in `weir dead-letters list`.";
+}
+
+/** Whether the event log may have an event that was accepted before a time and is not stored yet. */
+export async function hasUnstoredBefore(client: WeirClient, timeMs: number): Promise<boolean> {
+  const ageMs = Date.now() - timeMs;
+  const { consumers } = await (await client.admin()).consumers.listConsumers({});
+  return consumers.some(({ lag, oldestAge }) => lag !== 0n && (!oldestAge || durationMs(oldestAge) >= ageMs));
 }
 
 /** An erased event that may have been an expected effect. An erasure removes the link to the cause. */

@@ -16,7 +16,7 @@ import { formatCount, plural, showProgress } from "../../output/progress.ts";
 import { filterOption, type Selection } from "../recover.ts";
 import { addTenantOption, subscriptionName, type TenantOption } from "../subcommand.ts";
 import { findGap } from "./coverage.ts";
-import { type ErasedEffect, findErased, findLosses, findUnstored } from "./doubts.ts";
+import { type ErasedEffect, findErased, findLosses, findUnstored, hasUnstoredBefore } from "./doubts.ts";
 import { type Evidence, type Expectation, gatherEvidence, toMicros } from "./evidence.ts";
 import { type Circumstances, judge, type Verdict } from "./judge.ts";
 
@@ -31,6 +31,8 @@ type Counts = Record<Verdict["outcome"], number>;
 /** How long an effect may take to be stored. */
 const SETTLE_MS = 5 * 60_000;
 const INCLUDE_RECENT = "By default the last five minutes are left out. To include them, use --until now.";
+const UNSTORED =
+  "Events that were accepted before the end of this period may not be stored yet, so they have no delivery to check. Check `weir status`, and verify again.";
 const DAY_MS = 86_400_000;
 
 /** Defines `weir deliveries verify`. */
@@ -72,6 +74,7 @@ async function verify(options: Options, subscription: string): Promise<number> {
   const defaultUntil = await findDefaultUntil(client, parent);
   const period = choosePeriod(options, defaultUntil);
   const losses = await findLosses(client);
+  const unstored = (await hasUnstoredBefore(client, toDate(period.until).getTime())) ? [UNSTORED] : [];
   const circumstances = await readCircumstances(client, period, options, losses);
   const output = openOutput();
   const counts: Counts = { verified: 0, missing: 0, duplicated: 0, unknown: 0, undelivered: 0, skipped: 0 };
@@ -95,7 +98,7 @@ async function verify(options: Options, subscription: string): Promise<number> {
   // The advice must work both with the given --until and without it.
   const earlierUntil = toMicros(period.until) < toMicros(defaultUntil) ? period.until : defaultUntil;
   const gap = findGap(period.since, earlierUntil, current!, page);
-  const warnings = [...(gap === undefined ? [] : [gap]), ...nothing, ...losses];
+  const warnings = [...(gap === undefined ? [] : [gap]), ...nothing, ...unstored, ...losses];
   const [since, until] = [formatTimestamp(period.since), formatTimestamp(period.until)];
   const others = Object.entries(counts).filter(([outcome, count]) => outcome !== "verified" && count > 0);
   const text = toText([

@@ -25,7 +25,7 @@ import { rangedFilter, type View } from "./view.ts";
 const PARAMS = ["by", "by2", "by3", "sum"];
 const CLOSED = Object.fromEntries(["stats", ...PARAMS].map((name) => [name, undefined]));
 const BY_LABELS = ["Group by", "Then by", "And by"];
-const SUGGESTIONS = ["day", "type", "source", "subject", "severity", "ext.tenant"];
+const SUGGESTIONS = ["day", "month", "type", "source", "subject", "severity", "ext.tenant"];
 const RESULT_KEPT_MS = 600_000;
 
 interface StatsDialogProps {

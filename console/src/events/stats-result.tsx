@@ -65,6 +65,7 @@ export function StatsResult({ stats, fields: { by = [], sum }, filter, readAt, p
       )}
       <p className="muted" role="status">
         {plural(stats.count, "event")} in {plural(groups.length, "group")}, as of <Time value={readAt} />.
+        {stats.timeZone && ` Dates are in the time zone ${stats.timeZone}.`}
       </p>
       {rows.length > 0 && (
         <table className="stats-table" aria-label="Groups">

@@ -4,6 +4,9 @@ import { type Stats } from "#sdk/index.ts";
 /** How a group without a value is shown. */
 export const NO_VALUE = "(none)";
 
+const STORING_BEHIND =
+  "Some accepted events may not be stored yet, and only stored events are counted. Check `weir status`, and try again.";
+
 /** Beyond this many decimal places, one sum does not make the others longer. */
 const MAX_PADDING = 6;
 
@@ -24,6 +27,7 @@ export function describeGaps(stats: Stats, sum: string | undefined): string[] {
   const some = (count: number, one: string, many: string, rest: string): string[] =>
     count === 0 ? [] : [`${count.toLocaleString("en")} ${count === 1 ? one : many} ${rest}`];
   return [
+    ...(stats.storingBehind ? [STORING_BEHIND] : []),
     ...some(missing, "event has", "events have", `no ${sum}.`),
     ...some(notNumbers, "event has", "events have", `a value in ${sum} that is not a number.`),
     ...some(

@@ -90,6 +90,7 @@ async function serve(
             outboxes: { search: () => Promise.resolve({ entries: [], unavailable: [] }) },
             database,
             store: createEventStore(database),
+            waitForStoring: () => Promise.resolve(true),
             exportStore: createEventStore(database),
             schema: { behind: undefined },
             semaphore: createSharedSemaphore(

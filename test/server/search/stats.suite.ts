@@ -1,4 +1,5 @@
-import { beforeAll, describe, expect, test } from "vitest";
+import { createConnectTransport } from "@connectrpc/connect-web";
+import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { toErased } from "#core/erasures/erased.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
@@ -60,6 +61,11 @@ const EVENTS = [
   event("/erased", '{"amount": 1, "currency": "EUR"}'),
   toErased(event("/erased", '{"amount": 2, "currency": "EUR"}'), Date.now()),
 ];
+
+function setTimeZone(zone: string): void {
+  vi.stubEnv("TZ", zone);
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
 
 /**
  * The tests of `weir.stats` and `weir stats`, for a Weir that allows one export at a time. It has 300 large events from
@@ -136,6 +142,31 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       },
     );
 
+    test.each([
+      ["Pacific/Kiritimati", "Pacific/Kiritimati", "2026-11-23", "2026-11-24"],
+      ["America/Los_Angeles", "America/Los_Angeles", "2026-11-22", "2026-11-23"],
+      ["UTC0", "UTC0", "2026-11-22", "2026-11-23"],
+      ["", "UTC", "2026-11-22", "2026-11-23"],
+    ])("with TZ=%s, the command reads dates in that zone and names it", async (zone, name, day, nextDay) => {
+      setTimeZone(zone);
+      const args = ["source = /refunds", "--since", day, "--until", nextDay, "--by", "day"];
+      expect((await run(...args)).stdout).toContain(
+        `4 events in 1 group.\nDates are in the time zone ${name}.`,
+      );
+      expect((await run(...args, "--format", "csv")).stdout).toContain(
+        `,time_zone\r\n${day},4,0,true,${name}`,
+      );
+    });
+
+    test.each(["--by=day", "--since=2026-11-22"])(
+      "the command rejects a misspelt TZ with %s",
+      async (flag) => {
+        setTimeZone("Europe/Copenhagn");
+        const { code, stderr } = await run("source = /refunds", flag);
+        expect([code, stderr]).toEqual([2, expect.stringContaining('Unknown time zone "Europe/Copenhagn"')]);
+      },
+    );
+
     test("the command warns of a field to group by that no event has", async () => {
       const { stderr } = await run("source = /refunds", "--since", SINCE, "--by", "data.curency");
       expect(stderr).toContain("No matching event has a value in data.curency.");
@@ -159,6 +190,23 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         groups: [{ key: ["other"], count: 1 }],
         possiblyErased: 0,
       });
+    });
+
+    test("works over JSON with a server that does not know wait_for_storing", async () => {
+      const transport = createConnectTransport({
+        baseUrl: weirOf().baseUrl,
+        fetch(url, init) {
+          const text = Buffer.from(init!.body as Uint8Array).toString("latin1");
+          return fetch(url, {
+            ...init,
+            body: Buffer.from(text.replace("waitForStoring", "WAITFORSTORING"), "latin1"),
+          });
+        },
+      });
+      const stats = await createWeirClient({ transport, token }).stats({
+        filter: `source = /refunds ${RANGE}`,
+      });
+      expect(stats).toMatchObject({ count: 4, complete: true });
     });
 
     test("counts each event once although the connection breaks", async () => {
@@ -233,6 +281,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       [["typ = x"], "Did you mean type?"],
       [['subject = "a', "--since", "now-1d"], "The filter is invalid."],
       [["--since", "now", "--until", "now-1d"], "--since must be before --until."],
+      [["--since", "2026-02-30"], "That date does not exist."],
       [["--by", "tags"], "several values"],
       [["--json", "--format", "csv"], "Use either"],
     ])("the command rejects %j", async (args, message) => {

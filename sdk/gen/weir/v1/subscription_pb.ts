@@ -229,7 +229,8 @@ export type Expectation = Message<"weir.v1.Expectation"> & {
    * What ties a follow-up to the first event: "subject", which is the default; "cause", if it names the first event as its cause; a
    * field that both have, such as "data.order"; or the first event's field and the follow-up's, such as "subject=data.metadata.invoice".
    * Values are compared literally, and the number 17 equals the text "17". Except by cause, an event does not count if its time is more
-   * than two minutes before the first event's.
+   * than two minutes before the first event's, or five seconds if both have the same source. If both events have a
+   * tenant, it must be the same, except in a match by cause.
    *
    * @generated from field: string match = 3;
    */

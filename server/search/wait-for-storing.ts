@@ -1,0 +1,36 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { EventLogError } from "#event-log/errors.ts";
+import { listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
+import { type ServerContext } from "../context.ts";
+import { abortable } from "../http/deadlines.ts";
+
+const MAX_WAIT_MS = 5_000;
+const POLL_MS = 200;
+
+/** Waits until the checkpoints pass the log's current end. Returns false after five seconds, or if the log is unavailable. */
+export async function waitForStoring(context: ServerContext, signal: AbortSignal): Promise<boolean> {
+  const [{ admin }, { group, topic }] = [context.eventLog, context.persist];
+  const timeout = AbortSignal.timeout(MAX_WAIT_MS);
+  const limit = AbortSignal.any([signal, timeout]);
+
+  async function poll(): Promise<true> {
+    const committed = await admin.committedOffsets(group, topic);
+    for (let targets; ; await sleep(POLL_MS, undefined, { signal: limit })) {
+      // The checkpoints are read first, because a checkpoint past the log's end would seem to belong to another log.
+      const checkpoints = await listCheckpoints(context.adminDatabase, group);
+      const ranges = await admin.logRanges(topic);
+      targets ??= ranges;
+      const isStored = [...targets].every(([partition, target]) => {
+        const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
+        const next = resumeOffset(checkpoint, ranges.get(partition) ?? target, committed.get(partition));
+        return next !== undefined && next >= target.end;
+      });
+      if (isStored) return true;
+    }
+  }
+
+  return abortable(poll(), limit).catch((error: unknown) => {
+    if (timeout.aborted || error instanceof EventLogError) return false;
+    throw error;
+  });
+}
