@@ -84,7 +84,7 @@ def test_leases_no_more_than_its_concurrency_and_drains_on_ctrl_c(
     name = subscribe(client, source, "abcde")
     all_running, is_stopping = threading.Barrier(3), threading.Event()
     leased: list[pb.Delivery] = []
-    monkeypatch.setattr("weir._client.Consumer", partial(Consumer, stopping=is_stopping))
+    monkeypatch.setattr("weir._base_client.Consumer", partial(Consumer, stopping=is_stopping))
     # A process that was started in the background inherits an ignored SIGINT.
     signal.signal(signal.SIGINT, signal.default_int_handler)
 

@@ -102,6 +102,8 @@ def test_a_rate_limit_lets_batches_fill(client: weir.Client, source: str, monkey
 
 
 def test_bad_arguments_are_rejected(client: weir.Client) -> None:
+    with pytest.raises(TypeError, match="unexpected keyword argument 'max_size'"):
+        client.consume("unknown", print, max_size=2)  # type: ignore[call-overload]
     with pytest.raises(ValueError, match="max_size"):
         client.consume_batch("any", print, max_size=0)
     with pytest.raises(ValueError, match="seconds"):

@@ -4,14 +4,13 @@ import asyncio
 import math
 from collections.abc import AsyncGenerator, Callable, Iterable
 from functools import cached_property
-from typing import Any, Literal, Unpack, overload
+from typing import Literal, Unpack, overload
 
 from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
 from ._deliveries.consume import BatchOptions, ConsumeOptions, Consumer
 from ._deliveries.handler import AsyncDelivery, AsyncInboxDelivery, Handlers, Tx
-from ._deliveries.tracing import UntracedDeliveryClient
 from ._errors import WeirError, decoded_errors, raise_if_cancelled
 from ._event import Event, to_event
 from ._inbox.inbox import AsyncInbox
@@ -115,29 +114,13 @@ class AsyncClient(BaseClient):
         inbox: AsyncInbox[Tx],
         **options: Unpack[ConsumeOptions[asyncio.Event, AsyncDelivery]],
     ) -> None: ...
-    async def consume(
-        self,
-        subscription: str,
-        handler: Handlers[Any],
-        *,
-        inbox: AsyncInbox[Any] | None = None,
-        name: str | None = None,
-        version: str | None = None,
-        concurrency: int | None = None,
-        prefetch: bool | None = None,
-        max_lease: float | None = None,
-        stop: asyncio.Event | None = None,
-        stop_timeout: float | None = None,
-        on_error: Callable[[BaseException, AsyncDelivery], object] | None = None,
-    ) -> None:
+    async def consume(self, subscription: str, handler: object, **options: object) -> None:
         """Like `Client.consume`. An async handler runs as a task, and an ordinary function in a thread.
 
         Cancelling it is like setting `stop`: the running handlers finish, and their results are reported. Cancelling
         it again cancels them, as `stop_timeout` does, and Weir hands their deliveries out again when the leases end.
         """
-        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
-        service = self.service(UntracedDeliveryClient)
-        await self._run(Consumer(service, self._log, subscription, handler, *options, is_async=True))
+        await self._run(self._consumer(subscription, handler, options, is_async=True, takes_batches=False))
 
     @overload
     async def consume_batch(
@@ -157,39 +140,9 @@ class AsyncClient(BaseClient):
         inbox: AsyncInbox[Tx],
         **options: Unpack[BatchOptions[asyncio.Event, AsyncDelivery]],
     ) -> None: ...
-    async def consume_batch(
-        self,
-        subscription: str,
-        handler: Callable[..., object],
-        *,
-        inbox: AsyncInbox[Any] | None = None,
-        max_size: int = 100,
-        max_wait: float = 1,
-        name: str | None = None,
-        version: str | None = None,
-        concurrency: int = 1,
-        prefetch: bool = True,
-        max_lease: float | None = None,
-        stop: asyncio.Event | None = None,
-        stop_timeout: float | None = None,
-        on_error: Callable[[BaseException, AsyncDelivery], object] | None = None,
-    ) -> None:
+    async def consume_batch(self, subscription: str, handler: object, **options: object) -> None:
         """Like `Client.consume_batch`. It runs its handler and is cancelled as `consume` is."""
-        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
-        service = self.service(UntracedDeliveryClient)
-        await self._run(
-            Consumer(
-                service,
-                self._log,
-                subscription,
-                handler,
-                *options,
-                is_async=True,
-                takes_batches=True,
-                max_size=max_size,
-                max_wait=max_wait,
-            )
-        )
+        await self._run(self._consumer(subscription, handler, options, is_async=True, takes_batches=True))
 
     async def _run(self, consumer: Consumer) -> None:
         running = asyncio.create_task(consumer.run())

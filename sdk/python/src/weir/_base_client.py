@@ -9,6 +9,8 @@ import pyqwest
 from connectrpc.client import ConnectClient, ConnectClientSync
 from connectrpc.request import RequestContext
 
+from ._deliveries.consume import BATCH_DEFAULTS, BatchOptions, ConsumeOptions, Consumer
+from ._deliveries.tracing import UntracedDeliveryClient
 from ._log import Log, Logger
 from ._transport import Transport
 from .gen.weir.v1.search_pb import ExportEventsRequest, SearchEventsRequest, Summary
@@ -51,6 +53,17 @@ class BaseClient:
             interceptors=[self._interceptor, UnaryChecks(self._log)],
             http_client=http_class(self._transport),
         )
+
+    def _consumer(
+        self, subscription: str, handler: object, options: dict[str, Any], *, is_async: bool, takes_batches: bool
+    ) -> Consumer:
+        known = ["inbox", *(BatchOptions if takes_batches else ConsumeOptions).__annotations__]
+        if unknown := [key for key in options if key not in known]:
+            raise TypeError(f"Got an unexpected keyword argument {unknown[0]!r}. Expected any of: {', '.join(known)}.")
+        if takes_batches:
+            options = BATCH_DEFAULTS | options
+        service = self.service(UntracedDeliveryClient)
+        return Consumer(service, self._log, subscription, handler, is_async, takes_batches, **options)
 
 
 def search_request(filter: str, order_by: str) -> SearchEventsRequest:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from functools import cached_property
-from typing import Any, Literal, Unpack, cast, overload
+from typing import Literal, Unpack, cast, overload
 
 from connectrpc.errors import ConnectError
 
@@ -15,7 +15,6 @@ from ._base_client import BaseClient, export_request, search_request
 from ._deliveries.consume import STOP_POLL, BatchOptions, ConsumeOptions, Consumer
 from ._deliveries.handler import Delivery, Handlers, InboxDelivery, Tx
 from ._deliveries.threads import DaemonThreads
-from ._deliveries.tracing import UntracedDeliveryClient
 from ._errors import WeirError, decoded_errors
 from ._event import Event, to_event
 from ._inbox.inbox import Inbox
@@ -140,21 +139,7 @@ class Client(BaseClient):
         inbox: Inbox[Tx],
         **options: Unpack[ConsumeOptions[threading.Event, Delivery]],
     ) -> None: ...
-    def consume(
-        self,
-        subscription: str,
-        handler: Handlers[Any],
-        *,
-        inbox: Inbox[Any] | None = None,
-        name: str | None = None,
-        version: str | None = None,
-        concurrency: int | None = None,
-        prefetch: bool | None = None,
-        max_lease: float | None = None,
-        stop: threading.Event | None = None,
-        stop_timeout: float | None = None,
-        on_error: Callable[[BaseException, Delivery], object] | None = None,
-    ) -> None:
+    def consume(self, subscription: str, handler: object, **options: object) -> None:
         """Calls `handler` for each delivery of a pull subscription, given by id or name, in threads.
 
         Returning acknowledges the delivery. Raising records a failed attempt, which Weir retries; see also
@@ -182,9 +167,7 @@ class Client(BaseClient):
         returns or raises once the running handlers have finished and their results are reported, or abandons them
         after `stop_timeout` seconds, which uses no attempt. An abandoned handler does not keep Python from exiting.
         """
-        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
-        service = self.service(UntracedDeliveryClient)
-        self._run(Consumer(service, self._log, subscription, handler, *options, is_async=False))
+        self._run(self._consumer(subscription, handler, options, is_async=False, takes_batches=False))
 
     @overload
     def consume_batch(
@@ -204,23 +187,7 @@ class Client(BaseClient):
         inbox: Inbox[Tx],
         **options: Unpack[BatchOptions[threading.Event, Delivery]],
     ) -> None: ...
-    def consume_batch(
-        self,
-        subscription: str,
-        handler: Callable[..., object],
-        *,
-        inbox: Inbox[Any] | None = None,
-        max_size: int = 100,
-        max_wait: float = 1,
-        name: str | None = None,
-        version: str | None = None,
-        concurrency: int = 1,
-        prefetch: bool = True,
-        max_lease: float | None = None,
-        stop: threading.Event | None = None,
-        stop_timeout: float | None = None,
-        on_error: Callable[[BaseException, Delivery], object] | None = None,
-    ) -> None:
+    def consume_batch(self, subscription: str, handler: object, **options: object) -> None:
         """Like `consume`, but `handler` gets lists of up to `max_size` events and their deliveries.
 
         A batch waits for at most `max_wait` seconds for more events, and is also full at about 16 MiB of payload.
@@ -235,22 +202,10 @@ class Client(BaseClient):
 
         `concurrency` batches are handled at once. `prefetch` fetches the next batch while a quick handler runs, and
         lets a batch have several events of an ordered key.
+
+        The defaults are max_size=100, max_wait=1, concurrency=1 and prefetch=True.
         """
-        options = inbox, name, version, concurrency, prefetch, max_lease, stop, stop_timeout, on_error
-        service = self.service(UntracedDeliveryClient)
-        self._run(
-            Consumer(
-                service,
-                self._log,
-                subscription,
-                handler,
-                *options,
-                is_async=False,
-                takes_batches=True,
-                max_size=max_size,
-                max_wait=max_wait,
-            )
-        )
+        self._run(self._consumer(subscription, handler, options, is_async=False, takes_batches=True))
 
     def _run(self, consumer: Consumer) -> None:
         running = None

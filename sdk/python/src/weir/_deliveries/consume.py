@@ -36,6 +36,7 @@ DEFAULT_MAX_LEASE = 3600
 # Each handler holds a connection and its locks. A pool often has 10 connections, and one stays free.
 INBOX_CONCURRENCY = 9
 INBOX_MAX_LEASE = 300
+BATCH_DEFAULTS = {"max_size": 100, "max_wait": 1, "concurrency": 1, "prefetch": True}
 MAX_SIZE = 10_000
 MAX_BATCH_WAIT = 3600
 # `stop` is polled, because it can be an event of threading or of asyncio. The time limits are checked as often.
@@ -61,14 +62,14 @@ class SharedOptions(TypedDict, Generic[Flag, AnyDelivery], total=False):
 
 
 class ConsumeOptions(SharedOptions[Flag, AnyDelivery], total=False):
-    """The options of `consume`, for its overloads."""
+    """The options of `consume`, except `inbox`."""
 
     concurrency: int | None
     prefetch: bool | None
 
 
 class BatchOptions(SharedOptions[Flag, AnyDelivery], total=False):
-    """The options of `consume_batch`, for its overloads."""
+    """The options of `consume_batch`, except `inbox`."""
 
     concurrency: int
     prefetch: bool
@@ -84,17 +85,17 @@ class Consumer:
     log: Log
     subscription: str
     handler: object
-    inbox: BaseInbox | None
-    name: str | None
-    version: str | None
-    concurrency: int | None
-    prefetch: bool | None
-    max_lease: float | None
-    stop: threading.Event | asyncio.Event | None
-    stop_timeout: float | None
-    on_error: Callable[[BaseException, Any], object] | None
     is_async: bool
-    takes_batches: bool = False
+    takes_batches: bool
+    inbox: BaseInbox | None = None
+    name: str | None = None
+    version: str | None = None
+    concurrency: int | None = None
+    prefetch: bool | None = None
+    max_lease: float | None = None
+    stop: threading.Event | asyncio.Event | None = None
+    stop_timeout: float | None = None
+    on_error: Callable[[BaseException, Any], object] | None = None
     max_size: int = 1
     max_wait: float = 0
     stopping: threading.Event = field(default_factory=threading.Event)

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Literal
 from weakref import WeakValueDictionary
 
 from .._deliveries.threads import DaemonThreads
@@ -55,12 +55,6 @@ class Loan(ABC):
                 self.has_permit = False
                 self.permits.release()
 
-    async def commit(self) -> None:
-        await self.end("commit")
-
-    async def roll_back(self) -> None:
-        await self.end("rollback")
-
     @abstractmethod
     def is_closed(self) -> bool: ...
     @abstractmethod
@@ -72,7 +66,7 @@ class Loan(ABC):
         """Runs it through a handler's `tx` if that is given."""
 
     @abstractmethod
-    async def end(self, command: str) -> None: ...
+    async def end(self, command: Literal["commit", "rollback"]) -> None: ...
     @abstractmethod
     async def put(self, connection: Any, *, is_clean: bool) -> None: ...  # noqa: ANN401
 
@@ -97,7 +91,7 @@ class AsyncpgLoan(Loan):
     async def query(self, statement: Statement, tx: Any = None) -> str:  # noqa: ANN401
         return str(await (tx or self.connection).fetchval(statement[0], *statement[1]))
 
-    async def end(self, command: str) -> None:
+    async def end(self, command: Literal["commit", "rollback"]) -> None:
         transaction, self.transaction = self.transaction, None
         if transaction is not None:
             await getattr(transaction, command)()
@@ -137,7 +131,7 @@ class AsyncPsycopgLoan(Loan):
         cursor = await raw_cursor(tx or self.connection, "AsyncRawCursor").execute(*statement)
         return str((await cursor.fetchone())[0])
 
-    async def end(self, command: str) -> None:
+    async def end(self, command: Literal["commit", "rollback"]) -> None:
         await self.call(getattr(self.connection, command))
 
     async def put(self, connection: Any, *, is_clean: bool) -> None:  # noqa: ANN401

@@ -142,7 +142,7 @@ class Transaction(BaseTransaction):
                     self.fail(self.gate.failure)
                 if not self.failure.done():
                     self.gate.on_lost_work = lambda late: self.log.error(LOST_WORK, events[0].name, error=late)
-                    await self.loan.commit()
+                    await self.loan.end("commit")
                     return None
         except Exception as error:  # noqa: BLE001
             self.fail(self.explain(error))
@@ -208,12 +208,12 @@ class Transaction(BaseTransaction):
         for ended in [*self.gate.running]:
             await ended.wait()
         if self.loan.connection is not None:
-            await self.loan.roll_back()
+            await self.loan.end("rollback")
         if self.id is None or self.is_checked:
             return error
         # This comes after the rollback, because PostgreSQL would refuse it after an SQL error.
         status = await self.loan.query(status_statement(self.id))
-        await self.loan.roll_back()
+        await self.loan.end("rollback")
         mistake = "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT."
         return MarkedWithoutWork(mistake, error) if status == "committed" else error
 
