@@ -3,7 +3,7 @@ import { type Client } from "@connectrpc/connect";
 import { type DeliveryService, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { noteInboxUse } from "../inbox/shared-names.ts";
 import { weirErrorOf } from "../rpc/error.ts";
-import { isRetryable, isRetryableAfterSuccess } from "../rpc/retry.ts";
+import { isRetryable } from "../rpc/retry.ts";
 import { type WeirClientOptions } from "../rpc/transport.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { createTimers } from "../timers.ts";
@@ -145,11 +145,9 @@ export async function consume(
 
   function onFailure(error: unknown): number | undefined {
     const decoded = weirErrorOf(error);
-    // If each call gets a new token, an expired one is worth a retry.
-    const hasFreshTokens = typeof client.token === "function";
-    if (decoded && (isRetryable(decoded, hasFreshTokens) || TRANSIENT_REASONS.includes(decoded.reason)))
+    const context = { hasFreshTokens: typeof client.token === "function", hasSucceeded };
+    if (decoded && (isRetryable(decoded, context) || TRANSIENT_REASONS.includes(decoded.reason)))
       return decoded.retryAfterMs ?? 0;
-    if (decoded && hasSucceeded && isRetryableAfterSuccess(decoded)) return decoded.retryAfterMs ?? 0;
     permanentErrors.push(error);
     stop();
     return undefined;

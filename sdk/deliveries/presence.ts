@@ -1,7 +1,7 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 import { INSTANCE_HEADER } from "../../lib/core/subscriptions/consumer.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
-import { backoffMs, isRetryable, isRetryableAfterSuccess } from "../rpc/retry.ts";
+import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
 import { VERSION } from "../version.ts";
 import { type LeaseOptions } from "./leases/leases.ts";
@@ -61,7 +61,8 @@ export function createPresence(
       const error = await report(fields, Math.max(1, Math.min(REPORT_TIMEOUT_MS, remainingMs())));
       // With a transport that sends JSON, Weir 0.7 rejects the wait's id as an unknown field.
       if (error?.code === Code.InvalidArgument && abandonedWaitId) abandonedWaitId = undefined;
-      else if (error === undefined || !(isRetryable(error, true) || isRetryableAfterSuccess(error))) return;
+      else if (error === undefined || !isRetryable(error, { hasFreshTokens: true, hasSucceeded: true }))
+        return;
       // The delay is at most half of what is left, so that the last try comes shortly before the deadline.
       else await pause(Math.min(backoffMs(failures), Math.max(remainingMs() / 2, MIN_RETRY_MS)), signal);
     }

@@ -9,13 +9,7 @@ import {
   type IngestService,
 } from "../gen/weir/v1/ingest_pb.ts";
 import { type BatchLimits, type KeyQueues } from "./key-queues.ts";
-import {
-  backoffMs,
-  errorOfStatus,
-  isRetryable,
-  isRetryableAfterSuccess,
-  isOutcomeUnknown,
-} from "../rpc/retry.ts";
+import { backoffMs, errorOfStatus, isRetryable, isOutcomeUnknown } from "../rpc/retry.ts";
 import { type Timer, type Timers } from "../timers.ts";
 import { isUnsent } from "../rpc/unsent.ts";
 import { type Entry, type PendingEvents } from "./pending-events.ts";
@@ -124,10 +118,7 @@ export function createSender(options: SenderOptions): Sender {
   const shouldRetry = (entry: Entry, error: WeirError, wasUnsent = false): boolean => {
     entry.lastError = error;
     entry.isUnknown ||= !wasUnsent && isOutcomeUnknown(error);
-    if (
-      isRetryable(error, hasFreshTokens) ||
-      (succeededClients.has(ingest) && isRetryableAfterSuccess(error))
-    )
+    if (isRetryable(error, { hasFreshTokens, hasSucceeded: succeededClients.has(ingest) }))
       return pending.entries.has(entry);
     pending.reject(entry, error.reason ?? "UNREACHABLE", error.message);
     return false;

@@ -48,24 +48,26 @@ export function errorOfStatus(status: Status | undefined): WeirError {
   return weirErrorOf(error)!;
 }
 
-/**
- * Whether a retry may succeed. `hasFreshTokens` means that it would use a new token. Retrying is always safe, because
- * events with the same source, id and time are stored once.
- */
-export function isRetryable({ code, reason, retryAfterMs }: WeirError, hasFreshTokens: boolean): boolean {
-  if (reason === undefined) return TRANSIENT_CODES.includes(code);
-  if (reason === "TOKEN_EXPIRED") return hasFreshTokens;
-  return retryAfterMs !== undefined || reason === "DEADLINE_EXCEEDED";
+/** What a caller knows that makes more errors worth a retry. */
+export interface RetryContext {
+  /** Whether a retry would use a new token. */
+  readonly hasFreshTokens: boolean;
+  /**
+   * Whether an earlier call succeeded. On a first call, a 404 that is not from Weir means a wrong URL, and a query timeout means a
+   * request that is too expensive. Later they mean a proxy that has no route during a deployment, and a busy database.
+   */
+  readonly hasSucceeded?: boolean;
 }
 
-/**
- * Whether a caller whose earlier calls succeeded should retry the error, although `isRetryable` says no. On a first call,
- * a 404 that is not from Weir means a wrong URL, and a query timeout means a request that is too expensive. Later they
- * mean a proxy that has no route during a deployment, and a busy database.
- */
-export function isRetryableAfterSuccess(error: WeirError): boolean {
-  if (error.reason !== undefined) return error.reason === "QUERY_TIMEOUT";
-  return (error.code === Code.Unimplemented || error.code === Code.NotFound) && !isMethodMissing(error);
+/** Whether a retry may succeed. Retrying is always safe, because events with the same source, id and time are stored once. */
+export function isRetryable(error: WeirError, { hasFreshTokens, hasSucceeded }: RetryContext): boolean {
+  const { code, reason, retryAfterMs } = error;
+  if (reason === undefined && hasSucceeded && (code === Code.Unimplemented || code === Code.NotFound))
+    return !isMethodMissing(error);
+  if (reason === undefined) return TRANSIENT_CODES.includes(code);
+  if (reason === "TOKEN_EXPIRED") return hasFreshTokens;
+  if (reason === "QUERY_TIMEOUT" && hasSucceeded) return true;
+  return retryAfterMs !== undefined || reason === "DEADLINE_EXCEEDED";
 }
 
 /** How Connect's own router reports a missing method. Users' tests put that router in the place of Weir. */

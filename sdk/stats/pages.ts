@@ -42,7 +42,7 @@ export function createPageReader(
         signal?.throwIfAborted();
         attempts += 1;
         const failure = weirErrorOf(error);
-        if (failure === undefined || !isRetryable(failure, hasFreshTokens) || attempts === MAX_ATTEMPTS)
+        if (failure === undefined || !isRetryable(failure, { hasFreshTokens }) || attempts === MAX_ATTEMPTS)
           throw error;
         await pause(backoffMs(attempts, failure.retryAfterMs), signal);
       }

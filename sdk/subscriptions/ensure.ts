@@ -43,6 +43,7 @@ export async function ensureSubscription(
   if (typeof retryForMs !== "number" || !(retryForMs >= 0))
     throw new RangeError(`retryForMs must be a number of at least 0, not ${retryForMs}`);
   const { name } = declaration;
+  const hasFreshTokens = typeof client.token === "function";
   const deadline = performance.now() + retryForMs;
   for (let failures = 0; ; failures += 1) {
     try {
@@ -61,8 +62,7 @@ export async function ensureSubscription(
       const isConflict = CONFLICTS.includes(error.reason);
       if (isConflict && failures < MIN_CONFLICT_RETRIES) continue;
       const leftMs = deadline - performance.now();
-      if (leftMs <= 0 || !(isConflict || isRetryable(error, typeof client.token === "function")))
-        throw thrown;
+      if (leftMs <= 0 || !(isConflict || isRetryable(error, { hasFreshTokens }))) throw thrown;
       warnOnce(client, `Could not ensure ${name}, and will retry: ${error.message}`);
       await pause(Math.min(leftMs, backoffMs(failures, error.retryAfterMs)), signal);
     }

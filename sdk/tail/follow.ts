@@ -10,7 +10,7 @@ import {
   type TailGap,
   type TailService,
 } from "../gen/weir/v1/tail_pb.ts";
-import { backoffMs, isRetryable, isRetryableAfterSuccess } from "../rpc/retry.ts";
+import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { TailError } from "./tail-error.ts";
 import { openTailStream } from "./stream.ts";
 import { pause } from "../timers.ts";
@@ -145,9 +145,8 @@ export function createTail(
         const mayBeFresh = hasFreshTokens && now - (expiredSince ?? now) < MAX_EXPIRED_MS;
         // A cursor comes from an earlier tail that worked, and a reason shows that the URL is right.
         const hasSucceeded = hasOpened || (options.cursor !== undefined && end.reason !== undefined);
-        const isTransient =
-          TRANSIENT_REASONS.includes(end.reason) || (hasSucceeded && isRetryableAfterSuccess(end));
-        if (!isTransient && !isRetryable(end, mayBeFresh)) throw new TailError(end);
+        const context = { hasFreshTokens: mayBeFresh, hasSucceeded };
+        if (!isRetryable(end, context) && !TRANSIENT_REASONS.includes(end.reason)) throw new TailError(end);
         // The server limits the lifetime of a stream, so reaching that limit is not a lost connection.
         const isRoutine = end.reason === "DEADLINE_EXCEEDED" && failures === 0;
         if (!isRoutine) onLost?.(end);
