@@ -22,7 +22,7 @@ import { CALL_KEYS, createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 import type { Stats, StatsQuery } from "./stats/types.ts";
-import type { TailOptions } from "./tail/follow.ts";
+import type { PlainTailOptions } from "./tail/plain.ts";
 import type { WeirTenantClient } from "./tenants.ts";
 import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
 import { isWorkerd, isWorkerdGlobalScope } from "./workerd.ts";
@@ -113,7 +113,7 @@ export interface WeirClient<Events = unknown>
    * To resume after your own restart, save the tail's `cursor` together with each event's result, and pass it as `cursor`.
    */
   tail<Data = unknown, HasData extends boolean = boolean>(
-    options?: Omit<TailOptions, "withPreview"> & { readonly withData?: HasData | undefined },
+    options?: PlainTailOptions & { readonly withData?: HasData | undefined },
   ): PlainTail<Data, FoundEvent<Events, PlainEvent<Data>, HasData>>;
   /** Loads the services for operators: `(await weir.admin()).consumers.listConsumers({})`. */
   admin(): Promise<WeirAdminClient>;
@@ -236,7 +236,8 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
     stats: async (...args) => await (await import("./stats/client.ts")).createStats(options)(...args),
     tail: (tailOptions = {}) =>
       lazyTail(
-        async () => (await import("./tail/plain.ts")).createPlainTail(options, tailOptions),
+        async () => (await import("./tail/plain.ts")).openTail(options, tailOptions),
+        (event) => toParsedEvent(event, tailOptions.withData ? options : undefined),
         tailOptions?.cursor,
       ),
     admin: loadOnce(async () => (await import("./admin.ts")).createWeirAdminClient(options)),

@@ -1,4 +1,5 @@
 import type { PlainEvent } from "./cloudevents/plain-event.ts";
+import type { Event as EventMessage } from "./gen/weir/v1/event_pb.ts";
 import type { Tail } from "./tail/follow.ts";
 
 // Stand-ins for the parts of the client that are loaded on first use, so that a page downloads only what it calls.
@@ -39,11 +40,14 @@ export function lazyService<Service extends Record<string, UnaryMethod>>(
 
 /** Opens the tail when the first loop starts. Until then, its cursor is `startCursor`. */
 export function lazyTail<Data>(
-  open: () => Promise<PlainTail<Data>>,
+  open: () => Promise<Tail>,
+  toPlain: (event: EventMessage) => PlainEvent<Data>,
   startCursor: string | undefined,
 ): PlainTail<Data> {
-  let tail: PlainTail<Data> | undefined;
+  let tail: Tail | undefined;
   const load = loadOnce(async () => (tail = await open()));
+  const convert = (next: IteratorResult<EventMessage>): IteratorResult<PlainEvent<Data>> =>
+    next.done === true ? next : { value: toPlain(next.value) };
   return {
     get cursor() {
       return tail === undefined ? startCursor : tail.cursor;
@@ -52,8 +56,8 @@ export function lazyTail<Data>(
     [Symbol.asyncIterator]() {
       const iterator = loadOnce(async () => (await load())[Symbol.asyncIterator]());
       return {
-        next: async () => await (await iterator()).next(),
-        return: async () => await (await iterator()).return!(),
+        next: async () => convert(await (await iterator()).next()),
+        return: async () => convert(await (await iterator()).return!()),
       };
     },
   };

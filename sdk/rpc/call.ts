@@ -12,7 +12,7 @@ export interface Call {
   readonly signal: AbortSignal;
   /** Stops the clock of a call that is complete. */
   end(): void;
-  cancel(): void;
+  cancel(reason?: unknown): void;
   /** Cancels the call, and returns the error to throw. An earlier abort takes precedence, because it is the cause. */
   fail(reason: unknown): ConnectError;
 }

@@ -1,6 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { durationFromMs, timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
+import { type Call, startCall } from "../rpc/call.ts";
 import { type WeirError } from "../rpc/error.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
 import {
@@ -12,7 +13,7 @@ import {
 } from "../gen/weir/v1/tail_pb.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { TailError } from "./tail-error.ts";
-import { openTailStream } from "./stream.ts";
+import { readTailStream } from "./stream.ts";
 import { pause } from "../timers.ts";
 
 /** The filter, starting point and callbacks of a tail. */
@@ -94,7 +95,7 @@ export function createTail(
   options: TailOptions = {},
   hasFreshTokens = false,
 ): Tail {
-  const { signal, onGap, onOpen, onLost, heartbeatMs = DEFAULT_HEARTBEAT_MS } = options;
+  const { onGap, onOpen, onLost, heartbeatMs = DEFAULT_HEARTBEAT_MS } = options;
   const request = requestOf(options, heartbeatMs);
   const silenceMs = 2 * heartbeatMs + HEARTBEAT_GRACE_MS;
   /** The current message. `delivered` counts how many of its events the loop has received. */
@@ -114,18 +115,37 @@ export function createTail(
   }
 
   /** Yields events for one loop until `loop` aborts. */
-  async function* follow(loop: AbortSignal): AsyncGenerator<Event, void> {
-    const isAborted = (): boolean => loop.aborted;
+  async function* follow(loop: Call): AsyncGenerator<Event, void> {
+    const { signal } = loop;
     // Drop the events that a previous loop did not consume. The new stream delivers them again.
     advanceTo([], undefined);
     let failures = 0;
     let expiredSince: number | undefined;
-    while (!isAborted()) {
-      const stream = openTailStream(service, startingAt(cursor(), request), { silenceMs, signal: loop });
-      try {
-        let next = await stream.next();
-        for (; next.end === undefined; next = await stream.next()) {
-          const { case: kind, value } = next.message;
+
+    async function waitToReconnect(end: WeirError): Promise<void> {
+      if (signal.aborted) return;
+      const now = performance.now();
+      expiredSince = end.reason === "TOKEN_EXPIRED" ? (expiredSince ?? now) : undefined;
+      const mayBeFresh = hasFreshTokens && now - (expiredSince ?? now) < MAX_EXPIRED_MS;
+      // A cursor comes from an earlier tail that worked, and a reason shows that the URL is right.
+      const hasSucceeded = hasOpened || (options.cursor !== undefined && end.reason !== undefined);
+      const context = { hasFreshTokens: mayBeFresh, hasSucceeded };
+      if (!isRetryable(end, context) && !TRANSIENT_REASONS.includes(end.reason)) throw new TailError(end);
+      // The server limits the lifetime of a stream, so reaching that limit is not a lost connection.
+      const isRoutine = end.reason === "DEADLINE_EXCEEDED" && failures === 0;
+      if (!isRoutine) onLost?.(end);
+      await pause(isRoutine ? 0 : backoffMs(failures, end.retryAfterMs), signal);
+      failures += 1;
+    }
+
+    try {
+      while (!signal.aborted) {
+        const stream = readTailStream(service, startingAt(cursor(), request), { silenceMs, signal });
+        for await (const { case: kind, value } of stream) {
+          if (kind === "end") {
+            await waitToReconnect(value);
+            break;
+          }
           expiredSince = undefined;
           hasOpened = true;
           if (kind === "opened") onOpen?.();
@@ -133,40 +153,14 @@ export function createTail(
           if (kind === "gap") onGap?.(value);
           advanceTo(kind === "batch" ? value.events : [], value?.cursor);
           for (const event of message.events) {
-            if (isAborted()) return;
+            if (signal.aborted) return;
             delivered += 1;
             yield event;
           }
         }
-        if (isAborted()) return;
-        const { end } = next;
-        const now = performance.now();
-        expiredSince = end.reason === "TOKEN_EXPIRED" ? (expiredSince ?? now) : undefined;
-        const mayBeFresh = hasFreshTokens && now - (expiredSince ?? now) < MAX_EXPIRED_MS;
-        // A cursor comes from an earlier tail that worked, and a reason shows that the URL is right.
-        const hasSucceeded = hasOpened || (options.cursor !== undefined && end.reason !== undefined);
-        const context = { hasFreshTokens: mayBeFresh, hasSucceeded };
-        if (!isRetryable(end, context) && !TRANSIENT_REASONS.includes(end.reason)) throw new TailError(end);
-        // The server limits the lifetime of a stream, so reaching that limit is not a lost connection.
-        const isRoutine = end.reason === "DEADLINE_EXCEEDED" && failures === 0;
-        if (!isRoutine) onLost?.(end);
-        await pause(isRoutine ? 0 : backoffMs(failures, end.retryAfterMs), loop);
-        failures += 1;
-      } finally {
-        stream.close();
       }
-    }
-  }
-
-  /** Like `follow`, but also stops when the tail's own signal aborts. */
-  async function* followUntil(loop: AbortController): AsyncGenerator<Event, void> {
-    const leave = (): void => loop.abort();
-    signal?.addEventListener("abort", leave);
-    if (signal?.aborted === true) leave();
-    try {
-      yield* follow(loop.signal);
     } finally {
-      signal?.removeEventListener("abort", leave);
+      loop.end();
     }
   }
 
@@ -175,13 +169,13 @@ export function createTail(
       return cursor();
     },
     [Symbol.asyncIterator]() {
-      const loop = new AbortController();
-      const events = followUntil(loop);
+      const loop = startCall(options.signal, 0);
+      const events = follow(loop);
       return {
         next: () => events.next(),
         // A generator's own `return` would wait for a pending `next`, which may never resolve.
         return() {
-          loop.abort();
+          loop.cancel();
           return events.return();
         },
       };

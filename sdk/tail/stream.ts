@@ -1,5 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type Client, Code, ConnectError } from "@connectrpc/connect";
+import { startCall, TRUNCATED } from "../rpc/call.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import {
   type TailEventsRequestSchema,
@@ -7,57 +8,31 @@ import {
   type TailService,
 } from "../gen/weir/v1/tail_pb.ts";
 
-/** The next message of a stream, or the reason why it ended. */
-export type StreamResult =
-  | { readonly message: TailEventsResponse["message"]; readonly end?: undefined }
-  | { readonly end: WeirError };
-
-/** A single TailEvents call. */
-export interface TailStream {
-  /** Reads the next message on demand. Never rejects. */
-  next(): Promise<StreamResult>;
-  close(): void;
-}
-
 /**
- * Opens a stream. It ends when the signal aborts, or when `next` has waited `silenceMs` for a message, because a
- * connection to a vanished peer reports no error.
+ * Yields the messages of one TailEvents call on demand, and then the reason why it ended. It never throws. The call also ends when
+ * the signal aborts, or after a wait of `silenceMs` for a message, because a connection to a vanished peer reports no error.
  */
-export function openTailStream(
+export async function* readTailStream(
   service: Client<typeof TailService>,
   request: MessageInitShape<typeof TailEventsRequestSchema>,
   { silenceMs, signal }: { readonly silenceMs: number; readonly signal: AbortSignal },
-): TailStream {
-  const call = new AbortController();
-  const close = (): void => {
-    signal.removeEventListener("abort", close);
-    call.abort();
-  };
-  signal.addEventListener("abort", close);
-  if (signal.aborted) close();
-  const messages = service.tailEvents(request, { signal: call.signal, timeoutMs: 0 })[Symbol.asyncIterator]();
-  return {
-    close,
-    async next() {
-      let isSilent = false;
-      const timer = setTimeout(() => {
-        isSilent = true;
-        close();
-      }, silenceMs);
-      try {
-        const { done, value } = await messages.next();
-        return done === true ? endOf("The stream ended unexpectedly.") : { message: value.message };
-      } catch (error) {
-        return isSilent
-          ? endOf("The server stopped sending heartbeats.")
-          : { end: weirErrorOf(ConnectError.from(error))! };
-      } finally {
-        clearTimeout(timer);
-      }
-    },
-  };
-}
-
-function endOf(message: string): StreamResult {
-  return { end: weirErrorOf(new ConnectError(message, Code.Unavailable))! };
+): AsyncIterable<TailEventsResponse["message"] | { readonly case: "end"; readonly value: WeirError }> {
+  const call = startCall(signal, 0);
+  const onSilence = (): void =>
+    call.cancel(new ConnectError("The server stopped sending heartbeats.", Code.Unavailable));
+  let timer = setTimeout(onSilence, silenceMs);
+  let end = new ConnectError(TRUNCATED, Code.Unavailable);
+  try {
+    for await (const { message } of service.tailEvents(request, { signal: call.signal, timeoutMs: 0 })) {
+      clearTimeout(timer);
+      yield message;
+      timer = setTimeout(onSilence, silenceMs);
+    }
+  } catch (error) {
+    end = call.fail(error);
+  } finally {
+    clearTimeout(timer);
+    call.cancel();
+  }
+  yield { case: "end", value: weirErrorOf(end)! };
 }
