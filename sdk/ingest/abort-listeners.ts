@@ -1,34 +1,19 @@
-/** Runs callbacks when signals abort, using one listener per signal however many callbacks share it. */
-export interface AbortListeners {
-  add(signal: AbortSignal, callback: () => void): void;
-  remove(signal: AbortSignal, callback: () => void): void;
-}
+const callbacksBySignal = new WeakMap<AbortSignal, { callbacks: Set<() => void>; listener: () => void }>();
 
 /**
- * Creates an empty registry. Node.js warns about more than ten listeners on a signal, and each one makes adding more
- * slower.
+ * Runs a callback when the signal aborts, and returns a function that unsubscribes it. A signal's callbacks share one listener,
+ * because Node.js warns about more than ten, and each listener makes adding another slower.
  */
-export function createAbortListeners(): AbortListeners {
-  const bySignal = new Map<
-    AbortSignal,
-    { readonly callbacks: Set<() => void>; readonly listener: () => void }
-  >();
-  return {
-    add(signal, callback) {
-      let shared = bySignal.get(signal);
-      if (shared === undefined) {
-        const callbacks = new Set<() => void>();
-        shared = { callbacks, listener: () => callbacks.forEach((run) => run()) };
-        bySignal.set(signal, shared);
-        signal.addEventListener("abort", shared.listener);
-      }
-      shared.callbacks.add(callback);
-    },
-    remove(signal, callback) {
-      const shared = bySignal.get(signal);
-      if (shared?.callbacks.delete(callback) !== true || shared.callbacks.size > 0) return;
-      signal.removeEventListener("abort", shared.listener);
-      bySignal.delete(signal);
-    },
+export function onAbort(signal: AbortSignal, callback: () => void): () => void {
+  if (!callbacksBySignal.has(signal)) {
+    const all = new Set<() => void>();
+    callbacksBySignal.set(signal, { callbacks: all, listener: () => all.forEach((run) => run()) });
+  }
+  const { callbacks, listener } = callbacksBySignal.get(signal)!;
+  if (callbacks.size === 0) signal.addEventListener("abort", listener);
+  callbacks.add(callback);
+  return () => {
+    callbacks.delete(callback);
+    if (callbacks.size === 0) signal.removeEventListener("abort", listener);
   };
 }

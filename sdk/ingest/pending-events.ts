@@ -10,7 +10,7 @@ import type { CallerContext } from "./trace-context.ts";
 /** An event passed to `publish`. */
 export interface Entry extends Queued {
   /** The events added between the same two flushes. */
-  flushGroup: FlushGroup | undefined;
+  flushGroup: Countdown | undefined;
   /** A batch request with only this event, encoded once and reused for retries. */
   readonly request: Uint8Array;
   /** The OpenTelemetry context in which `publish` was called. */
@@ -24,18 +24,18 @@ export interface Entry extends Queued {
   /** Whether the deadline was extended because the process was suspended. */
   isExtended: boolean;
   attempts: number;
-  /** Whether the event is in a running call. */
-  isInFlight: boolean;
+  /** The running call that carries the event, if there is one. */
+  call: Countdown | undefined;
   /** Whether an earlier call may have published the event. */
   isUnknown: boolean;
   lastError: WeirError | undefined;
 }
 
-/** The events added between two flushes. */
-export interface FlushGroup {
+/** Counts the unsettled events of a call or a flush. */
+export interface Countdown {
   /** How many have not settled. */
   remaining: number;
-  /** Called once this group and all earlier groups have settled. */
+  /** Called once they have all settled. A flush also waits for all earlier flushes. */
   onSettled(this: void): void;
 }
 
@@ -47,11 +47,6 @@ export interface PendingEvents {
   /** Settles an event with its receipt. Like `reject`, does nothing if the event has already settled. */
   accept(entry: Entry, receipt: Receipt): void;
   reject(entry: Entry, reason: PublishReason, text: string): void;
-  /**
-   * Calls `callback` once all these pending entries have settled. Returns a function that cancels this. Every settling
-   * event checks every watcher, so keep them few.
-   */
-  whenSettled(entries: Iterable<Entry>, callback: () => void): () => void;
   /** Calls `callback` once all currently pending events have settled. There must be at least one. */
   whenAllSettled(callback: () => void): void;
 }
@@ -82,10 +77,8 @@ export function createPendingEvents({
 }: PendingEventsOptions): PendingEvents {
   /** In deadline order. */
   const entries = new Set<Entry>();
-  /** Callbacks to run when every entry in a set has settled. */
-  const watchers = new Map<Set<Entry>, () => void>();
   /** Every pending event belongs to one group. New events join the last. */
-  const flushGroups: [FlushGroup, ...FlushGroup[]] = [{ remaining: 0, onSettled: () => undefined }];
+  const flushGroups: [Countdown, ...Countdown[]] = [{ remaining: 0, onSettled: () => undefined }];
   let bytes = 0;
   let timer: Timer | undefined;
   /** When the timer should fire. */
@@ -99,11 +92,7 @@ export function createPendingEvents({
       timers.clear(timer);
       timer = undefined;
     }
-    for (const [remaining, callback] of watchers) {
-      if (!remaining.delete(entry) || remaining.size > 0) continue;
-      watchers.delete(remaining);
-      callback();
-    }
+    if (entry.call && --entry.call.remaining === 0) entry.call.onSettled();
     entry.flushGroup!.remaining -= 1;
     while (flushGroups.length > 1 && flushGroups[0].remaining === 0) flushGroups.shift()!.onSettled();
     onSettled();
@@ -154,16 +143,11 @@ export function createPendingEvents({
     reject(entry, reason, text) {
       if (!settle(entry)) return;
       const { lastError: answer } = entry;
-      const outcome = entry.isInFlight || entry.isUnknown ? "unknown" : "refused";
+      const outcome = entry.call || entry.isUnknown ? "unknown" : "refused";
       const { events } = fromBinary(BatchCreateEventsRequestSchema, entry.request);
       const error = new PublishError(events[0]!, { reason, outcome, text, answer });
       entry.reject(error);
       onRejected(error);
-    },
-    whenSettled(awaited, callback) {
-      const remaining = new Set(awaited);
-      watchers.set(remaining, callback);
-      return () => void watchers.delete(remaining);
     },
     whenAllSettled(callback) {
       flushGroups.at(-1)!.onSettled = callback;

@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { create, toBinary } from "@bufbuild/protobuf";
 import { type Client } from "@connectrpc/connect";
-import { createAbortListeners } from "./abort-listeners.ts";
+import { onAbort } from "./abort-listeners.ts";
 import { attributeOf, isWellFormed } from "../cloudevents/cloud-event.ts";
 import type { NewEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
@@ -125,7 +125,6 @@ export function createPublisher(
   });
   const limits = { events: batchEvents, bytes: batchBytes };
   const slots = createBufferSlots({ events: bufferEvents, bytes: bufferBytes }, () => pending.size, timers);
-  const abortListeners = createAbortListeners();
   const sender = createSender({ ingest, hasFreshTokens, queues, pending, timers, limits, lingerMs });
   let isClosed = false;
 
@@ -185,12 +184,12 @@ export function createPublisher(
           caller: activeContext(),
           resolve,
           reject,
-          release: signal && (() => abortListeners.remove(signal, cancel)),
+          release: signal && onAbort(signal, cancel),
           flushGroup: undefined,
           deadline: 0,
           isExtended: false,
           attempts: 0,
-          isInFlight: false,
+          call: undefined,
           isUnknown: false,
           lastError: undefined,
         };
@@ -199,7 +198,6 @@ export function createPublisher(
           pending.reject(entry, ...rejection);
           return;
         }
-        if (signal !== undefined) abortListeners.add(signal, cancel);
         queues.add(entry);
         slots.take(entry.bytes);
         sender.wake();

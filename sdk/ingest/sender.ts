@@ -88,12 +88,12 @@ export function createSender(options: SenderOptions): Sender {
 
   const send = async (batch: readonly Entry[]): Promise<void> => {
     calls += 1;
+    const call = new AbortController();
+    const countdown = { remaining: batch.length, onSettled: () => call.abort() };
     for (const entry of batch) {
-      entry.isInFlight = true;
+      entry.call = countdown;
       entry.attempts += 1;
     }
-    const call = new AbortController();
-    const release = pending.whenSettled(batch, () => call.abort());
     const limit = timers.set(MAX_CALL_MS, () =>
       call.abort(new ConnectError("the call timed out", Code.DeadlineExceeded)),
     );
@@ -103,10 +103,9 @@ export function createSender(options: SenderOptions): Sender {
       (traceContexts) => ingest.batchCreateEvents(requestOf(batch, traceContexts), { signal: call.signal }),
     ).catch((error: unknown) => void (failure = error));
     if (response !== undefined) succeededClients.add(ingest);
-    release();
     timers.clear(limit);
     calls -= 1;
-    for (const entry of batch) entry.isInFlight = false;
+    for (const entry of batch) entry.call = undefined;
     const error = weirErrorOf(failure);
     if (error === undefined) handleResults(batch, response?.results ?? []);
     else handleCallError(batch, error, isUnsent(failure));
