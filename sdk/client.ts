@@ -1,7 +1,7 @@
 import { type Timestamp, timestampDate } from "@bufbuild/protobuf/wkt";
 import { type CallOptions, type Client } from "@connectrpc/connect";
 import type { WeirAdminClient } from "./admin.ts";
-import { checkKeys } from "./check-keys.ts";
+import { checkKeys } from "./checks.ts";
 import {
   fromNewEvent,
   type NewEvent,

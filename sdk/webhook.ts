@@ -1,4 +1,4 @@
-import { checkKeys } from "./check-keys.ts";
+import { checkKeys } from "./checks.ts";
 import type { PlainEvent } from "./cloudevents/plain-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "./schemas/schema.ts";

@@ -4,7 +4,7 @@ import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
 import { parseTimestamp, timestampFrom } from "../../lib/core/encoding/timestamp.ts";
 import { IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import type { LoggerOptions } from "../logger.ts";
 import { encodeData } from "../schemas/data.ts";

@@ -1,7 +1,7 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { decodeUtf8 } from "../../lib/core/encoding/utf8.ts";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event, type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { encodeData, parseData } from "../schemas/data.ts";

@@ -1,5 +1,5 @@
 import { CONSUMER_TEXT_RULE, isConsumerText } from "../../lib/core/subscriptions/consumer.ts";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys, checkNumber } from "../checks.ts";
 import type { Inbox } from "../inbox/inbox.ts";
 import { type WeirError } from "../rpc/error.ts";
 import { type ConsumedDelivery } from "./handler.ts";
@@ -96,8 +96,6 @@ const KEYS = [
   "onOpen",
   "onLost",
 ];
-const MAX_SIZE = 10_000;
-const MAX_WAIT_MS = 3_600_000;
 const DEFAULTS = { slots: 10, maxLeaseMs: 3_600_000 };
 /**
  * Most pools have ten connections, and handlers that query the pool need one that no transaction holds. A transaction that hangs
@@ -115,10 +113,8 @@ export function readConsumeOptions(options: AnyOptions = {}): Settings {
 export function readBatchOptions(options: AnyOptions = {}): Settings {
   checkKeys(options, ["maxSize", "maxWaitMs", ...KEYS]);
   const { maxSize = 100, maxWaitMs = 1_000, concurrency = 1, prefetch = true } = options;
-  if (!Number.isInteger(maxSize) || maxSize < 1 || maxSize > MAX_SIZE)
-    throw new RangeError(`maxSize must be an integer from 1 to ${MAX_SIZE}, not ${quote(maxSize)}`);
-  if (!Number.isFinite(maxWaitMs) || maxWaitMs < 0 || maxWaitMs > MAX_WAIT_MS)
-    throw new RangeError(`maxWaitMs must be a number from 0 to ${MAX_WAIT_MS}, not ${quote(maxWaitMs)}`);
+  checkNumber("maxSize", maxSize, { min: 1, max: 10_000, isInteger: true });
+  checkNumber("maxWaitMs", maxWaitMs, { min: 0, max: 3_600_000 });
   return { ...readShared({ ...options, concurrency, prefetch }), maxSize, maxWaitMs };
 }
 
@@ -144,15 +140,13 @@ function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"
     throw new TypeError('inbox must be the result of createInbox from "@weir/sdk/outbox"');
   if (onError !== undefined && typeof onError !== "function")
     throw new TypeError("onError must be a function");
-  if (concurrency !== undefined && (!Number.isInteger(concurrency) || concurrency < 1))
-    throw new RangeError(`concurrency must be an integer of at least 1, not ${quote(concurrency)}`);
+  if (concurrency !== undefined) checkNumber("concurrency", concurrency, { min: 1, isInteger: true });
   if (prefetch !== undefined && typeof prefetch !== "boolean")
     throw new TypeError(
       "prefetch must be true or false. The consumer chooses the number of deliveries itself.",
     );
   if (!(maxLeaseMs >= 1)) throw new RangeError(`maxLeaseMs must be at least 1, not ${maxLeaseMs}`);
-  if (typeof stopTimeoutMs !== "number" || !(stopTimeoutMs >= 0))
-    throw new RangeError(`stopTimeoutMs must be a number of at least 0, not ${stopTimeoutMs}`);
+  checkNumber("stopTimeoutMs", stopTimeoutMs, { min: 0 });
   return {
     name,
     version,
@@ -167,8 +161,4 @@ function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"
     slots: concurrency ?? defaults.slots,
     prefetch: prefetch ? "runs" : (prefetch ?? concurrency) === undefined ? "deliveries" : "none",
   };
-}
-
-function quote(value: unknown): string {
-  return typeof value === "string" ? JSON.stringify(value) : String(value);
 }

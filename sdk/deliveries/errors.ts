@@ -1,5 +1,5 @@
 import { brand } from "../brand.ts";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys, checkNumber } from "../checks.ts";
 
 const MAX_DELAY_MS = 24 * 3_600_000;
 const MAX_POSTPONEMENT_MS = 90 * 24 * 3_600_000;
@@ -31,8 +31,7 @@ export class RetryDelivery extends Error {
     super(message, options);
     checkKeys(options, ["delayMs", "cause"]);
     const { delayMs } = options;
-    if (delayMs !== undefined && !(Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= MAX_DELAY_MS))
-      throw new RangeError(`delayMs must be a number from 0 to ${MAX_DELAY_MS} (24 hours), not ${delayMs}`);
+    if (delayMs !== undefined) checkNumber("delayMs", delayMs, { min: 0, max: MAX_DELAY_MS });
     this.delayMs = delayMs;
   }
 }

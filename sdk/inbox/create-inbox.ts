@@ -1,6 +1,5 @@
-import { checkKeys } from "../check-keys.ts";
-import type { OutboxOptions } from "../outbox/checker.ts";
-import { createOutbox } from "../outbox/create-outbox.ts";
+import { checkKeys } from "../checks.ts";
+import { type OutboxOptions, readLimits } from "../outbox/checker.ts";
 import type { Inbox } from "./inbox.ts";
 import { driverFor, type Run } from "./libraries.ts";
 import { createTransactionRunner } from "./transaction.ts";
@@ -72,8 +71,7 @@ export function createInbox(database: unknown, options: InboxOptions): Inbox {
       'createInbox takes the database, and then the name of the consumer: createInbox(pool, { name: "billing" }).',
     );
   checkKeys(options, ["name", "limits"]);
-  const { name, limits } = options;
-  // This finds invalid limits now, and not in the first handler.
-  createOutbox({ limits });
+  const { name } = options;
+  const limits = readLimits({ limits: options.limits });
   return { name, run: createTransactionRunner(driverFor(database), name, limits) };
 }

@@ -1,13 +1,13 @@
 import { create, type DescMethod, toBinary } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { checkDecoded, DEFAULT_LIMITS, type Limits } from "../../lib/core/cloudevents/admission.ts";
+import { checkDecoded, type Limits } from "../../lib/core/cloudevents/admission.ts";
 import { requestPath } from "../../lib/core/cloudevents/event-message.ts";
 import { decodeStructuredProtobuf } from "../../lib/core/cloudevents/structured-protobuf.ts";
 import { partitionKey } from "../../lib/core/partition-key.ts";
 import { type Violation } from "../../lib/core/reason.ts";
 import { summarizeViolations } from "../../lib/core/violations.ts";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import { createWeirClient, type WeirClient } from "../client.ts";
 import { fromNewEvent, type PlainEvent, toPlainReceipt, typeUrlOf } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
@@ -16,11 +16,12 @@ import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/clou
 import { type Receipt, ReceiptSchema, Stage } from "../gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema, IngestService } from "../gen/weir/v1/ingest_pb.ts";
 import type { LoggerOptions } from "../logger.ts";
+import { readLimits } from "../outbox/checker.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { normalizeRequest } from "../rpc/request.ts";
 import { checkWellFormed } from "../rpc/transport.ts";
 import { parseData } from "../schemas/data.ts";
-import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
+import type { SchemaOptions } from "../schemas/schema.ts";
 import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { plainEventOf } from "../webhook/content.ts";
 import { PublishError } from "./publish-error.ts";
@@ -56,10 +57,7 @@ export function createTestClient<Events = unknown>(
 /** Without `Events`, `type` and `data` are not checked. */
 export function createTestClient(options?: TestClientOptions): TestClient;
 export function createTestClient(options: TestClientOptions & SchemaOptions = {}): TestClient {
-  checkKeys(options, ["limits", ...SCHEMA_KEYS]);
-  checkSchemaOptions(options);
-  const limits = { ...DEFAULT_LIMITS, ...options.limits };
-  checkKeys(limits, Object.keys(DEFAULT_LIMITS));
+  const limits = readLimits(options);
   const published: PlainEvent[] = [];
 
   const accept = (message: CloudEvent): Receipt => {

@@ -1,7 +1,7 @@
 import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../../lib/core/cloudevents/admission.ts";
 import { encodedSize } from "../../lib/core/cloudevents/encoded-size.ts";
 import type { CloudEvent } from "../../lib/core/event.ts";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import { EVENT_KEYS } from "../cloudevents/cloud-event.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
@@ -23,12 +23,18 @@ interface Checker {
 /** PostgreSQL holds several copies of a statement's parameter in memory. */
 const MAX_BATCH_MIB = 64;
 
-/** Creates the checks that real and test outboxes share. Throws a TypeError for an invalid option. */
-export function createChecker(options: OutboxOptions): Checker {
+/** Checks the options of an outbox or a test client, and returns the limits with their defaults. */
+export function readLimits(options: OutboxOptions): Limits {
   checkKeys(options, ["limits", ...SCHEMA_KEYS]);
   checkSchemaOptions(options);
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   checkKeys(limits, Object.keys(DEFAULT_LIMITS));
+  return limits;
+}
+
+/** Creates the checks that real and test outboxes share. Throws a TypeError for an invalid option. */
+export function createChecker(options: OutboxOptions): Checker {
+  const limits = readLimits(options);
 
   function check(event: NewEvent): CloudEvent {
     checkKeys(event, EVENT_KEYS);

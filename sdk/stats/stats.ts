@@ -1,6 +1,6 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import { type SearchService } from "../gen/weir/v1/search_pb.ts";
 import { isKeptByErasure, timeOf } from "./fields.ts";
 import { erasedFilterOf, findKeptSince } from "./gaps.ts";

@@ -10,7 +10,7 @@ import {
 } from "@bufbuild/protobuf";
 import { isReflectList, isReflectMessage, reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import type { Duration, Timestamp } from "@bufbuild/protobuf/wkt";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import {
   type CreateSubscriptionRequest,
   CreateSubscriptionRequestSchema,

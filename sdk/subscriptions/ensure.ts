@@ -1,5 +1,5 @@
 import { type CallOptions, type Client, Code, ConnectError } from "@connectrpc/connect";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys, checkNumber } from "../checks.ts";
 import type { Subscription, SubscriptionService } from "../gen/weir/v1/subscription_pb.ts";
 import { log, warnOnce } from "../logger.ts";
 import { weirErrorOf } from "../rpc/error.ts";
@@ -40,8 +40,7 @@ export async function ensureSubscription(
   checkKeys(options, ["update", "retryForMs", "signal"]);
   const { update = false, retryForMs = 120_000, signal } = options;
   if (typeof update !== "boolean") throw new TypeError("update must be true or false");
-  if (typeof retryForMs !== "number" || !(retryForMs >= 0))
-    throw new RangeError(`retryForMs must be a number of at least 0, not ${retryForMs}`);
+  checkNumber("retryForMs", retryForMs, { min: 0 });
   const { name } = declaration;
   const hasFreshTokens = typeof client.token === "function";
   const deadline = performance.now() + retryForMs;

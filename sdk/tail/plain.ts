@@ -1,4 +1,4 @@
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import type { ClientOptions } from "../rpc/transport.ts";
 import { createWeirTailClient } from "../tail.ts";
 import { type Tail, TAIL_KEYS, type TailOptions } from "./follow.ts";

@@ -2,7 +2,7 @@ import { encodeBase64 } from "../../lib/core/encoding/base64.ts";
 import { decodeUtf8Lossy } from "../../lib/core/encoding/utf8.ts";
 import { WEBHOOK_FORMATS } from "../../lib/core/subscriptions/subscription.ts";
 import { createEncoder } from "../../lib/core/subscriptions/webhook-content.ts";
-import { checkKeys } from "../check-keys.ts";
+import { checkKeys } from "../checks.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
