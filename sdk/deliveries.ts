@@ -1,3 +1,4 @@
+import { type JsonValue, type Message } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { consume } from "./deliveries/consume.ts";
 import {
@@ -19,6 +20,7 @@ import {
 import { withoutTracing } from "./deliveries/tracing.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
+import { messageToJson } from "./rpc/json.ts";
 import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
@@ -38,7 +40,6 @@ export type {
   InboxHandlers,
 } from "./deliveries/handler.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
-export { toApiJson } from "./deliveries/json.ts";
 export { encodeWebhook, type WebhookRequest } from "./deliveries/webhook-request.ts";
 export {
   type Attempt,
@@ -180,4 +181,16 @@ export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions)
     consumeBatch: async (name: string, handler: unknown, given?: ConsumeBatchOptions) =>
       await consume(untraced, options, name, toBatchHandler(handler), readBatchOptions(given)),
   };
+}
+
+/**
+ * Converts a message of SubscriptionService or DeliveryService to the JSON that the API uses, with default values
+ * included. Throws a TypeError for any other message.
+ */
+export function toApiJson(message: Message): JsonValue {
+  return messageToJson(
+    message,
+    [SubscriptionService.file, DeliveryService.file],
+    "a subscription or delivery message",
+  );
 }

@@ -129,9 +129,14 @@ export function toParsedEvent<Data>(event: Event, options: SchemaOptions | undef
 export function dataErrorOf(event: CloudEvent, options: SchemaOptions | undefined): string | undefined {
   if (options?.schemas?.[event.type] === undefined) return undefined;
   const datacontenttype = attributeOf(event, "datacontenttype");
-  const text = event.data.case === "binaryData" ? decodeUtf8(event.data.value) : undefined;
-  const payload = text === undefined ? payloadOf(event) : textPayload(text, datacontenttype);
+  const payload = payloadOf(asStored(event));
   return parseData({ type: event.type, datacontenttype, ...payload }, options, typeUrlOf(event)).dataError;
+}
+
+/** Returns the event as Weir would return it: a payload that is valid UTF-8 becomes text. */
+export function asStored(event: CloudEvent): CloudEvent {
+  const text = event.data.case === "binaryData" ? decodeUtf8(event.data.value) : undefined;
+  return text === undefined ? event : { ...event, data: { case: "textData", value: text } };
 }
 
 /** The type of the message in an event's `proto_data`, if it has one. */

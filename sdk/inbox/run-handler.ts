@@ -1,7 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampNow } from "@bufbuild/protobuf/wkt";
-import { decodeUtf8 } from "../../lib/core/encoding/utf8.ts";
-import { fromNewEvent, type NewEvent, type PlainEvent } from "../cloudevents/plain-event.ts";
+import { asStored, fromNewEvent, type NewEvent, type PlainEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { callHandler } from "../deliveries/call.ts";
 import {
@@ -16,7 +15,6 @@ import {
 import type { Lease } from "../deliveries/leases/leases.ts";
 import { createTasks, type Task } from "../deliveries/task.ts";
 import { judge } from "../deliveries/verdicts.ts";
-import type { CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { PullDeliveriesResponseSchema } from "../gen/weir/v1/delivery_pb.ts";
 import type { OutboxOptions } from "../outbox/checker.ts";
 import { createTestOutbox } from "../outbox/test-outbox.ts";
@@ -130,10 +128,4 @@ async function toTasks(
   const { signal } = new AbortController();
   const leases = deliveries.map(() => ({ signal: () => signal }) as Lease);
   return createTasks(create(PullDeliveriesResponseSchema, { deliveries }), leases, options);
-}
-
-/** Weir returns every payload that is valid UTF-8 as text. */
-function asStored(event: CloudEvent): CloudEvent {
-  const text = event.data.case === "binaryData" ? decodeUtf8(event.data.value) : undefined;
-  return text === undefined ? event : { ...event, data: { case: "textData", value: text } };
 }

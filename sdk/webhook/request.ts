@@ -1,4 +1,4 @@
-import { encodeUtf8 } from "../../lib/core/encoding/utf8.ts";
+import { concatBytes, encodeUtf8 } from "../../lib/core/encoding/utf8.ts";
 import { WebhookError } from "./error.ts";
 
 /** A Fetch `Request`, a request of Node.js or Express, or any object with the headers and the raw body. */
@@ -45,18 +45,7 @@ export async function readBody(request: IncomingWebhook, maxBytes: number): Prom
       throw new WebhookError("TOO_LARGE", `The body is longer than ${maxBytes} bytes (maxBodyBytes).`);
     chunks.push(bytes);
   }
-  return concatenate(chunks);
-}
-
-/** Copies the parts into one array. */
-export function concatenate(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
+  return concatBytes(chunks);
 }
 
 /** How Fetch and Node.js say that a body has been read. */

@@ -1,6 +1,5 @@
-import { encodeUtf8 } from "../../lib/core/encoding/utf8.ts";
+import { concatBytes, encodeUtf8 } from "../../lib/core/encoding/utf8.ts";
 import { WebhookError } from "./error.ts";
-import { concatenate } from "./request.ts";
 
 // Standard Webhooks 1.0: https://www.standardwebhooks.com
 
@@ -85,7 +84,7 @@ export async function checkSignature(
 
 /** The bytes that a signature covers. */
 export function signedContent(id: string, timestamp: string, body: Uint8Array): Uint8Array<ArrayBuffer> {
-  return concatenate([encodeUtf8(`${id}.${timestamp}.`), body]);
+  return concatBytes([encodeUtf8(`${id}.${timestamp}.`), body]);
 }
 
 /** Decodes base64 with or without padding, as other senders write their secrets. Invalid text gives no bytes. */
