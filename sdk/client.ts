@@ -21,11 +21,13 @@ import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { CALL_KEYS, createService } from "./rpc/service.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
-import type { Stats, StatsQuery } from "./stats/types.ts";
+import type { WeirStatsClient } from "./stats/client.ts";
 import type { PlainTailOptions } from "./tail/plain.ts";
 import type { WeirTenantClient } from "./tenants.ts";
 import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
 import { isWorkerd, isWorkerdGlobalScope } from "./workerd.ts";
+
+// The lint rule against import cycles does not follow `import()`, so import a type from each module that is loaded on first use.
 
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
@@ -61,7 +63,7 @@ const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress"];
  * `data`. Without it, each method takes the type of the data as `Data`.
  */
 export interface WeirClient<Events = unknown>
-  extends WeirDeliveryClient<Events>, WeirEventTypeClient, WeirTenantClient {
+  extends WeirDeliveryClient<Events>, WeirEventTypeClient, WeirStatsClient, WeirTenantClient {
   /**
    * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share batches.
    * Transient failures are retried for 30 seconds, which never stores the event twice.
@@ -93,19 +95,6 @@ export interface WeirClient<Events = unknown>
     query?: ListQuery & { readonly withData?: HasData | undefined },
     options?: CallOptions,
   ): AsyncIterable<FoundEvent<Events, PlainEvent<Data>, HasData>>;
-  /**
-   * Counts all matching events and sums one of their fields exactly, in all and by group. It exports the events, and
-   * resumes after a transient failure. Check the result's `complete` before you rely on a sum.
-   *
-   * It never resolves with only some of the events. It rejects with a TypeError for an unknown key, a StatsError for a
-   * field that cannot be used or more than 10,000 groups, the signal's reason, or the error of a failed call.
-   *
-   * @example
-   * ```ts
-   * const { groups } = await weir.stats({ filter: "type = refund", sum: "data.amount", by: ["data.currency"] });
-   * ```
-   */
-  stats(query?: StatsQuery, options?: { readonly signal?: AbortSignal | undefined }): Promise<Stats>;
   /**
    * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
    * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
