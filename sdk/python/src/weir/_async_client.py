@@ -39,11 +39,11 @@ class AsyncClient(BaseClient):
         return {}
 
     async def publish(self, event: NewEvent, *, retry_for: float = 30) -> Receipt:
-        """Like `Client.publish`. If it is cancelled, the event may have been published."""
+        """Like `Client.publish`. If the task is cancelled, the event may have been published."""
         return (await self._send(Publication([event], retry_for, self._has_succeeded))).receipt()
 
     async def publish_all(self, events: Iterable[NewEvent], *, retry_for: float = 30) -> list[Receipt]:
-        """Like `Client.publish_all`. If it is cancelled, any of the events may have been published."""
+        """Like `Client.publish_all`. If the task is cancelled, any of the events may have been published."""
         return (await self._send(Publication(events, retry_for, self._has_succeeded))).receipts()
 
     async def _send(self, publication: Publication) -> Publication:
@@ -117,8 +117,9 @@ class AsyncClient(BaseClient):
     async def consume(self, subscription: str, handler: object, **options: object) -> None:
         """Like `Client.consume`. An async handler runs as a task, and an ordinary function in a thread.
 
-        Cancelling it is like setting `stop`: the running handlers finish, and their results are reported. Cancelling
-        it again cancels them, as `stop_timeout` does, and Weir hands their deliveries out again when the leases end.
+        Cancelling the task is like setting `stop`: the running handlers finish, and their results are reported.
+        Cancelling the task again cancels the handlers, as `stop_timeout` does, and Weir redelivers their events when
+        the leases expire.
         """
         await self._run(self._consumer(subscription, handler, options, is_async=True, takes_batches=False))
 
@@ -141,7 +142,7 @@ class AsyncClient(BaseClient):
         **options: Unpack[BatchOptions[asyncio.Event, AsyncDelivery]],
     ) -> None: ...
     async def consume_batch(self, subscription: str, handler: object, **options: object) -> None:
-        """Like `Client.consume_batch`. It runs its handler and is cancelled as `consume` is."""
+        """Like `Client.consume_batch`. Handlers and cancellation work as they do in `consume`."""
         await self._run(self._consumer(subscription, handler, options, is_async=True, takes_batches=True))
 
     async def _run(self, consumer: Consumer) -> None:

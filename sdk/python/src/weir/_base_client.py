@@ -42,8 +42,8 @@ class BaseClient:
     def service(self, client_class: type[Service], *, timeout: float | None = None) -> Service:
         """Creates a generated client from `weir.gen`, synchronous or asynchronous, with this URL and key.
 
-        `timeout` defaults to this client's. For a stream, pass `math.inf`. The generated clients do not retry, and
-        raise ConnectError, which `WeirError.of` decodes.
+        `timeout` defaults to this client's timeout. For a stream, pass `math.inf`. The generated clients do not retry,
+        and raise ConnectError, which `WeirError.of` decodes.
         """
         http_class: Any = pyqwest.SyncClient if issubclass(client_class, ConnectClientSync) else pyqwest.Client
         return client_class(

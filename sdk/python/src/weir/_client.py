@@ -33,8 +33,9 @@ from .gen.weir.v1.subscription_pb import Subscription
 class Client(BaseClient):
     """A client of Weir. Threads can share it, it survives a fork, and it needs no closing.
 
-    `url` is such as "http://127.0.0.1:8080", and may have a path. `key` is an API key, or any other token that Weir
-    accepts. `timeout` limits each call, in seconds. `logger` gets warnings and errors instead of the logger "weir".
+    `url` is Weir's URL, such as "http://127.0.0.1:8080", and may have a path. `key` is an API key, or any other token
+    that Weir accepts. `timeout` limits each call, in seconds. `logger` gets warnings and errors instead of the logger
+    "weir".
     """
 
     @cached_property
@@ -44,16 +45,18 @@ class Client(BaseClient):
     def publish(self, event: NewEvent, *, retry_for: float = 30) -> Receipt:
         """Publishes an event, and returns once it is on the log.
 
-        The id and time are filled in first, so retries never store it twice. Transient failures are retried for
-        `retry_for` seconds. Raises a TypeError or ValueError for a value that cannot be sent, and else a PublishError.
+        The id and time are filled in first, so retries never store the event twice. Transient failures are retried for
+        `retry_for` seconds. Raises a TypeError or ValueError for a value that cannot be sent, and a PublishError for
+        any other failure.
         """
         return self._send(Publication([event], retry_for, self._has_succeeded)).receipt()
 
     def publish_all(self, events: Iterable[NewEvent], *, retry_for: float = 30) -> list[Receipt]:
         """Publishes events like `publish`, but in batches. Events with the same partition key keep their order.
 
-        All are read and converted before the first is sent. One that Weir rejects does not stop the others; a
-        BatchError at the end has the result of each. It gives up after `retry_for` seconds without progress.
+        All events are read and converted before the first event is sent. If Weir rejects an event, the other events are
+        still sent, and a BatchError at the end has the result of each event. The method gives up after `retry_for`
+        seconds without progress.
         """
         return self._send(Publication(events, retry_for, self._has_succeeded)).receipts()
 
@@ -69,7 +72,7 @@ class Client(BaseClient):
         return publication
 
     def get(self, name: str) -> Event:
-        """Returns a stored event with its data. `name` is that of a receipt or an event: "events/{source}:{id}".
+        """Returns a stored event with its data. `name` comes from a receipt or an event: "events/{source}:{id}".
 
         Raises a WeirError, with the reason EVENT_NOT_FOUND if the event is not stored yet or has expired.
         """
@@ -81,9 +84,10 @@ class Client(BaseClient):
     def search(
         self, filter: str = "", *, order_by: Literal["time desc", "time"] = "time desc", with_data: bool = False
     ) -> Iterator[Event]:
-        """Yields all stored events that match a filter, newest first by default, and fetches them as the loop goes.
+        """Yields all stored events that match a filter, newest first by default, with automatic pagination.
 
-        With their data, they arrive as one stream, which only the server limits in time. The loop raises a WeirError.
+        With `with_data`, the events arrive as one stream that has no client-side timeout. If a call fails, the loop
+        raises a WeirError.
         """
         if with_data:
             search = self.service(SearchServiceClientSync, timeout=math.inf)
@@ -105,15 +109,15 @@ class Client(BaseClient):
     def ensure_subscription(
         self, name: str, *, update: bool = False, retry_for: float = 120, **settings: Unpack[SubscriptionSettings]
     ) -> Subscription:
-        """Creates a pull subscription if it is missing, and returns it. Many processes can call this at once.
+        """Creates a pull subscription if it is missing, and returns it. Many processes can call this concurrently.
 
-        If a given field of an existing subscription differs, it logs a warning, or with `update`, changes that field.
-        It never resumes a paused subscription, and `start_time` applies only to a new subscription. `retry` and `pull`
-        are dictionaries, and a duration is a number of seconds or a timedelta.
+        If an existing subscription differs in a field that you pass, the method logs a warning. With `update`, it
+        changes the field instead. It never resumes a paused subscription, and `start_time` applies only to a new
+        subscription. `retry` and `pull` are dictionaries, and a duration is a number of seconds or a timedelta.
 
         It needs the scope subscriptions.read. Creating and updating also need subscriptions.write and events.read.
         Transient failures are retried for `retry_for` seconds. Raises a TypeError for an unknown key, and a WeirError
-        if Weir rejects a field or is too old for it.
+        if Weir rejects a field or is too old to support the field.
         """
         service, declaration = self.service(SubscriptionServiceClient), Declaration(name, settings)
         ensuring = ensure(service, self._log, declaration, update=update, retry_for=retry_for)
@@ -144,28 +148,34 @@ class Client(BaseClient):
 
         Returning acknowledges the delivery. Raising records a failed attempt, which Weir retries; see also
         RejectDelivery, RetryDelivery and PostponeDelivery. Errors and lost leases go to `on_error`, or else to the log.
-        Outages are waited out. Weir lists the consumer as `name`, which by default is the host and process id.
-        Each attempt keeps that name and `version`, such as a commit, so you can redo what a bad deploy handled.
+        During an outage, the consumer retries with exponential backoff. Weir lists the consumer as `name`, which by
+        default is the host and process id. Weir records that name and `version`, such as a commit, with each attempt,
+        so you can redeliver the events that a bad deploy handled.
 
         Returning an exception is the same as raising it. The consumer also waits for returned futures, reads lazy
-        results such as `map`, and looks into lists and sets of those. `handler` can be a dictionary with a handler
-        for each event type, and under "*" one for the others.
+        results such as `map`, and inspects the items of returned lists and sets in the same way. `handler` can be a
+        dictionary that maps event types to handlers. The handler under "*" receives all other types.
 
-        With an `inbox` from `create_inbox`, the handler runs in the transaction `delivery.tx`, and repeats are skipped.
+        With an `inbox` from `create_inbox`, the handler runs in the transaction `delivery.tx`, and duplicates are
+        skipped.
 
-        `concurrency` handlers run at once, 10 by default, or up to 9 with an inbox. Add `prefetch=True` to keep quick
-        ones busy. Without that, it also limits the deliveries that are held, so each handler waits for Weir in between.
+        `concurrency` is the number of concurrent handlers: 10 by default, or up to 9 with an inbox. If you set it, add
+        `prefetch=True` to keep fast handlers busy. Otherwise, `concurrency` also limits the unacknowledged deliveries,
+        so each handler waits for Weir between two events.
 
-        `prefetch` fetches ahead at any `concurrency`. It is on by default unless `concurrency` is set, and does nothing
-        with a maximum age, a limit or coalescing. If you set it to True, consecutive events of an ordered key
-        also come together, and run one after another. A crash can then repeat several of them.
+        `prefetch` fetches deliveries ahead at any `concurrency`. Prefetching is on by default unless `concurrency` is
+        set. It has no effect if the subscription has a maximum age, a limit or coalescing. If you explicitly set it to
+        True in an ordered subscription, consecutive events with the same key are also fetched together, and are handled
+        one after another. A crash can then cause several events to be redelivered.
 
-        A lease is extended while its handler runs. After `max_lease` seconds, the handler is abandoned: that is
-        reported as a TimeoutError, and another delivery takes its place. The default is 3600, or 300 with an inbox.
+        A delivery's lease (its visibility timeout) is extended while the handler runs. After `max_lease` seconds, the
+        consumer abandons the handler, reports a TimeoutError, and starts another delivery. `max_lease` defaults to
+        3600, or 300 with an inbox.
 
-        It stops pulling when `stop` is set, on KeyboardInterrupt, or on a WeirError that a retry would not help. It
-        returns or raises once the running handlers have finished and their results are reported, or abandons them
-        after `stop_timeout` seconds, which uses no attempt. An abandoned handler does not keep Python from exiting.
+        The consumer shuts down gracefully when `stop` is set, on KeyboardInterrupt, or on a WeirError that a retry
+        would not help. It stops pulling, and returns or raises once the running handlers have finished and their
+        results are reported. After `stop_timeout` seconds, it abandons the running handlers without using an attempt.
+        An abandoned handler does not keep Python from exiting.
         """
         self._run(self._consumer(subscription, handler, options, is_async=False, takes_batches=False))
 
@@ -190,18 +200,18 @@ class Client(BaseClient):
     def consume_batch(self, subscription: str, handler: object, **options: object) -> None:
         """Like `consume`, but `handler` gets lists of up to `max_size` events and their deliveries.
 
-        A batch waits for at most `max_wait` seconds for more events, and is also full at about 16 MiB of payload.
-        The events of an ordered key are in order, within a batch and across batches.
+        A batch waits for at most `max_wait` seconds for more events, and is also full at about 16 MiB of payload. In an
+        ordered subscription, events with the same key stay in order, within a batch and across batches.
 
-        Returning acknowledges them all. If the handler raises, it is called again with each half, so it must be atomic
-        or idempotent. An error, even a RejectDelivery, applies to an event only if that event was alone in the call.
-        To fail one event without a split, call `fail` on its delivery.
+        Returning acknowledges every delivery. If the handler raises, it is called again with each half of the batch, so
+        it must be atomic or idempotent. An error, even a RejectDelivery, applies to an event only if that event was
+        alone in the call. To fail one event without splitting the batch, call `fail` on its delivery.
 
-        With an `inbox`, the handler gets only the new events, and `tx` as a third argument. They commit or roll back
-        together, so after `fail`, it is called again with the others.
+        With an `inbox`, the handler gets only the new events, and `tx` as a third argument. The whole batch commits or
+        rolls back together, so after a call of `fail`, the handler is called again with the remaining events.
 
-        `concurrency` batches are handled at once. `prefetch` fetches the next batch while a quick handler runs, and
-        lets a batch have several events of an ordered key.
+        `concurrency` is the number of batches that are handled concurrently. `prefetch` fetches the next batch while a
+        fast handler runs. In an ordered subscription, it also lets a batch contain several events with the same key.
 
         The defaults are max_size=100, max_wait=1, concurrency=1 and prefetch=True.
         """

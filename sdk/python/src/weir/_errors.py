@@ -51,7 +51,7 @@ class WeirError(Exception):
     violations: Sequence[Violation] = ()
     """Every problem in the request."""
     retry_after: float | None = None
-    """The seconds to wait before a retry, if Weir or a proxy suggested one."""
+    """The seconds to wait before a retry, if Weir or a proxy suggested a delay."""
 
     @classmethod
     def of(cls, error: ConnectError) -> Self:

@@ -23,14 +23,14 @@ class Event:
     source: str
     type: str
     time: datetime | None
-    """In UTC, cut to the microsecond. None only if the server accepts events without a time."""
+    """The event time in UTC, truncated to microseconds. It is None only if the server accepts events without a time."""
     subject: str | None
     datacontenttype: str | None
     dataschema: str | None
     extensions: dict[str, str]
-    """Weir returns every extension as text."""
+    """The extension attributes by name. Weir returns every value as text."""
     message: event_pb.Event = field(repr=False)
-    """All that Weir returned, such as the principal, the receive time and the time as the producer wrote it."""
+    """Weir's full message, including the principal, the receive time and the time as the producer wrote it."""
 
     @property
     def data_bytes(self) -> bytes | None:

@@ -26,7 +26,7 @@ class NewEvent(TypedDict, total=False):
     """An event to publish. Events with the same source, id and time are stored once."""
 
     source: Required[str]
-    """Where it happened, a URI reference such as "/shop"."""
+    """Where the event happened, as a URI reference such as "/shop"."""
     type: Required[str]
     """What happened, such as "com.acme.order.placed"."""
     id: str
@@ -34,15 +34,18 @@ class NewEvent(TypedDict, total=False):
     time: datetime | str
     """A datetime with a time zone, or RFC 3339 text. It is sent in UTC. Default: now."""
     subject: str | None
-    """What it happened to. Events with the same source and subject stay in order."""
+    """The entity that the event is about. Events with the same source and subject stay in order."""
     data: object
     """Text and bytes are sent unchanged, and need a datacontenttype. None is no data. Anything else is sent as JSON."""
     datacontenttype: str | None
     dataschema: str | None
     idempotency_key: str | None
-    """1 to 256 bytes. Events with the same source, tenant and key are stored once, whatever their id and time."""
+    """A key of 1 to 256 bytes that deduplicates the event if your code publishes it twice.
+
+    Events with the same source, tenant and key are stored once, whatever their id and time.
+    """
     caused_by: Cause | None
-    """The Event that led to this one, or a webhook's parsed body. Readers of this event see its source and id."""
+    """The Event that caused this event, or a webhook's parsed body. Readers see the cause's source and id."""
     extensions: Mapping[str, str | int | bool | datetime | bytes | None]
     """Extension attributes, such as {"tenant": "acme"}. An integer has 32 bits. None leaves the attribute out."""
     specversion: Literal["1.0"]

@@ -28,16 +28,19 @@ NOT_PUBLISHED_REASONS = {"PRODUCER_UNAVAILABLE", "KEYS_UNAVAILABLE", "TOKEN_CAPA
 
 
 class PublishError(WeirError):
-    """An event was not acknowledged. The code, reason and violations are those of its last attempt."""
+    """An event was not acknowledged. The code, reason and violations come from the last attempt."""
 
     outcome: Literal["refused", "unknown"]
-    """With "refused", the event was not published. With "unknown", it may have been."""
+    """With "refused", the event was not published. With "unknown", the event may have been published."""
     event: NewEvent
-    """The event with its id and time. Publishing this again is safe, because it is stored once."""
+    """The event with its id and time. Publishing it again is safe, because Weir stores duplicates once."""
 
 
 class BatchError(WeirError):
-    """Some events of `publish_all` were not acknowledged. The code, reason and violations are those of the first."""
+    """Some events of `publish_all` were not acknowledged.
+
+    The code, reason and violations come from the first of the errors.
+    """
 
     results: Sequence[Receipt | PublishError]
     """The result of each event, in the order given."""

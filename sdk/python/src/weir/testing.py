@@ -45,7 +45,7 @@ class _Recorder(BaseClient):
     def __init__(self) -> None:
         super().__init__("http://weir.invalid", "unused")
         self.published: list[Event] = []
-        """The accepted events in order, as a handler would get them. An event that is published twice is here twice."""
+        """The accepted events in order, as a handler would get them. An event that is published twice appears twice."""
 
     def service(self, client_class: type[Service], *, timeout: float | None = None) -> Service:
         raise NotImplementedError("A test client can only publish. Test other calls against a real Weir.")
@@ -78,7 +78,8 @@ class AsyncTestClient(_Recorder, AsyncClient):
 def create_test_client() -> TestClient:
     """Returns a client that records what is published, and raises NotImplementedError for every other call.
 
-    It rejects invalid attributes and what exceeds Weir's default limits. It knows no schemas of event types.
+    It rejects invalid attributes and events that exceed Weir's default limits. It does not check the schemas of event
+    types.
     """
     return TestClient()
 
@@ -89,7 +90,7 @@ def create_async_test_client() -> AsyncTestClient:
 
 
 class SignedWebhook(NamedTuple):
-    """What to POST to a webhook handler."""
+    """The request to POST to a webhook handler."""
 
     body: bytes
     headers: dict[str, str]

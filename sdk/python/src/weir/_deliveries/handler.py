@@ -27,7 +27,7 @@ class BaseDelivery(Generic[Flag]):
     name: str
     """The resource name, "subscriptions/{id}/deliveries/{id}". It is the same for every attempt."""
     attempt: int
-    """The number of this attempt, from 1."""
+    """The number of this attempt, starting at 1."""
     is_last_attempt: bool
     """Whether the delivery fails permanently if this attempt fails. Always False with Weir 0.9 or earlier."""
     _flag_class: ClassVar[Any]
@@ -44,17 +44,21 @@ class BaseDelivery(Generic[Flag]):
 
     @property
     def lease_lost(self) -> Flag:
-        """Set if the lease has ended or the handler is abandoned. Another consumer may then receive the event.
+        """This flag is set if the lease has ended or the handler is abandoned.
 
-        If a handler has read this property, and it is set when the handler returns, the call is not acknowledged.
+        Another consumer may then receive the event.
+
+        If a handler has read this property, and the flag is set when the handler returns, the delivery is not
+        acknowledged.
         """
         self._is_watched = True
         return self._lease_lost
 
     def fail(self, error: BaseException) -> None:
-        """Fails this event of a batch, as if the handler had raised `error` with it alone. The first call counts.
+        """Fails only this event of a batch, as raising `error` would in `consume`. Repeated calls have no effect.
 
-        The later events of its ordered key are given back. The others share the handler's result.
+        In an ordered subscription, later events with the same key are released and redelivered. The handler's result
+        applies to the remaining events.
         """
         if not isinstance(error, BaseException):
             error = RuntimeError(error)
@@ -77,16 +81,20 @@ class AsyncDelivery(BaseDelivery[asyncio.Event]):
 
 
 class InboxDelivery(Delivery, Generic[Tx]):
-    """The delivery of a handler with the option `inbox`. `tx` and `record` raise an InboxError once it has returned."""
+    """The delivery of a handler with the option `inbox`.
+
+    `tx` and `record` raise an InboxError once the handler has returned.
+    """
 
     tx: Tx
     """The connection of the transaction that marks the event as handled. The consumer commits or rolls it back."""
     _record: Callable[[NewEvent], str]
 
     def record(self, event: NewEvent) -> str:
-        """Records an event in the outbox as part of `tx`, and returns its name. Its cause is this delivery's event.
+        """Records an event in the outbox as part of `tx`, and returns the event's name.
 
-        If it raises, the attempt fails, even if the handler catches the error.
+        `caused_by` defaults to this delivery's event. If `record` raises, the attempt fails, even if the handler
+        catches the error.
         """
         return self._record(event)
 
@@ -107,7 +115,7 @@ class RejectDelivery(Exception):  # noqa: N818
 
 
 class RetryDelivery(Exception):  # noqa: N818
-    """Raised by a handler to retry after `delay` seconds instead of the schedule's. It uses an attempt."""
+    """Raised by a handler to retry after `delay` seconds instead of the scheduled delay. It uses an attempt."""
 
     def __init__(self, message: str, *, delay: float | None = None) -> None:
         if delay is not None and not (isinstance(delay, int | float) and 0 <= delay <= MAX_RETRY_DELAY):
@@ -119,10 +127,12 @@ class RetryDelivery(Exception):  # noqa: N818
 class PostponeDelivery(Exception):  # noqa: N818
     """Raised by a handler to get the event again at `until`, or after `delay` seconds, within 90 days.
 
-    It uses no attempt, and is neither logged nor a failure. Weir waits for at least a second, and later events of an
-    ordered key wait too. If the time is beyond the subscription's maximum age, the delivery expires at once.
+    A postponement uses no attempt, is not logged, and does not count as a failure. Weir waits for at least a second. In
+    an ordered subscription, later events with the same key wait for the postponed event. If the time is beyond the
+    subscription's maximum age, the delivery expires at once.
 
-    With `whole_batch`, as after a 429, it applies to every event of a batch, which is then not split.
+    With `whole_batch`, the postponement applies to every event of a batch, and the batch is not split. This is useful
+    after a rate limit error (HTTP 429).
     """
 
     def __init__(self, *, until: datetime | None = None, delay: float | None = None, whole_batch: bool = False) -> None:
@@ -141,7 +151,7 @@ class PostponeDelivery(Exception):  # noqa: N818
         self.whole_batch = whole_batch
         self.until = now + timedelta(seconds=max(delay, 0))
         self.delay = max(delay, 0) if until is None else None
-        """The delay, if one was given. Weir measures it with its own clock, so `until` is then only an estimate."""
+        """The given delay, if any. Weir measures it with its own clock, so `until` is then only an estimate."""
 
 
 OUTCOMES = (PostponeDelivery, RejectDelivery, RetryDelivery)

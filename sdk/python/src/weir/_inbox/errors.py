@@ -15,12 +15,12 @@ INVALID_DATA = ("22008", "22021", "22P05")
 
 
 class InboxError(Exception):
-    """The inbox could not begin or commit a handler's transaction, or that was used after its end."""
+    """The inbox could not begin or commit a handler's transaction, or the handler used a transaction that had ended."""
 
     def __init__(self, reason: Reason, message: str) -> None:
         super().__init__(message)
         self.reason: Reason = reason
-        """After one of the first three, the handler was not called, and the delivery uses no attempt."""
+        """With CONNECTION_TIMEOUT, EVENT_LOCKED or DATABASE_ERROR, the handler did not run, and no attempt is used."""
 
 
 class MarkedWithoutWork(RejectDelivery):

@@ -21,7 +21,7 @@ in_use: list[tuple[str, str]] = []
 @dataclass(frozen=True)
 class BaseInbox:
     name: str
-    """The consumer's name in its marks."""
+    """The inbox name, which is stored in each inbox row."""
     lender: Lender = field(repr=False)
 
     @contextmanager
@@ -37,11 +37,11 @@ class BaseInbox:
 
 
 class Inbox(BaseInbox, Generic[Tx]):
-    """What `create_inbox` makes for a `Client`. `Tx` is the type of a handler's `tx`."""
+    """The inbox that `create_inbox` returns for a `Client`. `Tx` is the type of a handler's `tx`."""
 
 
 class AsyncInbox(BaseInbox, Generic[Tx]):
-    """What `create_inbox` makes for an `AsyncClient`."""
+    """The inbox that `create_inbox` returns for an `AsyncClient`."""
 
 
 class AsyncpgPool(Protocol[Tx]):
@@ -61,14 +61,17 @@ def create_inbox(pool: AsyncpgPool[Tx] | AsyncPsycopgPool[Tx], *, name: str) -> 
 @overload
 def create_inbox(pool: PsycopgPool[Tx], *, name: str) -> Inbox[Tx]: ...
 def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
-    """Creates the option `inbox`, with which each call of a handler runs in a transaction that also marks its events.
+    """Creates the option `inbox`, which makes a consumer idempotent.
 
-    Repeats are skipped, and a delivery is acknowledged only once the transaction has committed. `name` is the
-    consumer's, such as "billing". Each name handles an event once, so give each subscription its own. The marks are
-    those of `mark_all_handled`.
+    Each call of the handler runs in a transaction that also inserts an inbox row for each event. Duplicates are
+    skipped, and a delivery is acknowledged only after the transaction has committed. `mark_all_handled` uses the same
+    inbox rows.
+
+    `name` is the inbox name, such as "billing". An event is handled once per inbox name, so give each subscription its
+    own inbox name.
 
     For a `Client`, `pool` is a ConnectionPool of psycopg_pool. For an `AsyncClient`, it is an AsyncConnectionPool, or a
-    pool of asyncpg. The inbox leaves one of its connections free for other queries.
+    pool of asyncpg. The inbox leaves one of the pool's connections free for other queries.
     """
     if not (isinstance(name, str) and name):
         raise TypeError('create_inbox needs the name of the consumer, as in name="billing".')

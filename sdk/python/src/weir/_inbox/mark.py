@@ -24,11 +24,12 @@ class Connection(Protocol):
 
 
 def mark_all_handled(connection: Connection, consumer: str, events: Iterable[Event]) -> list[Event]:
-    """Records in the open transaction that `consumer` has handled the events, and returns the new ones in their order.
+    """Records in the open transaction that `consumer` has handled the events, and returns the new events in order.
 
-    `connection` is one of psycopg or Django, or SQLAlchemy's `session.connection().connection`. An event that is listed
-    twice is returned once. Transactions with overlapping batches wait for each other without a deadlock, if each makes
-    one such call, before its other work. Outside a transaction, it raises a TypeError and marks nothing.
+    `connection` is a psycopg or Django connection, or SQLAlchemy's `session.connection().connection`. An event that is
+    listed twice is returned once. Transactions with overlapping batches wait for each other without a deadlock,
+    provided that each transaction calls this function once, before its other work. Outside a transaction, the function
+    raises a TypeError and marks nothing.
 
     With `consume` or `consume_batch`, prefer `create_inbox`, which runs the transaction for you.
     """

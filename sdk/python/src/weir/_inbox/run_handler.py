@@ -26,20 +26,21 @@ SUBSCRIPTION = "subscriptions/test"
 
 
 class HandlerRun(NamedTuple):
-    """What a handler has done in a test."""
+    """The result of running a handler in a test."""
 
     recorded: list[Event]
-    """The events that it has recorded in calls that would have committed, as a consumer would get them."""
+    """The events that the handler recorded in calls that would have committed, as a consumer would get them."""
     failures: dict[int, BaseException]
-    """The error of each event of a batch that has failed in the end, by its position."""
+    """The error of each event that ultimately failed, by the event's index in the batch."""
 
 
 def run_handler(
     handler: Handlers[InboxDelivery[Any]], event: NewEvent | Event, *, tx: object = None, is_last_attempt: bool = False
 ) -> HandlerRun:
-    """Runs a handler of `consume`, or a dictionary of them, as the option `inbox` would. No event is a repeat.
+    """Runs a handler of `consume`, or a dictionary of handlers, as the option `inbox` would.
 
-    It raises what the handler raises, or what counts as that. `tx` is a connection that you roll back, or a stand-in.
+    It raises the error that the handler raises, or a failure that the handler returns. No event is skipped as a
+    duplicate. `tx` is a connection that you roll back, or a test double.
     """
     return without_failure(asyncio.run(run(handler, [event], tx, is_last_attempt, takes_batches=False, is_async=False)))
 
@@ -64,7 +65,8 @@ def run_batch_handler(
 ) -> HandlerRun:
     """Like `run_handler`, for a handler of `consume_batch`, but it returns the failures.
 
-    As in a consumer, the handler is called again after a failure. Nothing that it has done through `tx` is rolled back.
+    As in a consumer, the handler is called again after a failure. Changes that the handler makes through `tx` are not
+    rolled back.
     """
     return asyncio.run(run(handler, events, tx, is_last_attempt, takes_batches=True, is_async=False))
 
