@@ -61,7 +61,7 @@ export { Provider } from "./gen/weir/v1/signature_pb.ts";
 export { type Rejection, type Source, SourceService } from "./gen/weir/v1/source_pb.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
-/** Where RestartConsumer makes a consumer group resume. */
+/** The position to which RestartConsumer resets a consumer group's offsets. */
 export type RestartTarget = NonNullable<MessageInitShape<typeof RestartConsumerRequestSchema>["target"]>;
 
 /** Weir's services for operators. They have their own entry point so that a page loads only what it uses. */
@@ -70,7 +70,7 @@ export interface WeirAdminClient {
   readonly accounting: Client<typeof AccountingService>;
   /** Manages API keys: createApiKey, listApiKeys, deleteApiKey. Requires the scope `keys.read` or `keys.write`. */
   readonly apiKeys: Client<typeof ApiKeyService>;
-  /** The audit trail of admin actions: listAuditEntries. */
+  /** Reads the audit log of admin actions: listAuditEntries. */
   readonly audit: Client<typeof AuditService>;
   /** Controls the consumer groups that store events: getConsumer, pauseConsumer, restartConsumer and others. */
   readonly consumers: Client<typeof ConsumerAdminService>;
@@ -83,21 +83,21 @@ export interface WeirAdminClient {
   readonly erasures: Client<typeof ErasureService>;
   /** Inspects transactional outboxes: listOutboxes, listOutboxEntries, requeueOutboxEntries and others. */
   readonly outboxes: Client<typeof OutboxAdminService>;
-  /** A summary of recent traffic: getOverview. Requires the scope `events.read`. */
+  /** Summarizes recent traffic: getOverview. Requires the scope `events.read`. */
   readonly overview: Client<typeof OverviewService>;
   /**
    * Manages the URLs that receive providers' webhooks: createSource, listRejections and others. Requires the scope
    * `sources.read` or `sources.write`.
    */
   readonly sources: Client<typeof SourceService>;
-  /** Says what needs attention: getStatus and listProblems. */
+  /** Reports Weir's health and current problems: getStatus and listProblems. */
   readonly status: Client<typeof StatusService>;
 }
 
 /**
  * Creates a client for Weir's admin services. The token needs the scope `admin.read`, and `admin.write` to change
- * anything. Long reads, such as auditLog, need a longer `timeoutMs`.
- * If you have a client from `createWeirClient`, prefer its `admin()`, which returns this one.
+ * anything. Long-running reads, such as the offset audit (auditLog), need a longer `timeoutMs`. If you have a client
+ * from `createWeirClient`, prefer its `admin()`, which returns an admin client.
  *
  * Throws a TypeError for an invalid option.
  *

@@ -37,18 +37,21 @@ export interface EventQuery {
   readonly filter?: string | undefined;
   /** "time desc" (the default: newest first) or "time". */
   readonly orderBy?: string | undefined;
-  /** Events per page. Default 50, maximum 500. */
+  /** The number of events per page. Default 50, maximum 500. */
   readonly pageSize?: number | undefined;
   /**
-   * Called repeatedly while a filter that no index serves is scanning, with the event time that the scan has reached. To
-   * stop the scan, abort the call's `signal`.
+   * Reports the progress of a scan, which Weir needs when no index covers the filter. The argument is the event time
+   * that the scan has reached. To stop the scan, abort the call's `signal`.
    */
   readonly onProgress?: ((searchedTo: Date) => void) | undefined;
 }
 
 /** Selects the events of `list`. */
 export interface ListQuery extends EventQuery {
-  /** Include each event's data. The events then arrive as one stream without a timeout, and `pageSize` has no effect. */
+  /**
+   * Whether to include each event's data. The events then arrive as one stream without a timeout, and `pageSize` has no
+   * effect.
+   */
   readonly withData?: boolean | undefined;
 }
 
@@ -59,17 +62,17 @@ const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress"];
  * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for sums, tails, subscriptions,
  * event types, tenants and admin services is loaded on first use.
  *
- * `Events` is `typeof schemas`, or the interface that `weir types generate` writes. With it, an event's `type` decides the type of its
- * `data`. Without it, each method takes the type of the data as `Data`.
+ * `Events` is `typeof schemas`, or the interface that `weir types generate` writes. With `Events`, an event's `type`
+ * determines the type of its `data`. Without `Events`, each method takes the type of the data as `Data`.
  */
 export interface WeirClient<Events = unknown>
   extends WeirDeliveryClient<Events>, WeirEventTypeClient, WeirStatsClient, WeirTenantClient {
   /**
-   * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share batches.
-   * Transient failures are retried for 30 seconds, which never stores the event twice.
+   * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share
+   * batches. Transient failures are retried for 30 seconds. A retry never stores the event twice.
    *
-   * Rejects with a TypeError for an unknown key, a value that cannot be sent or data that does not fit its schema, and
-   * otherwise with a PublishError.
+   * Rejects with a TypeError for an unknown key, a value that cannot be sent or data that does not match its schema,
+   * and otherwise with a PublishError.
    *
    * @example
    * ```ts
@@ -83,8 +86,8 @@ export interface WeirClient<Events = unknown>
   /** Returns a stored event with its data. An event is stored a moment after it is published; until then, this fails with EVENT_NOT_FOUND. */
   get<Data = unknown>(name: string, options?: CallOptions): Promise<FoundEvent<Events, PlainEvent<Data>>>;
   /**
-   * Yields all matching events as plain objects, newest first by default. On a slow filter, it yields them as they are
-   * found and does not time out. The loop throws a TypeError for an unknown key.
+   * Yields all matching events as plain objects, newest first by default. It handles pagination for you. With a slow
+   * filter, it yields events as they are found and does not time out. The loop throws a TypeError for an unknown key.
    *
    * @example
    * ```ts
@@ -96,8 +99,8 @@ export interface WeirClient<Events = unknown>
     options?: CallOptions,
   ): AsyncIterable<FoundEvent<Events, PlainEvent<Data>, HasData>>;
   /**
-   * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
-   * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
+   * Yields matching events as plain objects as they are stored, and reconnects automatically. The loop throws a
+   * TypeError for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
    *
    * To resume after your own restart, save the tail's `cursor` together with each event's result, and pass it as `cursor`.
    */
@@ -110,8 +113,8 @@ export interface WeirClient<Events = unknown>
    * Accepts events: createEvent, batchCreateEvents, validateEvent. These calls are not retried, so prefer `publish`, or
    * a publisher for many events.
    *
-   * streamEvents needs Node.js and HTTP/2, and fails with UNIMPLEMENTED otherwise. It waits for the server's credit by
-   * itself, and has no timeout unless the call sets one.
+   * streamEvents needs Node.js and HTTP/2, and fails with UNIMPLEMENTED otherwise. It applies backpressure by waiting
+   * for the server's flow-control credit. It has no timeout unless you pass `timeoutMs`.
    */
   readonly ingest: Client<typeof IngestService>;
   /**
@@ -133,7 +136,7 @@ export interface WeirClient<Events = unknown>
   events(query?: EventQuery, options?: CallOptions): AsyncIterable<Event>;
   /**
    * Creates a publisher, which batches events, keeps their order per key and retries transient failures. Close it when
-   * you are done. Throws a RangeError for a limit below 1. On workerd, each request needs its own.
+   * you are done. Throws a RangeError for a limit below 1. On workerd, each request needs its own publisher.
    *
    * @example
    * ```ts

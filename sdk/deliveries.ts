@@ -74,12 +74,14 @@ export interface WeirDeliveryClient<Events = unknown> {
   /** Inspects and repairs deliveries: listDeliveries, summarizeDeliveries, explainDelivery, recoverDeliveries, cancelDeliveries and others. */
   readonly deliveries: Client<typeof DeliveryService>;
   /**
-   * Creates a pull subscription if it is missing, and returns the subscription. Any number of processes can call this at once.
-   * If a given field of an existing subscription differs, it logs a warning, or with `update`, changes that field. It never
-   * resumes a paused subscription, and it retries while Weir is unavailable.
+   * Creates a pull subscription if it is missing, and returns the subscription. Any number of processes can call this
+   * method concurrently. If an existing subscription differs in a field that you pass, the method logs a warning. With
+   * `update`, it changes the field instead. It never resumes a paused subscription, and it retries while Weir is
+   * unavailable.
    *
    * It needs the scope `subscriptions.read`. Creating and updating also need `subscriptions.write` and `events.read`.
-   * Rejects with a TypeError for an unknown key, and with a ConnectError if Weir rejects a field or is too old for it.
+   * Rejects with a TypeError for an unknown key, and with a ConnectError if Weir rejects a field or is too old to
+   * support the field.
    *
    * @param name a subscription's id or name.
    * @example
@@ -114,14 +116,15 @@ export interface WeirDeliveryClient<Events = unknown> {
   ): Promise<void>;
   /**
    * Calls the handler for each delivery of a pull subscription, at least once, until the signal aborts. A delivery is
-   * acknowledged when the handler returns, and retried on the subscription's schedule if it throws. Its lease is
-   * extended while the handler runs. Outages are retried with backoff, without a time limit.
+   * acknowledged when the handler returns, and retried on the subscription's schedule if the handler throws. The SDK
+   * extends the delivery's lease (its visibility timeout) while the handler runs. During an outage, the consumer
+   * retries with exponential backoff, without a time limit.
    *
    * If a retry would not help (the subscription is deleted, or the token has neither `deliveries.pull` nor
-   * `deliveries.pull:ID`), it waits for the running handlers and rejects with the ConnectError.
+   * `deliveries.pull:ID`), the consumer waits for the running handlers and rejects with the ConnectError.
    *
-   * @param name a subscription's name, or just the id of one of the token's own.
-   * @param handler a function, or an object with one for each event type.
+   * @param name a subscription's name, or just the id of one of the token's own subscriptions.
+   * @param handler a function, or an object with a function for each event type.
    * @example
    * ```ts
    * await weir.consume<Order>("invoices", (event) => sendInvoice(event.data), { concurrency: 20, prefetch: true, signal });
@@ -139,9 +142,11 @@ export interface WeirDeliveryClient<Events = unknown> {
     options: ConsumeBatchOptions & WithInbox<Tx>,
   ): Promise<void>;
   /**
-   * Like `consume`, but the handler gets up to `maxSize` events, after waiting at most `maxWaitMs` for more. Returning
-   * acknowledges them all, except those whose delivery's `fail` it has called. If it throws, it is called again with smaller
-   * batches, and only an event that fails alone uses an attempt. The events of an ordered key are in order, within a batch and across batches.
+   * Like `consume`, but the handler gets up to `maxSize` events, after waiting at most `maxWaitMs` for more. When the
+   * handler returns, every delivery is acknowledged unless the handler has called `fail` on that delivery. If the
+   * handler throws, it is called again with smaller batches. A thrown error uses an attempt only when the batch has a
+   * single event. In an ordered subscription, events with the same key stay in order, within a batch and across
+   * batches.
    *
    * @example
    * ```ts

@@ -1,4 +1,7 @@
-/** Where the SDK writes its warnings and errors. Each call gets one string. `console` and a pino logger both fit. */
+/**
+ * Where the SDK writes its warnings and errors. Each call gets one string. `console` and a pino logger both implement
+ * this interface.
+ */
 export interface Logger {
   warn(message: string): unknown;
   error(message: string): unknown;
@@ -6,7 +9,10 @@ export interface Logger {
 
 /** The option of everything that logs. */
 export interface LoggerOptions {
-  /** Gets the SDK's warnings and errors. It gets each warning once, and at most 1,000 different ones. Default: `console`. */
+  /**
+   * Receives the SDK's warnings and errors. Each warning is logged once, up to 1,000 distinct warnings. Default:
+   * `console`.
+   */
   readonly logger?: Logger | undefined;
 }
 

@@ -28,15 +28,17 @@ export interface OutboxEvent extends Omit<CloudEventInit, "id" | "time"> {
 const OWN_ARGUMENTS = new Set(["time", "subject", "datacontenttype"]);
 
 /**
- * Records an event in the outbox as part of `tx`, and returns the event's name. Weir publishes it if and only if the
- * transaction commits. The payload is kept byte for byte, and the active OpenTelemetry span becomes the event's
- * `traceparent`. With `schemas`, or with `Events`, which `weir types generate` writes, `type` and `data` must agree with it.
+ * Records an event in the transactional outbox as part of `tx`, and returns the event's name. Weir publishes the event
+ * if and only if the transaction commits. The payload is kept byte for byte, and the active OpenTelemetry span becomes
+ * the event's `traceparent`. With `schemas`, or with `Events`, which `weir types generate` writes, `type` and `data`
+ * must match the declared event types.
  *
- * `tx` is a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. Rejects with a TypeError if it is
- * one of their pools, whose statement would commit on its own, for an idempotency key that is empty or too long, and for
- * the values that `cloudEvent` rejects.
+ * `tx` is a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. Rejects with a TypeError if `tx`
+ * is a connection pool, because the event would then commit independently of your transaction. It also rejects an
+ * idempotency key that is empty or too long, and every value that `cloudEvent` rejects.
  *
- * It only warns of an unknown key, and of an event that will be poisoned. Prefer `createOutbox`, which rejects both.
+ * This function only logs a warning for an unknown key, or for an invalid event that the relay will set aside as
+ * poisoned. Prefer `createOutbox`, which rejects both.
  *
  * @example
  * ```ts
@@ -75,7 +77,7 @@ export async function recordEvent(
 export function recordEventStatement<Events = unknown>(
   event: NoInfer<TypedEvent<Events, OutboxEvent>>,
 ): Statement;
-/** Throws a TypeError with the path of a mistake if the data does not fit its schema. */
+/** Throws a TypeError with the path of the invalid field if the data does not match its schema. */
 export function recordEventStatement<Events>(
   event: NoInfer<TypedEvent<Events, OutboxEvent>>,
   options: SchemaOptions<Events> | undefined,

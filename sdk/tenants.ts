@@ -31,9 +31,9 @@ export interface WeirTenantClient {
 }
 
 /**
- * Creates a client for tenants. The token needs the scope `tenants.read` to read them, `tenants.write` to change them,
- * and also `events.read` to create their tokens. Viewer tokens without a tenant need `viewers.write` instead of `tenants.write`.
- * Prefer `createWeirClient`, which includes this client.
+ * Creates a client for tenants. The token needs the scope `tenants.read` to read tenants, `tenants.write` to change
+ * them, and also `events.read` to create their tokens. Viewer tokens without a tenant need `viewers.write` instead of
+ * `tenants.write`. Prefer `createWeirClient`, which includes this client.
  *
  * Throws a TypeError for an invalid option.
  */

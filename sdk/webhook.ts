@@ -13,16 +13,19 @@ const FORMATS = ["structured", "json", "thin", "binary", "template"] as const;
 
 /** Options of {@link verifyWebhook}. */
 export interface VerifyOptions {
-  /** The subscription's secret (`whsec_…`) or Ed25519 public key (`whpk_…`). With a list, any one of them may match. */
+  /**
+   * The subscription's secret (`whsec_…`) or Ed25519 public key (`whpk_…`). With a list, a signature from any listed
+   * key is accepted.
+   */
   readonly secret: string | readonly string[];
   /**
    * The subscription's format. The default reads "structured", "json" and "thin". With "binary", the attributes come
    * from headers, which the signature does not cover.
    */
   readonly format?: Exclude<(typeof FORMATS)[number], "template"> | undefined;
-  /** How far `webhook-timestamp` may be from now, which limits replays. Default: five minutes. */
+  /** How far `webhook-timestamp` may be from now, which limits replay attacks. Default: five minutes. */
   readonly toleranceMs?: number | undefined;
-  /** How much is read from a body that is a stream. Default: 32 MiB. */
+  /** The maximum number of bytes to read from a body that is a stream. Default: 32 MiB. */
   readonly maxBodyBytes?: number | undefined;
 }
 
@@ -33,7 +36,10 @@ export interface VerifyTemplateOptions extends Omit<VerifyOptions, "format"> {
 
 /** The event of a verified request. */
 export interface WebhookEvent extends Omit<PlainEvent, "receiveTime"> {
-  /** The `webhook-id` header, which is the same in every repeat of a delivery. Skip one that you have already processed. */
+  /**
+   * The `webhook-id` header, which is the same in every attempt of a delivery. Use it as an idempotency key, and skip a
+   * request whose id you have already processed.
+   */
   readonly webhookId: string;
 }
 
@@ -44,12 +50,13 @@ export interface TemplateWebhook<Data = unknown> extends Pick<WebhookEvent, "web
 }
 
 /**
- * Verifies the signature and age of a webhook request, and returns its content as a plain object. `Events` is the interface
- * that `weir types generate` writes. With it or with `schemas`, the event's `type` narrows its `data`.
+ * Verifies the signature and age of a webhook request, and returns its content as a plain object. `Events` is the
+ * interface that `weir types generate` writes. With `Events` or `schemas`, the event's `type` narrows its `data`.
  *
- * Rejects with a WebhookError if the request is not to be trusted. Rejects with a TypeError if the receiver is at fault:
- * an option is invalid, the body has already been parsed, `format` is not the subscription's, or the data does not fit
- * its schema. Answer that with a 5xx, so that Weir retries until you have fixed it.
+ * Rejects with a WebhookError if the request is not to be trusted. Rejects with a TypeError if the receiver is at
+ * fault: an option is invalid, the body has already been parsed, `format` is not the subscription's format, or the data
+ * does not match its schema. Respond to a TypeError with a 5xx status, so that Weir retries until you have fixed the
+ * receiver.
  *
  * It uses Web Crypto, and loads no other package unless you pass `schemas`.
  *

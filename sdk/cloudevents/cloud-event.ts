@@ -26,13 +26,13 @@ export interface CloudEventInit {
    * once.
    */
   readonly id: string;
-  /** Where it happened, a URI reference such as "/shop/checkout". */
+  /** Where the event happened, as a URI reference such as "/shop/checkout". */
   readonly source: string;
   /** What happened, such as "com.acme.order.placed". */
   readonly type: string;
-  /** When it happened: a Date, or an RFC 3339 string for sub-millisecond precision. It is sent in UTC. */
+  /** When the event happened: a Date, or an RFC 3339 string for sub-millisecond precision. It is sent in UTC. */
   readonly time: Date | string;
-  /** What it happened to, within the source. Events with the same source and subject stay in order. */
+  /** The entity that the event is about, within the source. Events with the same source and subject stay in order. */
   readonly subject?: string | undefined;
   /** The media type of data, such as "application/json". */
   readonly datacontenttype?: string | undefined;
@@ -44,13 +44,15 @@ export interface CloudEventInit {
    */
   readonly data?: Uint8Array | string | object | number | boolean | null | undefined;
   /**
-   * Makes code that runs twice send one event. Events with the same source, tenant and key are stored and delivered once,
-   * whatever their id and time. It has 1 to 256 bytes, such as "order-17-paid", and sets the extension `weiridempotencykey`.
+   * Deduplicates the event if your code publishes it twice. Events with the same source, tenant and key are stored and
+   * delivered once, whatever their id and time. The key has 1 to 256 bytes, such as "order-17-paid", and sets the
+   * extension `weiridempotencykey`.
    */
   readonly idempotencyKey?: string | undefined;
   /**
-   * The event that led to this one, which links them in a chain. It sets the extensions `causationid`, `weircausationsource`
-   * and `correlationid`, so whoever reads this event sees the source and id of its cause.
+   * The event that caused this event. Weir links the two events in a chain. This property sets the extensions
+   * `causationid`, `weircausationsource` and `correlationid`, so whoever reads this event sees the source and id of its
+   * cause.
    */
   readonly causedBy?: ReceivedEvent | undefined;
   /** Extension attributes by name, such as `{ severitytext: "WARN", tags: "eu,retail" }`. */
@@ -87,8 +89,8 @@ export const EVENT_KEYS: readonly string[] = [
 type Attribute = CloudEvent["attributes"][string]["attr"];
 
 /**
- * Builds the event message to pass to `ingest.createEvent`. With `Events` or `schemas`, `type` and `data` must agree with it.
- * Prefer `publish`, which takes a plain object, fills in its id and time, and retries.
+ * Builds the event message to pass to `ingest.createEvent`. With `Events` or `schemas`, `type` and `data` must match
+ * the declared event types. Prefer `publish`, which takes a plain object, fills in its id and time, and retries.
  *
  * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
  * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named
@@ -106,7 +108,7 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  * ```
  */
 export function cloudEvent<Events = unknown>(init: NoInfer<TypedEvent<Events, CloudEventInit>>): CloudEvent;
-/** Throws a TypeError with the path of a mistake if the data does not fit its schema. */
+/** Throws a TypeError with the path of the invalid field if the data does not match its schema. */
 export function cloudEvent<Events>(
   init: NoInfer<TypedEvent<Events, CloudEventInit>>,
   options: SchemaOptions<Events> | undefined,
@@ -166,7 +168,7 @@ export function buildMessage(init: CloudEventInit, options?: SchemaOptions): Clo
 
 /**
  * Returns the payload bytes exactly as the producer sent them, or undefined if the event has no payload (which differs
- * from an empty one). For a protobuf payload (proto_data), returns the bytes of the packed message.
+ * from an empty payload). For a protobuf payload (proto_data), returns the bytes of the packed message.
  *
  * @example
  * ```ts

@@ -22,22 +22,22 @@ export interface NewEvent<Data = unknown> extends Omit<
   "id" | "time" | "data" | "extensions"
 > {
   /**
-   * Default: a random UUID. If your code may run twice, set `idempotencyKey`: an id alone does not prevent a second event.
-   * Set the id too if you use the receipt's name, so that a repeat names the event that was stored.
+   * Default: a random UUID. If your code may run twice, set `idempotencyKey`: an id alone does not prevent a second
+   * event. Set the id too if you use the receipt's name, so that a duplicate's receipt names the event that was stored.
    */
   readonly id?: string | undefined;
   /** A Date or an RFC 3339 string. Default: now. */
   readonly time?: Date | string | undefined;
   /**
-   * A string or bytes are sent unchanged, unless the type has a schema. Any other value is sent as JSON. What JSON cannot
-   * hold, such as a nested `Set` or `NaN`, gets one warning for each event type.
+   * A string or bytes are sent unchanged, unless the type has a schema. Any other value is sent as JSON. If the data
+   * has a value that JSON cannot represent, such as a nested `Set` or `NaN`, the SDK logs one warning per event type.
    */
   readonly data?: Data | undefined;
-  /** Extension attributes by name. One whose value is undefined is left out. */
+  /** Extension attributes by name. An attribute whose value is undefined is omitted. */
   readonly extensions?: Readonly<Record<string, ExtensionValue | undefined>> | undefined;
 }
 
-/** The receipt for a published event, as a plain object that survives `JSON.stringify`. */
+/** The receipt for a published event, as a plain object that `JSON.stringify` can serialize without loss. */
 export interface PlainReceipt {
   /** The resource name, "events/{source}:{id}". */
   readonly name: string;
@@ -50,8 +50,8 @@ export interface PlainReceipt {
 }
 
 /**
- * A stored event as a plain object that survives `JSON.stringify`. It has at most one of `data`, `dataText` and
- * `dataBase64`. `Data` is the type that you expect of its JSON payload; it is not checked.
+ * A stored event as a plain object that `JSON.stringify` can serialize without loss. It has at most one of `data`,
+ * `dataText` and `dataBase64`. `Data` is the type that you expect of its JSON payload; it is not checked.
  */
 export interface PlainEvent<Data = unknown> extends PlainPayload<Data> {
   /** The resource name, "events/{source}:{id}". */
@@ -59,7 +59,10 @@ export interface PlainEvent<Data = unknown> extends PlainPayload<Data> {
   readonly id: string;
   readonly source: string;
   readonly type: string;
-  /** RFC 3339, as the producer wrote it. Absent only if the server accepts events without a time. */
+  /**
+   * The event time in RFC 3339, as the producer wrote it. It is absent only if the server accepts events without a
+   * time.
+   */
   readonly time?: string;
   readonly subject?: string;
   readonly datacontenttype?: string;
@@ -102,7 +105,7 @@ export function toPlainReceipt({ name, partitionKey, position, acceptTime }: Rec
   };
 }
 
-/** Converts an event message, such as one from `search.getEvent`, to a plain object. */
+/** Converts an event message, such as the event from `search.getEvent`, to a plain object. */
 export function toPlainEvent<Data = unknown>(event: Event): PlainEvent<Data> {
   const { name, cloudEvent: message, timeText, receiveTime } = event;
   const { id, source, type, attributes } = message!;

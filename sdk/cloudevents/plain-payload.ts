@@ -10,7 +10,7 @@ export interface PlainPayload<Data> {
   readonly dataText?: string;
   /** The payload, if it is binary. */
   readonly dataBase64?: string;
-  /** Why the payload does not fit its type's schema in the option `schemas`. The event then has no `data`. */
+  /** Why the payload does not match its type's schema in the option `schemas`. The event then has no `data`. */
   readonly dataError?: string;
 }
 

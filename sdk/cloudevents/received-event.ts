@@ -5,11 +5,11 @@ import {
   newCorrelationId,
 } from "../../lib/core/journey/causes.ts";
 
-/** An event as `consume`, `tail`, `get` or `verifyWebhook` gives it. */
+/** An event that you received from `consume`, `tail`, `get` or `verifyWebhook`. */
 export interface ReceivedEvent {
   readonly source: string;
   readonly id: string;
-  /** RFC 3339, as the producer wrote it. */
+  /** The event time in RFC 3339, as the producer wrote it. */
   readonly time?: string | undefined;
   readonly extensions: Readonly<Record<string, string>>;
 }

@@ -2,10 +2,12 @@ import type { EventSchemas, InputOf, OutputOf } from "../schemas/schema.ts";
 
 /**
  * An event with the members of `Base`, whose `type` is one of the keys of `Events` and decides the type of `data`.
- * `Events` is `typeof schemas`, or the interface that `weir types generate` writes. If it is `unknown`, this is just `Base`.
+ * `Events` is `typeof schemas`, or the interface that `weir types generate` writes. If `Events` is `unknown`, this type
+ * is just `Base`.
  *
- * `data` is optional if `HasData` is not `true`, or nothing is known about the type's data. It is a schema's output
- * if the event comes from Weir, which gives it a `name`, and otherwise the schema's input.
+ * `data` is optional if `HasData` is not `true`, or nothing is known about the type's data. For an event that you read
+ * from Weir, which has a `name`, `data` has the schema's output type. For an event that you publish, `data` has the
+ * schema's input type.
  *
  * @example
  * ```ts
@@ -23,7 +25,10 @@ export type TypedEvent<Events, Base, HasData extends boolean = true> = unknown e
         >;
     }[keyof Events & string];
 
-/** An event of `get`, `list` or `tail`. With schemas, `data` is always optional, because the event may not fit. */
+/**
+ * An event of `get`, `list` or `tail`. With schemas, `data` is always optional, because the event may not match its
+ * schema.
+ */
 export type FoundEvent<Events, Base, HasData extends boolean = true> = TypedEvent<
   Events,
   Base,

@@ -7,67 +7,91 @@ import { type SchedulerOptions } from "./scheduler.ts";
 
 /** Options of `consume`. */
 export interface ConsumeOptions {
-  /** What Weir lists this consumer as. Consumers with the same name are listed once. Default: the host and process id. */
+  /**
+   * The name under which Weir lists this pull consumer. Consumers with the same name are listed once. Default: the host
+   * and process id.
+   */
   readonly name?: string | undefined;
-  /** The version of your code, such as a commit. Each attempt keeps it with the name, so you can redo exactly what a bad deploy handled. */
+  /**
+   * The version of your code, such as a commit. Weir records the version and the consumer's name with each attempt, so
+   * you can redeliver exactly the events that a bad deploy handled.
+   */
   readonly version?: string | undefined;
   /**
-   * How many handlers run at once. Default 10, or 9 with an inbox. Setting it turns prefetching off: the consumer then has at most this many
-   * unacknowledged deliveries, so each handler waits for Weir between two events. Add `prefetch: true` to keep quick ones busy.
+   * How many handlers run concurrently. Default 10, or 9 with an inbox. Setting it turns prefetching off: the consumer
+   * then has at most this many unacknowledged deliveries, so each handler waits for Weir between two events. Add
+   * `prefetch: true` to keep fast handlers busy.
    */
   readonly concurrency?: number | undefined;
   /**
-   * Fetches ahead at any `concurrency`, which makes quick handlers several times faster. It is on by default unless
-   * `concurrency` is set, and does nothing if the subscription has a maximum age, a limit or coalescing. The consumer holds what its handlers
-   * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second, which uses no attempt.
+   * Prefetches deliveries at any `concurrency`, which raises the throughput of fast handlers several times. Prefetching
+   * is on by default unless `concurrency` is set. It has no effect if the subscription has a maximum age, a limit or
+   * coalescing.
    *
-   * If you set it to true, consecutive events of an ordered key also come together, and run one after another. A crash can
-   * then repeat several of them, so a handler can see 1, 2, 3, 1, 2, 3, each as attempt 1.
+   * The consumer holds as many deliveries as its handlers can finish in 200 ms, up to 500. If a delivery has not
+   * started within half a second, the consumer releases it without using an attempt.
+   *
+   * If you explicitly set this option to true in an ordered subscription, consecutive events with the same key are also
+   * fetched together, and are handled one after another. A crash can then cause several events to be redelivered, so a
+   * handler can see 1, 2, 3, 1, 2, 3, each as attempt 1.
    */
   readonly prefetch?: boolean | undefined;
   /**
-   * Aborting it stops pulling, and gives back the deliveries that have not begun, which uses no attempt. `consume` resolves once
-   * the running handlers have finished and Weir has their results.
+   * Abort this signal for a graceful shutdown. The consumer stops pulling, and releases the deliveries that have not
+   * started, without using an attempt. `consume` resolves once the running handlers have finished and Weir has their
+   * results.
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * How long stopping waits for running handlers, in milliseconds. Default: no limit. Their signals then abort, their inbox
-   * transactions roll back, and their deliveries are given back without using an attempt. That takes at most three more seconds.
+   * How long a graceful shutdown waits for running handlers, in milliseconds. Default: no limit. After the timeout, the
+   * handlers' signals abort, their inbox transactions roll back, and their deliveries are released without using an
+   * attempt. That takes at most three more seconds.
    */
   readonly stopTimeoutMs?: number | undefined;
   /**
-   * How long a handler may run, in milliseconds. Default one hour, or five minutes with an inbox. It is then abandoned: its signal aborts, its lease is left
-   * to expire, and it no longer counts towards `concurrency` or delays stopping.
+   * How long a handler may run, in milliseconds. Default one hour, or five minutes with an inbox. After that time, the
+   * consumer abandons the handler: its signal aborts, its lease is left to expire, and it no longer counts towards
+   * `concurrency` or delays shutdown.
    */
   readonly maxLeaseMs?: number | undefined;
-  /** Called with whatever a handler throws, when one is abandoned or the inbox cannot begin, and when a lease is lost. Default: write to the client's `logger`. */
+  /**
+   * Receives the error when a handler throws or is abandoned, the inbox cannot begin a transaction, or a lease is lost.
+   * Default: write to the client's `logger`.
+   */
   readonly onError?: ((error: unknown, delivery: ConsumedDelivery) => unknown) | undefined;
   /** Called when the first pull succeeds, and again after each outage. */
   readonly onOpen?: (() => void) | undefined;
   /**
    * Called for each failed pull that will be retried. Default: write to the client's `logger`, at most once a minute.
-   * If a proxy cuts off a waiting pull, the consumer waits half as long for the next hour.
+   * If a proxy cuts off a long poll, the consumer makes its long polls half as long for the next hour.
    */
   readonly onLost?: ((error: WeirError) => void) | undefined;
 }
 
 /** Options of `consumeBatch`. */
 export interface ConsumeBatchOptions extends ConsumeOptions {
-  /** The most events in a batch, up to 10,000. Default 100. A batch is also full once it has about 16 MiB of payload. */
+  /**
+   * The maximum number of events in a batch, up to 10,000. Default 100. A batch is also full once it has about 16 MiB
+   * of payload.
+   */
   readonly maxSize?: number | undefined;
-  /** The longest that a batch waits for more events, in milliseconds, up to an hour. Default 1,000. */
+  /** The maximum time that a batch waits for more events, in milliseconds, up to an hour. Default 1,000. */
   readonly maxWaitMs?: number | undefined;
-  /** How many batches are handled at once. Default 1. */
+  /** How many batches are handled concurrently. Default 1. */
   readonly concurrency?: number | undefined;
-  /** Fetches the next batch while a quick handler runs, and lets a batch have several events of an ordered key. Default true. */
+  /**
+   * Fetches the next batch while a fast handler runs. In an ordered subscription, it also lets a batch contain several
+   * events with the same key. Default true.
+   */
   readonly prefetch?: boolean | undefined;
 }
 
 /** The option that gives a handler its transaction. */
 export interface WithInbox<Tx> {
   /**
-   * From `createInbox` in `@weir/sdk/outbox`. Each call of the handler then runs in a transaction that marks its events as handled,
-   * and repeats are skipped. It commits if the handler succeeds, and otherwise rolls back, also if the handler is abandoned.
+   * The result of `createInbox` in `@weir/sdk/outbox`. Each call of the handler then runs in a transaction that marks
+   * its events as handled, and duplicates are skipped. The transaction commits if the handler succeeds. It rolls back
+   * if the handler fails or is abandoned.
    */
   readonly inbox: Inbox<Tx>;
 }

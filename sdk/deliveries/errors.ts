@@ -4,7 +4,10 @@ import { checkKeys, checkNumber } from "../checks.ts";
 const MAX_DELAY_MS = 24 * 3_600_000;
 const MAX_POSTPONEMENT_MS = 90 * 24 * 3_600_000;
 
-/** A handler of `consume` throws this to give up. The delivery fails with the reason REJECTED, and is not retried. */
+/**
+ * A handler of `consume` throws this error to fail a delivery permanently. The delivery fails with the reason REJECTED,
+ * and is not retried.
+ */
 export class RejectDelivery extends Error {
   static {
     brand(this, "RejectDelivery");
@@ -13,7 +16,7 @@ export class RejectDelivery extends Error {
   override readonly name = "RejectDelivery";
 }
 
-/** A handler of `consume` throws this to choose the time of the retry. It uses an attempt, like any other error. */
+/** A handler of `consume` throws this error to choose the time of the retry. It uses an attempt, like any other error. */
 export class RetryDelivery extends Error {
   static {
     brand(this, "RetryDelivery");
@@ -37,8 +40,9 @@ export class RetryDelivery extends Error {
 }
 
 /**
- * A handler of `consume` throws this to get the event again later. That uses no attempt, and is neither logged nor a failure.
- * Later events of an ordered key wait. If the time is beyond the subscription's maximum age, the delivery expires at once.
+ * A handler of `consume` throws this error to receive the event again later. A postponement uses no attempt, is not
+ * logged, and does not count as a failure. In an ordered subscription, later events with the same key wait for the
+ * postponed event. If the time is beyond the subscription's maximum age, the delivery expires at once.
  */
 export class PostponeDelivery extends Error {
   static {
@@ -48,12 +52,21 @@ export class PostponeDelivery extends Error {
   override readonly name = "PostponeDelivery";
   /** When the delivery is due again. Weir waits for at least a second. */
   readonly until: Date;
-  /** The delay, if one was given. Weir measures it with its own clock, so `until` is then only an estimate. */
+  /**
+   * The delay that was passed to the constructor, if any. Weir measures it with its own clock, so `until` is then only
+   * an estimate.
+   */
   readonly delayMs: number | undefined;
-  /** Whether it applies to every event of a batch, as after a rate limit's 429. The batch is then not split. */
+  /**
+   * Whether the postponement applies to every event of a batch, which is useful after a rate limit error (HTTP 429).
+   * The batch is then not split.
+   */
   readonly wholeBatch: boolean;
 
-  /** Throws a TypeError unless it gets exactly one of `until` and `delayMs`, and a RangeError beyond 90 days. */
+  /**
+   * Throws a TypeError unless it gets exactly one of `until` and `delayMs`. Throws a RangeError if the time is more
+   * than 90 days away.
+   */
   constructor(
     options: (
       | { readonly until: Date; readonly delayMs?: undefined }

@@ -4,20 +4,22 @@ import type { Event } from "../gen/weir/v1/event_pb.ts";
 
 /** The delivery that a handler is working on. */
 export interface ConsumedDelivery {
-  /** "subscriptions/{id}/deliveries/{id}". It is the same for every attempt. */
+  /** The resource name, "subscriptions/{id}/deliveries/{id}". It is the same for every attempt. */
   readonly name: string;
-  /** The number of this attempt, from 1. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number;
   /**
-   * Whether the delivery fails permanently if this attempt fails. A delivery can also fail without such a call, for example when it
-   * expires. The SDK always sets this property, but with a server of Weir 0.9 or earlier, it is always false.
+   * Whether the delivery fails permanently if this attempt fails. A delivery can also fail without any handler seeing
+   * `true` here, for example when it expires. The SDK always sets this property, but with a server of Weir 0.9 or
+   * earlier, it is always false.
    */
   readonly isLastAttempt?: boolean;
   /** The event as a message. `dataOf(message.cloudEvent)` returns the exact payload bytes. */
   readonly message: Event;
   /**
-   * Aborted when the lease ends, and at `maxLeaseMs` or `stopTimeoutMs`. Another consumer may then receive the event.
-   * If the handler has read this signal and it has aborted, returning acknowledges nothing, since the handler may have stopped early.
+   * This signal aborts when the lease ends, and at `maxLeaseMs` or `stopTimeoutMs`. Another consumer may then receive
+   * the event. If the handler has read this signal and it has aborted, returning acknowledges nothing, since the
+   * handler may have stopped early.
    */
   readonly signal: AbortSignal;
 }
@@ -25,8 +27,9 @@ export interface ConsumedDelivery {
 /** A delivery in a batch. */
 export interface BatchDelivery extends ConsumedDelivery {
   /**
-   * Fails this event alone, as throwing the error would in `consume`, and the batch is not split. Later events of its ordered key
-   * are not acknowledged, and come again after it. Call it before the handler returns.
+   * Fails only this event, as throwing the error would in `consume`. The batch is not split. In an ordered
+   * subscription, later events with the same key are not acknowledged, and are redelivered after the failed event. Call
+   * `fail` before the handler returns.
    */
   readonly fail: (error: unknown) => void;
 }
@@ -34,15 +37,19 @@ export interface BatchDelivery extends ConsumedDelivery {
 /** What the option `inbox` adds to each delivery. */
 export interface Recorder<Events = unknown> {
   /**
-   * Records an event in the handler's transaction, and returns its name. Weir publishes it if and only if that commits. `causedBy`
-   * defaults to this delivery's event. If it rejects, as for data that does not fit the client's schemas, the call fails.
+   * Records an event in the handler's transaction, and returns the event's name. Weir publishes the event if and only
+   * if the transaction commits. `causedBy` defaults to this delivery's event. If `record` rejects, for example because
+   * the data does not match the client's schemas, the handler's call fails.
    */
   readonly record: (event: TypedEvent<Events, NewEvent>) => Promise<string>;
 }
 
 /** What the option `inbox` adds to each call. */
 export interface InTransaction<Tx> {
-  /** The transaction in which the events are marked as handled. The SDK commits it. It throws once the call has ended. */
+  /**
+   * The transaction in which the events are marked as handled. The SDK commits it. Queries on `tx` fail once the
+   * handler's call has ended.
+   */
   readonly tx: Tx;
 }
 
@@ -51,18 +58,22 @@ export interface InboxDelivery<Tx, Events = unknown>
   extends ConsumedDelivery, Recorder<Events>, InTransaction<Tx> {}
 
 /**
- * Processes one event. Returning acknowledges it. Throwing records a failed attempt, which Weir retries on the subscription's
- * schedule, unless the error is a `RejectDelivery`, a `RetryDelivery` or a `PostponeDelivery`.
+ * Processes one event. Returning acknowledges the delivery. Throwing records a failed attempt, which Weir retries on
+ * the subscription's schedule, unless the error is a `RejectDelivery`, a `RetryDelivery` or a `PostponeDelivery`.
  *
- * Returning an `Error` is the same as throwing it. If the handler returns an array, the SDK waits for its promises. A rejection,
- * an `Error` or a rejected result of `Promise.allSettled` in it counts as thrown, and so does `batchItemFailures` with entries.
+ * Returning an `Error` is the same as throwing it. If the handler returns an array, the SDK waits for the promises in
+ * the array. A rejection, an `Error` or a rejected result of `Promise.allSettled` in the array counts as thrown, and so
+ * does `batchItemFailures` with entries.
  */
 export type ConsumeHandler<Data = unknown, Events = unknown, Delivery = ConsumedDelivery> = (
   event: TypedEvent<Events, PlainEvent<Data>>,
   delivery: Delivery,
 ) => unknown;
 
-/** A handler for each event type, and under "*" one for the other types. An event without a handler fails its attempt. */
+/**
+ * Maps event types to handlers. The handler under "*" receives all other types. An event without a handler fails its
+ * attempt.
+ */
 export type ConsumeHandlers<
   Data = unknown,
   Events = unknown,
@@ -77,9 +88,12 @@ export type ConsumeHandlers<
 export type InboxHandlers<Tx, Events = unknown> = ConsumeHandlers<unknown, Events, InboxDelivery<Tx, Events>>;
 
 /**
- * Processes one or more events. `deliveries[i]` belongs to `events[i]`. Returning acknowledges all but those whose `fail` it has
- * called. If it throws, or returns what counts as thrown for a {@link ConsumeHandler}, it is called again with each half, so it
- * must be atomic or idempotent. An error, even a `RejectDelivery`, then applies to an event only once that is alone in the call.
+ * Processes one or more events. `deliveries[i]` belongs to `events[i]`. When the handler returns, every delivery is
+ * acknowledged unless the handler has called `fail` on that delivery.
+ *
+ * If the handler throws, or returns a failure as described for {@link ConsumeHandler}, it is called again with each
+ * half of the batch. The handler must therefore be atomic or idempotent. A thrown error, even a `RejectDelivery`,
+ * applies to an event only when the batch contains no other event.
  */
 export type ConsumeBatchHandler<Data = unknown, Events = unknown> = (
   events: TypedEvent<Events, PlainEvent<Data>>[],
@@ -87,8 +101,9 @@ export type ConsumeBatchHandler<Data = unknown, Events = unknown> = (
 ) => unknown;
 
 /**
- * Like {@link ConsumeBatchHandler}, with the option `inbox`. It gets only the events that are new. They commit or roll back
- * together, so after `fail`, it is called again with the others.
+ * Like {@link ConsumeBatchHandler}, with the option `inbox`. The handler receives only the events that have not been
+ * handled before. The whole batch commits or rolls back together, so after a call of `fail`, the handler is called
+ * again with the remaining events.
  */
 export type InboxBatchHandler<Tx, Data = unknown, Events = unknown> = (
   events: TypedEvent<Events, PlainEvent<Data>>[],

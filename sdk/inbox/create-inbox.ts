@@ -6,7 +6,10 @@ import { createTransactionRunner } from "./transaction.ts";
 
 /** Options of {@link createInbox}. */
 export interface InboxOptions extends Pick<OutboxOptions, "limits"> {
-  /** Names the consumer, such as "billing". Each name handles an event once, so give each subscription its own, in all instances. */
+  /**
+   * The inbox name, such as "billing". An event is handled once per inbox name. Give each subscription its own inbox
+   * name, and use that name in every instance of your service.
+   */
   readonly name: string;
 }
 
@@ -31,12 +34,13 @@ type TransactionOf<Db> = Db extends {
         : unknown;
 
 /**
- * Creates the option `inbox` for `consume` and `consumeBatch`. With it, each call of the handler runs in a transaction that also
- * marks its events as handled, and repeats are skipped. A delivery is acknowledged only once that has committed. The marks are those
- * of `markHandled`.
+ * Creates the option `inbox` for `consume` and `consumeBatch`. The inbox makes a consumer idempotent: each call of the
+ * handler runs in a transaction that also inserts an inbox row for each event, and duplicates are skipped. A delivery
+ * is acknowledged only after the transaction has committed. `markHandled` uses the same inbox rows.
  *
- * `database` is a pg pool, or a client of Drizzle, Prisma or Kysely. Throws a TypeError for a single connection, or a driver without transactions. Kysely keeps
- * its pg pool to itself, so give that pool and its clients a listener for "error", or a closed connection ends the process.
+ * `database` is a pg pool, or a client of Drizzle, Prisma or Kysely. Throws a TypeError for a single connection, or a
+ * driver without transactions. Kysely does not expose its pg pool, so give that pool and its clients a listener for
+ * "error". Otherwise, a closed connection crashes the process.
  *
  * @example
  * ```ts
@@ -52,9 +56,10 @@ export function createInbox<Db extends Database>(
   options: InboxOptions,
 ): Inbox<TransactionOf<Db>>;
 /**
- * With another library, pass a function that calls `run` in a new transaction on a connection of its own. It must commit if `run`
- * resolves, roll back if it rejects, and settle only then. If the library uses a pg pool of yours, that needs the same listeners as with Kysely.
- * Pass the same function to all inboxes on one pool, so that they share a connection limit.
+ * With another library, pass a function that calls `run` in a new transaction on a dedicated connection. The function
+ * must commit if `run` resolves, and roll back if `run` rejects. It must settle only after the commit or rollback. If
+ * the library uses a pg pool of yours, that pool needs the same listeners as with Kysely. Pass the same function to all
+ * inboxes on one pool, so that they share a connection limit.
  *
  * @example
  * ```ts

@@ -6,11 +6,11 @@ import type { SchemaOptions } from "../schemas/schema.ts";
 
 /** The option `inbox` of `consume` and `consumeBatch`, which `createInbox` makes. `Tx` is the type of a handler's `tx`. */
 export interface Inbox<Tx = unknown> {
-  /** The consumer's name in its marks. */
+  /** The inbox name, which is stored in each inbox row. */
   readonly name: string;
   /**
-   * For the SDK's own use. Marks the events in a transaction, runs `work` unless all are repeats, and resolves only once
-   * that has committed.
+   * Only the SDK calls this method. It marks the events as handled in a transaction, runs `work` unless every event is
+   * a duplicate, and resolves after the transaction has committed.
    */
   run(call: InboxCall, work: (transaction: OpenTransaction<Tx>) => Promise<void>): Promise<void>;
 }
@@ -43,7 +43,7 @@ export class InboxError extends Error {
   }
 
   override readonly name = "InboxError";
-  /** After one of the first three, the delivery comes again without using an attempt. */
+  /** After CONNECTION_TIMEOUT, EVENT_LOCKED or DATABASE_ERROR, the event is redelivered without using an attempt. */
   readonly reason:
     | "CONNECTION_TIMEOUT"
     | "EVENT_LOCKED"

@@ -25,12 +25,13 @@ const marking = new Map<string, Transaction>();
 
 /**
  * Records as part of `tx` that `consumer` has handled an event, and resolves with true if this is the first time. If
- * another transaction is handling the event, it waits for that one's outcome. Events are remembered for 90 days.
- * With `consume`, prefer `createInbox`, which runs the transaction for you. This function also serves webhooks.
+ * another transaction is handling the event, this function waits for that transaction to commit or roll back. Events
+ * are remembered for 90 days. With `consume`, prefer `createInbox`, which runs the transaction for you. This function
+ * also works in webhook handlers.
  *
- * `consumer` is any name, such as "billing", and `tx` is a transaction as for `recordEvent`. Rejects with a TypeError
- * outside a transaction, for the result of a webhook template, and for a time that is not the event's text.
- * Warns once if it finds that concurrent handlers share a transaction.
+ * `consumer` is an inbox name of your choice, such as "billing", and `tx` is a transaction as for `recordEvent`.
+ * Rejects with a TypeError outside a transaction, for the result of a webhook template, and for a time that is not the
+ * event's original RFC 3339 string. Warns once if it finds that concurrent handlers share a transaction.
  *
  * @example
  * ```ts
@@ -47,10 +48,10 @@ export async function markHandled(tx: Transaction, consumer: string, event: Rece
 }
 
 /**
- * Like {@link markHandled}, but it marks many events in one statement, and resolves with those that are new, in their order.
- * An event that is listed twice is returned once. Transactions with overlapping batches wait for each other without a
- * deadlock, if each makes one such call, before its other work.
- * With `consumeBatch`, prefer `createInbox`, which runs the transaction for you.
+ * Like {@link markHandled}, but it marks many events in one statement, and resolves with the events that have not been
+ * handled before, in their original order. An event that is listed twice is returned once. Transactions with
+ * overlapping batches wait for each other without a deadlock, provided that each transaction calls this function once,
+ * before its other work. With `consumeBatch`, prefer `createInbox`, which runs the transaction for you.
  *
  * @example
  * ```ts

@@ -22,21 +22,22 @@ import type { Inbox } from "./inbox.ts";
 
 /** Options of {@link runHandler} and {@link runBatchHandler}. */
 export interface RunHandlerOptions<Tx, Events = unknown> extends OutboxOptions<Events> {
-  /** What the handler gets as `tx`: a transaction that your test rolls back, or a stand-in. */
+  /** The value that the handler receives as `tx`: a transaction that your test rolls back, or a test double. */
   readonly tx?: Tx | undefined;
-  /** What the handler gets as `isLastAttempt`. Default false. */
+  /** The value that the handler receives as `isLastAttempt`. Default false. */
   readonly isLastAttempt?: boolean | undefined;
 }
 
-/** What a handler has done in a test. */
+/** The result of running a handler in a test. */
 export interface HandlerRun<Events = unknown> {
-  /** The events that it has recorded in calls that would have committed, as a consumer would get them. */
+  /** The events that the handler recorded in calls that would have committed, as a consumer would get them. */
   readonly recorded: readonly TypedEvent<Events, PlainEvent>[];
 }
 
 /**
- * Runs a handler of `consume`, or a map of them, as the option `inbox` would, but without Weir or a database. It rejects with what
- * the handler throws, or with what counts as that. It marks nothing, so no event is a repeat.
+ * Runs a handler of `consume`, or a map of handlers, as the option `inbox` would, but without Weir or a database. It
+ * rejects with the error that the handler throws, or with a failure that the handler returns. It writes no inbox rows,
+ * so no event is skipped as a duplicate.
  *
  * @example
  * ```ts
@@ -57,8 +58,9 @@ export async function runHandler<Tx, Events = unknown, Data = unknown>(
 }
 
 /**
- * Like {@link runHandler}, for a handler of `consumeBatch` with an inbox. As in a consumer, it is called again after a failure, and `failures` has
- * each event that fails in the end, with its position in `events`. Nothing that it has done through `tx` is rolled back.
+ * Like {@link runHandler}, for a handler of `consumeBatch` with an inbox. As in a consumer, the handler is called again
+ * after a failure. `failures` lists each event that ultimately fails, with its index in `events`. Changes that the
+ * handler makes through `tx` are not rolled back.
  */
 export async function runBatchHandler<Tx, Events = unknown, Data = unknown>(
   handler: InboxBatchHandler<Tx, Data, NoInfer<Events>>,

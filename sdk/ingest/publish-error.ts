@@ -4,14 +4,14 @@ import { type WeirError } from "../rpc/error.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 
 /**
- * Why an event was not acknowledged: Weir's reason if the last error came from Weir, otherwise one of the publisher's
- * own.
+ * Why an event was not acknowledged. If the last error came from Weir, this is Weir's reason. Otherwise, it is one of
+ * the following reasons.
  *
  * - `BUFFER_FULL`: the buffer was full and `onFull` is "refuse".
  * - `CLOSED`: the publisher was already closed.
  * - `CANCELLED`: a signal was aborted.
  * - `DEADLINE_EXCEEDED`: `timeoutMs` passed without any response.
- * - `SCHEMA_MISMATCH`: the data does not fit its schema in the client's option `schemas`.
+ * - `SCHEMA_MISMATCH`: the data does not match its schema in the client's option `schemas`.
  * - `UNREACHABLE`: the last error did not come from Weir, and either `timeoutMs` passed or a retry would not help.
  */
 export type PublishReason = Reason | "BUFFER_FULL" | "CLOSED" | "UNREACHABLE" | (string & {});
@@ -25,11 +25,14 @@ export class PublishError extends Error {
   override readonly name = "PublishError";
   readonly reason: PublishReason;
   /**
-   * "refused": the event was not published. "unknown": it may have been. Publishing it again with the same id and time
-   * is safe, because it is stored once.
+   * "refused": the event was not published. "unknown": the event may have been published. Publishing it again with the
+   * same id and time is safe, because it is stored once.
    */
   readonly outcome: "refused" | "unknown";
-  /** The event as a message, with its id and time. Of a plain event that was invalid, it has only the id, source and type. */
+  /**
+   * The event as a message, with its id and time. If a plain event was invalid, the message has only the id, source and
+   * type.
+   */
   readonly event: CloudEvent;
   /** The last error received for the event, with every violation, or undefined if there was none. */
   readonly answer: WeirError | undefined;

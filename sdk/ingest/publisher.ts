@@ -21,15 +21,15 @@ import { activeContext } from "./trace-context.ts";
 
 /** Batching, buffering and timeout options of a publisher. */
 export interface PublisherOptions {
-  /** Maximum events per batch. Default 256, which is Weir's limit. */
+  /** The maximum number of events per batch. Default 256, which is Weir's limit. */
   readonly batchEvents?: number | undefined;
-  /** Maximum bytes per batch; a larger event is sent alone. Default 1,000,000. Weir's limit is 8 MiB. */
+  /** The maximum size of a batch in bytes. A larger event is sent alone. Default 1,000,000. Weir's limit is 8 MiB. */
   readonly batchBytes?: number | undefined;
-  /** How long an event waits for others to share its batch, in milliseconds. Default 5. */
+  /** How long an event waits for other events to join its batch, in milliseconds. Default 5. */
   readonly lingerMs?: number | undefined;
-  /** Buffer capacity in events, including those in flight. Default 10,000. */
+  /** The buffer's capacity in events, including the events in flight. Default 10,000. */
   readonly bufferEvents?: number | undefined;
-  /** Buffer capacity in bytes. Default 32 MiB. */
+  /** The buffer's capacity in bytes. Default 32 MiB. */
   readonly bufferBytes?: number | undefined;
   /**
    * What `publish` does when the buffer is full. "wait" (the default) queues the event anyway, so await its receipt or
@@ -45,8 +45,8 @@ export interface PublisherOptions {
    */
   readonly onRefused?: ((error: PublishError) => void) | undefined;
   /**
-   * Aborting it stops the publisher immediately: running calls are aborted and pending events are rejected with
-   * CANCELLED.
+   * Aborting this signal stops the publisher immediately: running calls are aborted and pending events are rejected
+   * with CANCELLED.
    */
   readonly signal?: AbortSignal | undefined;
 }
@@ -58,10 +58,12 @@ export interface Publisher<Events = any> extends AsyncDisposable {
    * Resolves with the receipt once the event is on the log. Rejects with a PublishError if the event was rejected, or
    * if the publisher gave up without knowing the outcome. The event joins the trace of the active OpenTelemetry span.
    *
-   * It takes a plain event as `weir.publish` does, and fills in its id and time, or else the result of `cloudEvent`.
+   * It accepts a plain event or the result of `cloudEvent`. Like `weir.publish`, it fills in a plain event's id and
+   * time.
    *
    * Events with the same key (the partitionkey extension, otherwise source and subject) reach the log in call order:
-   * while one is being retried, later ones wait. An event that is rejected or times out does not block the others.
+   * while an event is being retried, later events with its key wait. An event that is rejected or times out does not
+   * block other events.
    *
    * Aborting the signal ends the wait. An event that has not been sent by then never will be; if it was sent, its
    * outcome is unknown.
@@ -71,12 +73,12 @@ export interface Publisher<Events = any> extends AsyncDisposable {
     options?: { readonly signal?: AbortSignal | undefined },
   ): Promise<Receipt>;
   /**
-   * Resolves when the buffer has room, first come, first served, and reserves a slot for one second. If every producer
-   * awaits it before publishing, the buffer stays within its limits, except that the last event may exceed the byte
-   * limit. Never rejects.
+   * Applies backpressure: resolves when the buffer has room, and reserves a slot for one second. Callers are served in
+   * the order in which they called. If every producer awaits it before publishing, the buffer stays within its limits,
+   * except that the last event may exceed the byte limit. Never rejects.
    */
   ready(): Promise<void>;
-  /** Sends buffered events now, and resolves when each has been acknowledged or rejected. Never rejects. */
+  /** Sends buffered events now, and resolves when they have all been acknowledged or rejected. Never rejects. */
   flush(): Promise<void>;
   /** Stops accepting events and flushes. `await using` calls it. */
   close(): Promise<void>;

@@ -30,13 +30,16 @@ import { PUBLISHER_KEYS, toMessage } from "./publisher-input.ts";
 
 /** A client for unit tests. */
 export interface TestClient<Events = unknown> extends WeirClient<Events> {
-  /** The accepted events in call order, as a consumer would get them. It includes repeats, which Weir would store once. */
+  /**
+   * The accepted events in call order, as a consumer would get them. It includes duplicates, which Weir would store
+   * once.
+   */
   readonly published: readonly TypedEvent<Events, PlainEvent>[];
 }
 
 /** Options of {@link createTestClient}. */
 export interface TestClientOptions extends LoggerOptions {
-  /** The limits in which your server differs from the defaults. */
+  /** Your server's event limits, if they differ from the defaults. */
   readonly limits?: Partial<Limits> | undefined;
 }
 

@@ -23,8 +23,8 @@ export function activeContext(): CallerContext {
 }
 
 /**
- * Returns the context of the active OpenTelemetry span, to send beside an event in `streamEvents` or
- * `batchCreateEvents`. `publish` and publishers do that by themselves.
+ * Returns the context of the active OpenTelemetry span, to send with an event in `streamEvents` or `batchCreateEvents`.
+ * `publish` and publishers do that automatically.
  */
 export function activeTraceContext(): TraceContext {
   return traceContextOf(activeContext());

@@ -10,7 +10,7 @@ import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/
 
 /** Options of `createOutbox` and `createTestOutbox`. */
 export interface OutboxOptions<Events = unknown> extends SchemaOptions<Events> {
-  /** The limits in which your Weir differs from the defaults. */
+  /** Your server's event limits, if they differ from the defaults. */
   readonly limits?: Partial<Limits> | undefined;
 }
 

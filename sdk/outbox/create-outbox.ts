@@ -6,16 +6,19 @@ import { queryText, type Statement, type Transaction } from "../outbox-transacti
 import { createChecker, type OutboxOptions } from "./checker.ts";
 import { type NewEntry, statementForAll, statementForOne } from "./statements.ts";
 
-/** Records events in the caller's transaction. Weir publishes them if and only if it commits. */
+/**
+ * A transactional outbox, which records events in the caller's transaction. Weir publishes the events if and only if
+ * the transaction commits.
+ */
 export interface Outbox<Events = unknown, Tx = Transaction> {
   /**
-   * Records an event, and returns its name. Its time defaults to the database's clock. Rejects with a TypeError if `tx` is
-   * a pool or a client that reports no open transaction, or if `publish` would reject the event.
+   * Records an event, and returns its name. The event's time defaults to the database's clock. Rejects with a TypeError
+   * if `tx` is a pool or a client that reports no open transaction, or if `publish` would reject the event.
    */
   record(tx: Tx, event: TypedEvent<Events, NewEvent>): Promise<string>;
   /**
-   * Records up to 64 MiB of events with one statement and in their order, and returns their names. If one is invalid, none
-   * is recorded, and the TypeError has its index.
+   * Records up to 64 MiB of events with one statement and in their order, and returns their names. If any event is
+   * invalid, no event is recorded, and the TypeError gives the index of the invalid event.
    */
   recordAll(tx: Tx, events: readonly TypedEvent<Events, NewEvent>[]): Promise<string[]>;
 }

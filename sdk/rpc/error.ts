@@ -15,7 +15,7 @@ export interface WeirError {
   readonly reason: Reason | (string & {}) | undefined;
   /** Details that depend on the reason, such as limit, actual and unit. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** Every violation in the request, with its field path. Empty if the request was valid. */
+  /** Every violation in the request, with its field path. The list is empty if the request was valid. */
   readonly violations: readonly Violation[];
   /**
    * How many milliseconds to wait before retrying, from the server or a proxy's Retry-After header. It is undefined if
@@ -30,7 +30,7 @@ export interface Violation {
   readonly field: string;
   /** What is wrong, and what to do. */
   readonly description: string;
-  /** The reason, from the same list as the error's. */
+  /** The machine-readable reason, from the same list as `WeirError.reason`. */
   readonly reason: Reason | (string & {});
 }
 

@@ -8,10 +8,10 @@ export interface WeirClientOptions extends LoggerOptions {
   /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. Redirects are not followed. */
   readonly baseUrl: string;
   /**
-   * The bearer token, or a function that returns one. The function is called before every request, so it can refresh the
-   * token. If it throws, the call fails, and publishers and tails retry. If there will never be another token (the user has
-   * signed out, for example), throw `new ConnectError("…", Code.Unauthenticated)` from `@connectrpc/connect`: that ends a tail
-   * and rejects the events being published.
+   * The bearer token, or a function that returns a token. The function is called before every request, so it can
+   * refresh the token. If it throws, the call fails, and publishers and tails retry. If there will never be another
+   * token (the user has signed out, for example), throw `new ConnectError("…", Code.Unauthenticated)` from
+   * `@connectrpc/connect`: that ends a tail and rejects the events being published.
    */
   readonly token: string | (() => string | Promise<string>);
   /**
@@ -21,7 +21,10 @@ export interface WeirClientOptions extends LoggerOptions {
   readonly timeoutMs?: number | undefined;
   /** Makes every request, instead of the global `fetch`. `streamEvents` cannot use it, and fails with UNIMPLEMENTED. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
-  /** A Connect transport that makes every call. It decides where they go, so it overrides `baseUrl`. It gets the timeout, and the token if you set one. */
+  /**
+   * A Connect transport that makes every call. The transport has its own URL, so `baseUrl` is ignored. The client
+   * passes it the timeout, and also the token if `token` is set.
+   */
   readonly transport?: Transport | undefined;
 }
 

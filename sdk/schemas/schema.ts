@@ -30,11 +30,15 @@ export interface SchemaOptions<Events = unknown> extends LoggerOptions {
   /** Validates the data of these event types when it is sent, and parses it when it is read. Other types pass unchanged. */
   readonly schemas?: (Events & EventSchemas) | undefined;
   /**
-   * An event does not fit its Protobuf schema if it has an unknown enum value, a malformed number or time, or a field that
-   * seems to have been renamed. By default it is read, with a warning. An added field alone always fits.
+   * If true, an event fails validation against its Protobuf schema when it has an unknown enum value, a malformed
+   * number or time, or a field that seems to have been renamed. By default, the SDK reads such an event and logs a
+   * warning. An added field alone never fails validation.
    */
   readonly strict?: boolean | undefined;
-  /** Extensions, and types that an `Any` can hold, besides those of a message's own file and its imports. */
+  /**
+   * Additional Protobuf extensions, and additional types that an `Any` can hold. The definitions in a message's own
+   * file and its imports are always known.
+   */
   readonly registry?: Registry | undefined;
 }
 

@@ -7,11 +7,12 @@ import type { Stats, StatsQuery } from "./types.ts";
 /** The part of `WeirClient` that counts and sums events. */
 export interface WeirStatsClient {
   /**
-   * Counts all matching events and sums one of their fields exactly, in all and by group. It exports the events, and
+   * Counts all matching events and sums one of their fields exactly, in total and by group. It exports the events, and
    * resumes after a transient failure. Check the result's `complete` before you rely on a sum.
    *
-   * It never resolves with only some of the events. It rejects with a TypeError for an unknown key, a StatsError for a
-   * field that cannot be used or more than 10,000 groups, the signal's reason, or the error of a failed call.
+   * It never resolves with a partial result after a failure. It rejects with a TypeError for an unknown key, a
+   * StatsError for a field that cannot be used or more than 10,000 groups, the signal's reason, or the error of a
+   * failed call.
    *
    * @example
    * ```ts

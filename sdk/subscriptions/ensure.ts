@@ -14,7 +14,7 @@ export interface EnsureSubscriptionOptions {
   readonly update?: boolean | undefined;
   /** How long to retry while Weir is unavailable, in milliseconds. Default two minutes. */
   readonly retryForMs?: number | undefined;
-  /** Aborting it rejects the call with the signal's reason. The subscription may have been created or updated. */
+  /** Aborting this signal rejects the call with the signal's reason. The subscription may have been created or updated. */
   readonly signal?: AbortSignal | undefined;
 }
 

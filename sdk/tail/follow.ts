@@ -37,11 +37,12 @@ export interface TailOptions {
   readonly withData?: boolean | undefined;
   /** Whether to set `dataPreview`, the start of a text payload, in event messages without data. Default false. */
   readonly withPreview?: boolean | undefined;
-  /** Aborting it ends the loop without an error. */
+  /** Aborting this signal ends the loop without an error. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * For live views. If it is set and the loop falls far behind, the tail skips to the newest events and reports the gap
-   * here before yielding the next one. Without it, the loop gets every event, however late.
+   * Set this callback for live views. If it is set and the loop falls far behind, the tail skips to the newest events
+   * and reports the gap here before yielding the next event. Without the callback, the loop gets every event, however
+   * late.
    */
   readonly onGap?: ((gap: TailGap) => void) | undefined;
   /** Called when the stream opens, and after every reconnect. */
@@ -70,7 +71,7 @@ export const TAIL_KEYS: readonly string[] = [
   "heartbeatMs",
 ];
 
-/** A live stream of events. Read it with one loop at a time; a later loop resumes where the previous one stopped. */
+/** A live stream of events. Read it with one loop at a time; a later loop resumes where the previous loop stopped. */
 export interface Tail extends AsyncIterable<Event> {
   /**
    * The position after the last event yielded. Save it after processing that event and pass it to `tail({ cursor })`

@@ -17,7 +17,7 @@ export interface SignOptions {
   readonly format?: (typeof WEBHOOK_FORMATS)[number] | undefined;
   /** The subscription's template, for the format "template". */
   readonly template?: string | undefined;
-  /** The `webhook-id` header. Default: a random one. */
+  /** The `webhook-id` header. Default: a random id. */
   readonly webhookId?: string | undefined;
 }
 
