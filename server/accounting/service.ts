@@ -1,7 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
-import { type EventReader } from "#core/store/store.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
@@ -21,7 +20,6 @@ import {
   type LossPeriod,
 } from "#postgres/accounting/loss-periods.ts";
 import { conditionOf } from "#postgres/db/errors.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { readDatabaseSize } from "#postgres/db/size.ts";
 import { countKeptEvents } from "#postgres/retention/kept-events.ts";
 import { weirCommand } from "#runtime/installation.ts";
@@ -65,11 +63,9 @@ export function createAccountingService(server: AccountingContext): ServiceImpl<
         return { lossPeriods: periods.map(toLossMessage) };
       }),
     getStorage: (_request, { signal }) =>
-      readStorage(server.readDatabase, server.storeOn(server.readDatabase), signal).catch(
-        (error: unknown) => {
-          throw toReadError(error, server.schema) ?? error;
-        },
-      ),
+      readStorage(server, signal).catch((error: unknown) => {
+        throw toReadError(error, server.schema) ?? error;
+      }),
   };
 }
 
@@ -158,10 +154,10 @@ function toAuditError(error: unknown, { schema, eventLog }: AccountingContext): 
 
 /** Implements AccountingService/GetStorage. */
 async function readStorage(
-  database: Database,
-  store: EventReader,
+  { readDatabase: database, storeOn }: AccountingContext,
   signal: AbortSignal,
 ): Promise<MessageInitShape<typeof GetStorageResponseSchema>> {
+  const store = storeOn(database);
   const { bytes, bytesPerEvent, oldestTime, detached } = await store.usage(signal);
   const endHour = Math.floor(Date.now() / 3_600_000) + 1;
   const lastDay = { firstHour: endHour - 24, endHour, intervalHours: 24 };

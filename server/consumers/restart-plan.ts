@@ -1,4 +1,5 @@
-import { type Violation, type Result } from "#core/reason.ts";
+import { type Result } from "#core/reason.ts";
+import { createViolationCollector } from "#core/violations.ts";
 import { type LogRange } from "#event-log/log.ts";
 import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
@@ -30,17 +31,17 @@ export interface OffsetState {
 
 /** Resolves a target to a valid offset for each partition that it covers, or returns every violation. */
 export function planRestart(target: Target, state: OffsetState): Result<readonly Seek[]> {
-  const [seeks, violations] =
-    target.kind === "EXPLICIT" ? seekExplicit(target.offsets, state) : seekAll(target, state);
-  const [first, ...others] = violations;
-  return first === undefined ? { ok: true, value: seeks } : { ok: false, violations: [first, ...others] };
+  const violations = createViolationCollector();
+  const reject: Reject = (field, description) => violations.add(field, "INVALID_TARGET", description);
+  const seeks =
+    target.kind === "EXPLICIT" ? seekExplicit(target.offsets, state, reject) : seekAll(target, state, reject);
+  return violations.result(() => seeks);
 }
 
-type Planned = readonly [readonly Seek[], readonly Violation[]];
+type Reject = (field: string, description: string) => void;
 
-function seekAll(target: Exclude<Target, { kind: "EXPLICIT" }>, state: OffsetState): Planned {
+function seekAll(target: Exclude<Target, { kind: "EXPLICIT" }>, state: OffsetState, reject: Reject): Seek[] {
   const seeks: Seek[] = [];
-  const violations: Violation[] = [];
   for (const partition of [...state.log.keys()].toSorted((a, b) => a - b)) {
     const range = state.log.get(partition)!;
     const seek = (to: bigint): number => seeks.push(seekTo(state, partition, to));
@@ -55,24 +56,21 @@ function seekAll(target: Exclude<Target, { kind: "EXPLICIT" }>, state: OffsetSta
         : stored > range.end && `the log ends at ${range.end}`;
       if (why) {
         const description = `The checkpoint of partition ${partition} (${stored}) does not match the log: ${why}. Choose another target.`;
-        violations.push({ field: "stored", reason: "INVALID_TARGET", description });
+        reject("stored", description);
       } else seek(stored < range.start ? range.start : stored);
     }
   }
-  return [seeks, violations];
+  return seeks;
 }
 
-function seekExplicit(offsets: readonly ExplicitOffset[], state: OffsetState): Planned {
-  const violations: Violation[] = [];
-  const reject = (field: string, description: string): number =>
-    violations.push({ field, reason: "INVALID_TARGET", description });
+function seekExplicit(offsets: readonly ExplicitOffset[], state: OffsetState, reject: Reject): Seek[] {
   if (offsets.length === 0)
     reject(
       "explicit.offsets",
       'At least one offset is required, as in "offsets": [{"partition": 0, "offset": "0"}].',
     );
   const first = new Map<number, number>();
-  const seeks = offsets.flatMap(({ topic, partition, offset }, index) => {
+  return offsets.flatMap(({ topic, partition, offset }, index) => {
     const at = `explicit.offsets[${index}]`;
     if (topic !== "" && topic !== state.topic) {
       reject(`${at}.topic`, `The group consumes only the topic ${state.topic}.`);
@@ -94,7 +92,6 @@ function seekExplicit(offsets: readonly ExplicitOffset[], state: OffsetState): P
       );
     return [seekTo(state, partition, offset)];
   });
-  return [seeks, violations];
 }
 
 function seekTo({ topic, log, ...known }: OffsetState, partition: number, to: bigint): Seek {

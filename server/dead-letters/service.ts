@@ -31,7 +31,7 @@ import { createResolve } from "./resolve.ts";
 export function createDeadLetterAdmin(
   options: DeadLetterOptions,
 ): ServiceImpl<typeof DeadLetterAdminService> {
-  const { db, admin, withPermit, owner, letters } = options;
+  const { db, withPermit, owner, letters } = options;
   return {
     getDeadLetterDepth: ({ topic }, context) =>
       withPermit(context, () => depth(options, topic === "" ? owner.topic : topic)),
@@ -66,7 +66,7 @@ export function createDeadLetterAdmin(
       return withPermit(context, async () => {
         const [letter] = await findDeadLetters(db, [identity]);
         if (letter === undefined) throw notFound(name);
-        const record = await recordOf(admin, letters, letter);
+        const record = await recordOf(options, letter);
         if (typeof record === "string") throw goneFromTopic(letter, record);
         return { deadLetter: toDeadLetterMessage(letter, await options.readRetention(), record) };
       });
@@ -133,8 +133,7 @@ async function countRecords(admin: Pick<Admin, "logRanges">, topic: string): Pro
 
 /** Returns a dead letter's record, or the reason why it is unavailable. */
 async function recordOf(
-  admin: DeadLetterOptions["admin"],
-  topic: DeadLetterOptions["letters"],
+  { admin, letters: topic }: DeadLetterOptions,
   letter: IndexedDeadLetter,
 ): Promise<RecordParts | string> {
   const gone = `it is no longer in the topic ${topic.name}`;

@@ -21,7 +21,7 @@ export function createWarningFinder({
   schema,
   schemaRunner,
   mapError,
-}: ServerContext): FindWarnings {
+}: Pick<ServerContext, "readDatabase" | "schema" | "schemaRunner" | "mapError">): FindWarnings {
   const semaphore = createSemaphore({ concurrency: 2, queue: 1_000, waitMs: LOOKUP_MS });
   const withPermit = createLimiter(semaphore, schema, schemaCapacityReached);
   return async (event, signal) => {

@@ -18,7 +18,6 @@ import { matchesStoredName, MAX_ROWS, skipAt } from "#postgres/journey/facts.ts"
 import { type ConsumedPartition, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { hasScope } from "../auth/auth.ts";
-import { throwIfInvalid } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { createSemaphore } from "#runtime/semaphore.ts";
 import { fromMicros, toEventMessage, viewOf } from "../rpc/mappers.ts";
@@ -44,6 +43,7 @@ import { readTarget } from "./request.ts";
 import { acceptanceOf, type Skipped, stationsOf } from "./stations.ts";
 import { tenantJourney } from "./tenant-journey.ts";
 import { type Outboxes, type OutboxSearch } from "../outbox/outboxes.ts";
+import { invalidField } from "../rpc/errors.ts";
 import { type RunRead } from "../search/reads.ts";
 import { requireFull, type ViewerOf } from "../tenants/viewer.ts";
 
@@ -212,14 +212,13 @@ function rejectOtherEvent(
       : actual?.source === source && actual.id === id;
   const eventTime =
     row?.eventTime ?? duplicate?.eventTime ?? deadLetter?.eventTime ?? (logged && occurredAt(logged));
-  const reject = (description: string): void =>
-    throwIfInvalid([{ field: "position", reason: "INVALID_REQUEST", description }]);
+  const invalid = (description: string): Error => invalidField("position", "INVALID_REQUEST", description);
   if (actual !== undefined && !isSame)
-    reject(
+    throw invalid(
       `The position holds a different event: ${formatEventName(actual.source, actual.id)}. If the topic has been recreated, retry without the position.`,
     );
   if (time !== undefined && eventTime !== undefined && eventTime !== time)
-    reject(
+    throw invalid(
       `The event at this position has a different time: ${new Date(Number(eventTime / 1_000n)).toISOString()}.`,
     );
 }

@@ -1,35 +1,26 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
-import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
+import { type EventKey } from "#core/store/lookup.ts";
 import { ALL_EVENTS, type FullVisibility } from "#core/tenants/visibility.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type WaitForEventRequest, type WaitForEventResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { type Arrival, arrivalsOf } from "#postgres/journey/arrivals.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { waitTime } from "../ingest/receipts.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { type Outboxes } from "../outbox/outboxes.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
-import { type RunRead } from "../search/reads.ts";
 import { type Share } from "../tenants/shares.ts";
-import { requireFull, type Viewer, type ViewerOf } from "../tenants/viewer.ts";
+import { requireFull, type Viewer } from "../tenants/viewer.ts";
 import { createArrivalWatch } from "./arrival-watch.ts";
+import { type JourneyOptions } from "./journey.ts";
 import { toRecorded } from "./outbox-stations.ts";
 import { readEventKey } from "./request.ts";
 
 /** Dependencies of WaitForEvent. */
-export interface WaitForEventOptions {
-  readonly database: Database;
-  readonly store: EventLookup;
-  readonly runRead: RunRead;
-  readonly viewerOf: ViewerOf;
-  readonly outboxes: Pick<Outboxes, "search">;
-  /** The consumer group that stores events. */
-  readonly group: string;
+export interface WaitForEventOptions extends Omit<JourneyOptions, "admin" | "topic" | "partitions"> {
   readonly progress: Pick<Progress, "follow">;
   /** The most calls that can wait at once: this many for the operator, and as many for all tenants together. */
   readonly capacity: number;

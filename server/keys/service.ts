@@ -2,6 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { API_KEY_PREFIX, formatApiKeyName, isApiKeyId, parseApiKeyName } from "#core/api-keys.ts";
 import { type NarrowScope, type Scope, scopeProblem } from "#core/scope-claims.ts";
+import { ID_RULE } from "#core/subscriptions/name.ts";
 import {
   type ApiKey,
   ApiKeySchema,
@@ -79,17 +80,13 @@ export function createApiKeyService(options: ApiKeyServiceOptions): ServiceImpl<
 function readKey({ apiKeyId: id, apiKey = create(ApiKeySchema) }: CreateApiKeyRequest): Omit<NewKey, "hash"> {
   const fields = createRequestFields();
   const { description, expireTime } = apiKey;
-  if (!isApiKeyId(id))
-    fields.check(
-      "api_key_id",
-      "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.",
-    );
+  if (!isApiKeyId(id)) fields.check("api_key_id", `Use ${ID_RULE}.`);
   const scopes = [...new Set(apiKey.scopes)];
   for (const problem of scopes.slice(0, MAX_SCOPES).map(scopeProblem))
     fields.check("api_key.scopes", problem);
   if (scopes.length === 0 || scopes.length > MAX_SCOPES)
     fields.check("api_key.scopes", `Give the key 1 to ${MAX_SCOPES} scopes, such as events.write:/billing.`);
-  checkLabel(description, "api_key.description", fields);
+  fields.check("api_key.description", checkLabel(description));
   const expiresAt = expireTime === undefined ? null : (toMicros(expireTime) ?? 0n);
   if (expiresAt !== null && expiresAt <= BigInt(Date.now()) * 1_000n)
     fields.check(

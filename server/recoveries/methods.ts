@@ -32,7 +32,7 @@ import {
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
 import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
-import { type ServerContext } from "../context.ts";
+import { type AdminContext } from "../context.ts";
 import { toSelectionMessage } from "../deliveries/selection.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { encrypted, readPage, rowTokens } from "../rpc/fields/pages.ts";
@@ -62,7 +62,7 @@ const PACED = "It is slowed down by the limit requests_per_second, and continues
 
 /** The methods of DeliveryService for recoveries. */
 export function createRecoveryMethods(
-  server: ServerContext,
+  server: AdminContext<"queueDatabase" | "tenantLimits" | "viewerOf" | "persist" | "eventLog">,
   store: EventStore<Tx>,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   const { queueDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf, persist } = server;

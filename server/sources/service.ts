@@ -6,6 +6,7 @@ import { checkKey } from "#core/signatures/key-pair.ts";
 import { checkSecret, formatOf, readScheme, type Scheme, signsUrl } from "#core/signatures/scheme.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
+import { ID_RULE } from "#core/subscriptions/name.ts";
 import { createKeyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
 import { listRejections } from "#postgres/sources/activity.ts";
@@ -82,10 +83,7 @@ export function createSourceService(
     async createSource({ sourceId: id, source = create(SourceSchema), secret, withoutSecret }, context) {
       requireScope(context, "events.write");
       const fields = createRequestFields();
-      if (!isSourceId(id)) {
-        const rule = "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
-        fields.check("source_id", rule);
-      }
+      if (!isSourceId(id)) fields.check("source_id", `Use ${ID_RULE}.`);
       const settings = readSettings(source, fields);
       if (withoutSecret && secret !== "")
         fields.check("secret", "Give a secret or without_secret, but not both.");

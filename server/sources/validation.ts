@@ -36,7 +36,7 @@ export type SourceFields = Pick<Source, (typeof FIELDS)[keyof typeof FIELDS]>;
 export function readSettings(source: SourceFields, fields: RequestFields): SourceSettings {
   const { check } = fields.within("source");
   const { description, tenant } = source;
-  checkLabel(description, "source.description", fields);
+  fields.check("source.description", checkLabel(description));
   const scheme = readScheme(
     source.scheme ?? create(SignatureSchemeSchema),
     fields.within("source.scheme").check,

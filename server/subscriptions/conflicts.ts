@@ -9,7 +9,7 @@ import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { listUnfiltered } from "#postgres/subscriptions/store.ts";
 
 import { EXPIRES_BEHIND_DELAY, warnOfShortHistory } from "../recoveries/warnings.ts";
-import { throwIfInvalid } from "../rpc/errors.ts";
+import { invalidField } from "../rpc/errors.ts";
 import { failedPrecondition } from "./errors.ts";
 
 // Settings that are each valid, but together can keep an event from its receiver.
@@ -97,13 +97,7 @@ async function warnOfThinDelay(db: Database, spec: SubscriptionSpec): Promise<st
 
 async function checkWithin(db: Database, { destination, delayMs = 0 }: SubscriptionSpec): Promise<void> {
   if (destination.kind !== "follow-up" || !(await outlastsRetention(db, delayMs))) return;
-  throwIfInvalid([
-    {
-      field: "subscription.expect.within",
-      reason: "INVALID_REQUEST",
-      description: WITHIN_OUTLASTS_RETENTION,
-    },
-  ]);
+  throw invalidField("subscription.expect.within", "INVALID_REQUEST", WITHIN_OUTLASTS_RETENTION);
 }
 
 /** Whether an event of this moment may have expired after a delay. */

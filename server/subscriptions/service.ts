@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
-import { formatSubscriptionName, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
+import { formatSubscriptionName, ID_RULE, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
 import { type PushDestination, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { originOf } from "#destinations/address-policy.ts";
@@ -161,15 +161,11 @@ export function createSubscriptionService(
       const id = qualifiedId(owner, subscriptionId);
       const ref = { id, restriction };
       const fields = createRequestFields();
-      if (!isSubscriptionId(subscriptionId)) {
-        const description =
-          "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
-        fields.add("subscription_id", "INVALID_NAME", description);
-      }
+      if (!isSubscriptionId(subscriptionId)) fields.add("subscription_id", "INVALID_NAME", `Use ${ID_RULE}.`);
       const filled = fillDefaults(subscription, owner === undefined ? undefined : server.webhookDefaults);
       const read = metered(context, () => readSubscription(filled, outboundFor(id), fields));
       const { spec } = read;
-      checkSecret(given, spec, fields);
+      fields.check("secret", checkSecret(given, spec));
       fields.check("disabled_reason", checkNote(disabledReason));
       const since = readStartTime(request.startTime, spec, fields);
       fields.throwIfInvalid();
@@ -280,8 +276,8 @@ export function createSubscriptionService(
       const ref = refOf(name, context);
       fields.throwIfInvalid();
       const { result, subscription } = await change(ref, context, async (locked) => {
-        checkSecret(given, locked.subscription, fields);
-        checkExtraSecret(extraSecret, locked.subscription, fields);
+        fields.check("secret", checkSecret(given, locked.subscription));
+        fields.check("extra_secret", checkExtraSecret(extraSecret, locked.subscription));
         fields.throwIfInvalid();
         const expiresAt = Date.now() + overlapMs;
         const { secret, ...stored } = setup.rotate(

@@ -90,32 +90,18 @@ export function readSubscription(
   return { spec: checked({ destination: plain.destination }), plain };
 }
 
-/** Checks the `secret` field of a request, which may be empty. */
-export function checkSecret(
-  secret: string,
-  { destination }: Pick<SubscriptionSpec, "destination">,
-  fields: RequestFields,
-): void {
-  if (secret === "") return;
+/** Returns what is wrong with the `secret` field of a request, which may be empty. */
+export function checkSecret(secret: string, { destination }: SubscriptionSpec): string | undefined {
+  if (secret === "") return undefined;
   const takesSecret = isPush(destination) && driverOf(destination.kind).signing?.takesSecret(destination);
-  const problem = takesSecret
-    ? checkSigningSecret(secret)
-    : "Only a webhook that is signed with HMAC has a secret.";
-  fields.check("secret", problem);
+  return takesSecret ? checkSigningSecret(secret) : "Only a webhook that is signed with HMAC has a secret.";
 }
 
-/** Checks the `extra_secret` field of a request, which may be empty. */
-export function checkExtraSecret(
-  secret: string,
-  { destination }: Pick<SubscriptionSpec, "destination">,
-  fields: RequestFields,
-): void {
-  if (secret === "") return;
+/** Returns what is wrong with the `extra_secret` field of a request, which may be empty. */
+export function checkExtraSecret(secret: string, { destination }: SubscriptionSpec): string | undefined {
+  if (secret === "") return undefined;
   const signing = isPush(destination) && driverOf(destination.kind).signing;
-  const problem = signing
-    ? signing.checkExtraSecret(destination, secret)
-    : "Only a webhook has an extra signature.";
-  fields.check("extra_secret", problem);
+  return signing ? signing.checkExtraSecret(destination, secret) : "Only a webhook has an extra signature.";
 }
 
 /** Checks the `start_time` field of a request, and returns it in microseconds since 1970. */

@@ -4,7 +4,7 @@ import { type Tenant, TenantSchema, type TenantToken, TenantTokenSchema } from "
 import { type TenantHealth } from "#postgres/subscriptions/read.ts";
 import { type TenantChanges, type TenantView } from "#postgres/tenants/tenants.ts";
 import { type TokenRow } from "#postgres/tenants/tokens.ts";
-import { createRequestFields, type RequestFields } from "../rpc/fields/fields.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
@@ -31,12 +31,10 @@ export function toTokenMessage(row: TokenRow): TenantToken {
   });
 }
 
-/** Adds a violation unless a text is one short line. */
-export function checkLabel(text: string, field: string, fields: RequestFields): void {
-  if (text.length > MAX_LABEL_LENGTH || /\p{Cc}/u.test(text)) {
-    const description = `Use at most ${MAX_LABEL_LENGTH} characters, without line breaks or other control characters.`;
-    fields.check(field, description);
-  }
+/** Returns what is wrong with a text that must be one short line, if anything is. */
+export function checkLabel(text: string): string | undefined {
+  if (text.length <= MAX_LABEL_LENGTH && !/\p{Cc}/u.test(text)) return undefined;
+  return `Use at most ${MAX_LABEL_LENGTH} characters, without line breaks or other control characters.`;
 }
 
 /**
@@ -48,7 +46,7 @@ export function readChanges({ displayName, limits }: Tenant, mask: readonly stri
   const fields = createRequestFields();
   const selects = readUpdateMask(mask, PATHS, fields);
   const hasName = selects("display_name", displayName !== "");
-  if (hasName) checkLabel(displayName, "tenant.display_name", fields);
+  if (hasName) fields.check("tenant.display_name", checkLabel(displayName));
   const changed = TENANT_LIMITS.flatMap((limit) => {
     const [value, path] = [limits?.[limit] ?? null, `limits.${limitName(limit)}`];
     if (!selects(path, value !== null)) return [];

@@ -57,7 +57,7 @@ export function createTenantService(
       const tenant = valueOf(parseTenantName(parent, "parent"));
       const fields = createRequestFields();
       const ttlMs = fields.duration("ttl", ttl, TTL_RANGE) ?? HOUR_MS;
-      checkLabel(description, "description", fields);
+      fields.check("description", checkLabel(description));
       fields.throwIfInvalid();
       const createdAt = BigInt(Date.now()) * 1_000n;
       const { secret, hash } = generateSecret(tenant);
@@ -111,7 +111,7 @@ export function createTenantService(
 
     listTenants(request, context) {
       const fields = createRequestFields();
-      checkLabel(request.query, "query", fields);
+      fields.check("query", checkLabel(request.query));
       const { after = "", limit, toPage } = readPage(request, idTokens(isTenantId), fields);
       return withPermit(context, async (signal) => {
         const rows = await listTenants(database, { after, containing: request.query, limit }, signal);

@@ -18,7 +18,10 @@ export interface ChildName {
   readonly id: bigint;
 }
 
-/** Whether a text is 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end. */
+/** What the id of a subscription, a source or an API key must be, for error messages. */
+export const ID_RULE = "1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end";
+
+/** Whether a text follows {@link ID_RULE}. */
 export function isSubscriptionId(id: string): boolean {
   return ID_PATTERN.test(id);
 }
