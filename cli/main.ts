@@ -38,7 +38,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   ...under("Give access:", [
     ["keys", "Create, list and delete API keys", () => import("./keys/keys.ts")],
     ["tenants", "Give your customers tokens and portal links", () => import("./tenants/tenants.ts")],
-    ["viewers", "Create and end tokens that show users their events", () => import("./tenants/viewers.ts")],
+    ["viewers", "Create and revoke viewer tokens for your users", () => import("./tenants/viewers.ts")],
   ]),
   ...under("Monitor and repair:", [
     ["status", "Check whether anything needs attention", () => import("./status/status.ts")],
@@ -49,7 +49,7 @@ export const COMMANDS: readonly CommandEntry[] = [
       "Inspect, replay and resolve dead letters",
       () => import("./dead-letters/dead-letters.ts"),
     ],
-    ["consumers", "Show and control the storing of events", () => import("./consumers/consumers.ts")],
+    ["consumers", "Show and control Weir's own consumer groups", () => import("./consumers/consumers.ts")],
     ["erase", "Permanently erase the content of matching events", () => import("./erasures/erase.ts")],
     ["erasures", "Follow erasures, and export or apply their list", () => import("./erasures/erasures.ts")],
   ]),

@@ -49,7 +49,7 @@ interface OffsetRange {
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Compare the log with the store. Every offset that the workers have processed must be a stored event, an expired " +
+      "Run the offset audit, which compares the event log with the event store. Every offset that the workers have processed must be a stored event, an expired " +
         "event, a duplicate, a dead letter or a recorded skip.\n\n" +
         "Prints one line per partition and the period that the log still covers, then any unaccounted or contradictory offset ranges, and any partitions that " +
         "could not be audited. If the topic was recreated, it gives the period whose events may be lost.",

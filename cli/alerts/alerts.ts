@@ -50,7 +50,7 @@ const NOT_DONE = { 1: "the test failed, or the id is taken" };
 /** Defines `weir alerts`. */
 export function define(command: WeirCommand): void {
   command
-    .description("Be told when Weir needs a person. See docs/operating/alerts.md.")
+    .description("Get an alert when Weir needs attention. See docs/operating/alerts.md.")
     .helpCommand(false)
     .exitCodes({ ...EXIT_CODES, ...NOT_DONE });
   handle(
@@ -79,7 +79,9 @@ export function define(command: WeirCommand): void {
   handle(
     command
       .command("update")
-      .description("Give existing subscriptions for alerts the rate and the retries of a new one")
+      .description(
+        "Give existing alert subscriptions the rate limit and retry policy that a new alert subscription gets",
+      )
       .argument(
         "[id]",
         "a subscription's id (default: each webhook with the filter that `weir alerts add` sets)",

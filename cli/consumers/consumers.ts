@@ -40,10 +40,10 @@ const handle = createHandle(
 );
 
 const ACTIONS = [
-  ["pause", "PauseConsumer", "pauseConsumer", "Pause a group until it is resumed"],
-  ["resume", "ResumeConsumer", "resumeConsumer", "Resume a paused group"],
-  ["stop", "StopConsumer", "stopConsumer", "Stop a group until it is started"],
-  ["start", "StartConsumer", "startConsumer", "Start a stopped group"],
+  ["pause", "PauseConsumer", "pauseConsumer", "Pause a consumer group until it is resumed"],
+  ["resume", "ResumeConsumer", "resumeConsumer", "Resume a paused consumer group"],
+  ["stop", "StopConsumer", "stopConsumer", "Stop a consumer group until it is started"],
+  ["start", "StartConsumer", "startConsumer", "Start a stopped consumer group"],
 ] as const;
 
 const DEFAULT_WAIT_SECONDS = 30;
@@ -71,7 +71,7 @@ Targets for --to:
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Show and control Weir's own consumer groups, which store events. For your consumers, see `weir subscriptions get`. " +
+      "Show and control Weir's own consumer groups, which store events. For your pull consumers, see `weir subscriptions get`. " +
         "A paused or stopped group stays that way even if workers " +
         "or servers restart. Without --json, each command that succeeds also prints the equivalent buf curl command.",
     )
@@ -82,7 +82,7 @@ export function define(command: WeirCommand): void {
   const watch = new Option("--watch", "refresh every second until Ctrl-C, even across server outages");
   const plan = new Option("--dry-run, --plan", "show what would change, and change nothing");
   const yes = new Option("--yes", "do not ask for confirmation");
-  const to = new Option("--to <target>", "where the group resumes (required; see below)");
+  const to = new Option("--to <target>", "where the consumer group resumes (required; see below)");
   const wait = new Option(
     "--wait <seconds>",
     `how long to wait for the workers, up to ${MAX_WAIT_SECONDS} (default: ${DEFAULT_WAIT_SECONDS})`,
@@ -115,19 +115,24 @@ export function define(command: WeirCommand): void {
     );
     return subcommand;
   };
-  add("list", "List all groups (the default)", [watch], list);
-  add("show <group>", "Show a group's workers and partitions", [watch], show);
+  add("list", "List all consumer groups (the default)", [watch], list);
+  add(
+    "show <group>",
+    "Show a consumer group's workers, and the consumer lag of each partition",
+    [watch],
+    show,
+  );
   for (const action of ACTIONS)
     add(`${action[0]} <group>`, action[3], [wait], (context) => act(context, action));
   add(
     "restart <group>",
-    "Move a group to other offsets, after showing the plan",
+    "Reset offsets: move a consumer group backwards or forwards in the event log, after showing the plan",
     [to, plan, yes, wait],
     restart,
   ).addHelpText("after", TARGETS_HELP);
   add(
     "clear-checkpoints <group>",
-    "Delete a stopped group's checkpoints, so that it next starts from its committed offsets",
+    "Delete a stopped consumer group's checkpoints, so that it next starts from its committed offsets",
     [plan, yes],
     clearCheckpoints,
   );

@@ -17,7 +17,7 @@ interface ListOptions extends Selection, ConnectionOptions {
 
 const REDRIVE_ACTIONS = [
   ["pause-redrive", "pauseRedrive", "Pause a redrive after its current chunk"],
-  ["resume-redrive", "resumeRedrive", "Resume a paused redrive, or retry a waiting one now"],
+  ["resume-redrive", "resumeRedrive", "Resume a paused redrive, or retry a waiting redrive now"],
   ["cancel-redrive", "cancelRedrive", "Stop a redrive permanently. Its replays are not undone"],
 ] as const;
 
@@ -52,7 +52,10 @@ export function define(command: WeirCommand): void {
     list,
   );
   handle(
-    add("get", "Show a dead letter with its record").argument("<name>", "its name (deadLetters/…)"),
+    add("get", "Show a dead letter with its record").argument(
+      "<name>",
+      "the dead letter's name (deadLetters/…)",
+    ),
     READ_SCOPE,
     async ({ client, print }, name: string) => {
       const { deadLetter } = await client.deadLetters.getDeadLetter({ name });
@@ -74,7 +77,7 @@ export function define(command: WeirCommand): void {
   handle(
     addAction("resolve", "Dismiss dead letters that need no replay, after showing the plan").option(
       "--note <text>",
-      "why they need no replay",
+      "why the dead letters need no replay",
     ),
     WRITE_SCOPE,
     resolve,
@@ -97,7 +100,7 @@ export function define(command: WeirCommand): void {
     redrives,
   );
   for (const [name, method, description] of REDRIVE_ACTIONS) {
-    const subcommand = add(name, description).argument("<redrive>", "its name (redrives/{id})");
+    const subcommand = add(name, description).argument("<redrive>", "the redrive's name (redrives/{id})");
     handle(
       name === "cancel-redrive" ? subcommand.acceptYes() : subcommand,
       WRITE_SCOPE,

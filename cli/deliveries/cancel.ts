@@ -59,22 +59,22 @@ const NO_MATCH = "No unfinished delivery matches, so there is nothing to cancel.
 export function defineCancel(group: WeirCommand): void {
   const command = addTenantOption(group.command("cancel"))
     .description(
-      "Cancel one unfinished delivery, or many of a subscription. For many, it shows a plan and asks. Without a terminal it only plans, unless --yes is given",
+      "Cancel one unfinished delivery, or many deliveries of a subscription. A bulk cancellation shows a plan and asks for confirmation. Without a terminal it only shows the plan, unless --yes is given",
     )
     .argument("<target>", "a delivery's name (subscriptions/{id}/deliveries/{id}), or a subscription's id")
     .addOption(filterOption("the deliveries of events that match this filter"))
-    .option("--since <time>", "those of events from then on, such as now-1h or an RFC 3339 time", timestamp)
-    .option("--until <time>", "those of events before then", timestamp)
+    .option(
+      "--since <time>",
+      "the deliveries of events from this time on, such as now-1h or an RFC 3339 time",
+      timestamp,
+    )
+    .option("--until <time>", "the deliveries of events before this time", timestamp)
     .addOption(new Option("--all", "every unfinished delivery").conflicts(["filter", "since", "until"]))
     .addOption(
-      new Option("--overdue", "those whose expected follow-up has not come by their deadline").conflicts([
-        "filter",
-        "since",
-        "until",
-        "all",
-        "pause",
-        "stopRecovery",
-      ]),
+      new Option(
+        "--overdue",
+        "the deliveries whose expected follow-up has not come by their deadline",
+      ).conflicts(["filter", "since", "until", "all", "pause", "stopRecovery"]),
     )
     .option("--pause", "pause the subscription first. It stays paused")
     .option("--stop-recovery", "stop the subscription's running recovery first");

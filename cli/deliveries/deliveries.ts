@@ -41,7 +41,7 @@ const ACTIONS = [
     "retry",
     "retryDelivery",
     WRITE_SCOPE,
-    "Send a delivery again, with the same webhook-id, or a scheduled one now. It waits if the subscription is paused or its circuit is open",
+    "Send a delivery again, with the same webhook-id, or send a scheduled delivery now. The delivery waits if the subscription is paused or its circuit breaker is open",
   ],
 ] as const;
 
@@ -65,10 +65,10 @@ export function define(command: WeirCommand): void {
       .option("--webhook-id <id>", "only the delivery whose requests have this webhook-id header")
       .option(
         "--since <time>",
-        "only deliveries created since then, such as now-1h or an RFC 3339 time",
+        "only deliveries created since this time, such as now-1h or an RFC 3339 time",
         timestamp,
       )
-      .option("--until <time>", "only deliveries created before then", timestamp)
+      .option("--until <time>", "only deliveries created before this time", timestamp)
       .addOption(limitOption()),
     READ_SCOPE,
     list,
@@ -76,7 +76,10 @@ export function define(command: WeirCommand): void {
   defineSummary(command);
   for (const [name, method, scopes, description] of ACTIONS) {
     handle(
-      add(name, description).argument("<delivery>", "its name (subscriptions/{id}/deliveries/{id})"),
+      add(name, description).argument(
+        "<delivery>",
+        "the delivery's name (subscriptions/{id}/deliveries/{id})",
+      ),
       scopes,
       async ({ client, print }, deliveryName: string) => {
         const response = await client.deliveries[method]({ name: deliveryName });
@@ -103,9 +106,9 @@ export function define(command: WeirCommand): void {
   handle(
     add(
       "cancel-recovery",
-      "Stop a recovery or a cancellation. What it has queued or cancelled stays so. Stopping a catch-up leaves a gap",
+      "Stop a recovery or a cancellation. Deliveries that it has already queued or cancelled stay queued or cancelled. Stopping a catch-up leaves a gap",
     )
-      .argument("<recovery>", "its name (subscriptions/{id}/recoveries/{id})")
+      .argument("<recovery>", "the recovery's name (subscriptions/{id}/recoveries/{id})")
       .acceptYes(),
     WRITE_SCOPE,
     async ({ client, print }, name: string) => {

@@ -38,7 +38,9 @@ export function definePull(parent: WeirCommand): void {
     )
     .argument("<subscription>", "the subscription's id")
     .addOption(
-      new Option("--limit <n>", "the most events to take").argParser(integer(1, 1_000_000)).default(10),
+      new Option("--limit <n>", "the maximum number of events to pull")
+        .argParser(integer(1, 1_000_000))
+        .default(10),
     )
     .addOption(
       new Option("--follow", "keep waiting for more events, until Ctrl-C").conflicts(["limit", "ack"]),

@@ -51,30 +51,30 @@ export const PLAN_CALL = { timeoutMs: 60_000 };
 export function defineRecover(group: WeirCommand): void {
   const command = addTenantOption(group.command("recover"))
     .description(
-      "Retry the failed or cancelled deliveries of a time range, create the missing ones, or resend delivered ones too. Selecting by error, consumer or version needs no range, and also makes waiting retries due. Only plans, unless --yes is given",
+      "Retry the failed or cancelled deliveries of a time range, backfill missing deliveries, or resend delivered events too. Selecting by error, consumer or version needs no range, and also retries waiting deliveries immediately. The command only shows the plan, unless --yes is given",
     )
     .argument("<subscription>", "the subscription's id")
     .addOption(
       new Option(
         "--failed-since <time>",
-        "retry what failed or was cancelled since then, such as now-1d or an RFC 3339 time",
+        "retry the deliveries that failed or were cancelled since this time, such as now-1d or an RFC 3339 time",
       )
         .argParser(timestamp)
         .conflicts(["since", "finishedSince", "finishedUntil"]),
     )
-    .option("--since <time>", "select by event time instead, from then on", timestamp)
+    .option("--since <time>", "select by event time instead, from this time on", timestamp)
     .option("--until <time>", "the end of the range (default: no limit)", timestamp);
   addSelectionOptions(command)
-    .addOption(filterOption("only events that match this filter as well as the subscription's"))
+    .addOption(filterOption("only events that match this filter as well as the subscription's filter"))
     .addOption(
       new Option(
         "--mode <mode>",
-        "failed: retry them. missing: backfill matching events that have no delivery. all: both, and resend delivered ones, but not cancelled ones. undo-cancel: queue cancelled ones again, if the subscription's filter matches them",
+        "failed: retry failed deliveries. missing: backfill matching events that have no delivery. all: do both, and resend delivered events, but not cancelled deliveries. undo-cancel: queue cancelled deliveries again, if the subscription's filter matches them",
       )
         .choices(Object.keys(MODES))
         .default("failed"),
     )
-    .option("--dry-run", "only plan, even with --yes")
+    .option("--dry-run", "only show the plan, even with --yes")
     .option("--yes", "start the recovery");
   handle(command, EXPOSE_SCOPES, recover);
 }

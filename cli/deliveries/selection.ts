@@ -20,18 +20,22 @@ export function addSelectionOptions(command: WeirCommand, isUnfinished = false):
     )
     .option(
       "--consumer <name>",
-      "only those whose latest attempt this consumer made. The name may end in *",
+      "only deliveries last attempted by this pull consumer. The name may end in *",
       notEmpty,
     )
-    .option("--consumer-version <version>", "only those whose latest attempt this version made", notEmpty);
+    .option(
+      "--consumer-version <version>",
+      "only deliveries last attempted by this version of a pull consumer",
+      notEmpty,
+    );
   if (isUnfinished) return command;
   return command
     .option(
       "--finished-since <time>",
-      "only those that finished since then, however old their events are",
+      "only deliveries that finished since this time, however old their events are",
       timestamp,
     )
-    .option("--finished-until <time>", "only those that finished before then", timestamp);
+    .option("--finished-until <time>", "only deliveries that finished before this time", timestamp);
 }
 
 /** An unset shell variable must not select everything. */

@@ -27,7 +27,7 @@ export const ENDPOINT_CALL = { timeoutMs: 70_000 };
 
 /** Adds --tenant to a command that takes a subscription's id, or with `canList`, lists those of an owner. */
 export function addTenantOption(command: WeirCommand, canList = false): WeirCommand {
-  const description = `work on this tenant's subscriptions${canList ? ", or with - on every tenant's" : ""} (default: the token's own)`;
+  const description = `work on this tenant's subscriptions${canList ? ", or on all tenants' subscriptions if the id is -" : ""} (default: the token's own subscriptions)`;
   return command.option("--tenant <id>", description);
 }
 

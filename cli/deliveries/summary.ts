@@ -31,20 +31,20 @@ const SELECT = {
 export function defineSummary(group: WeirCommand): void {
   const command = addTenantOption(group.command("summary"))
     .description(
-      "Count the retrying and failed deliveries by their latest error, or all by who made their latest attempt",
+      "Count the retrying and failed deliveries by their latest error, or count all deliveries by the pull consumer that made their latest attempt",
     )
     .argument("<subscription>", "the subscription's id")
     .addOption(
-      new Option("--by <what>", "what a group has in common")
+      new Option("--by <what>", "what to group the deliveries by")
         .choices(choicesOf(DeliveryGrouping))
         .default("error"),
     )
     .option(
       "--since <time>",
-      "only deliveries created since then, such as now-1h or an RFC 3339 time",
+      "only deliveries created since this time, such as now-1h or an RFC 3339 time",
       timestamp,
     )
-    .option("--until <time>", "only deliveries created before then", timestamp);
+    .option("--until <time>", "only deliveries created before this time", timestamp);
   handle(
     addSelectionOptions(command),
     `${READ_SCOPE}, and events.read for the errors of pull clients`,

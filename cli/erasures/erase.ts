@@ -39,7 +39,7 @@ export function define(command: WeirCommand): void {
     )
     .option(
       "--containing <text>",
-      "read every event, or those that the filter matches, and erase those that contain this text in any case or escaping; - reads it from standard input",
+      "read every event, or only the events that the filter matches, and erase the events that contain this text in any case or escaping; - reads the text from standard input",
     )
     .option("--yes", "erase, instead of showing what would be erased")
     .option("--reason <text>", "why, such as a ticket number; it is kept, so do not name the person")

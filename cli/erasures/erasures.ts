@@ -14,7 +14,7 @@ import { plural } from "../output/progress.ts";
 import { ERASE_SCOPE, follow } from "./follow.ts";
 import { describeErasure, describeErasures } from "./format.ts";
 
-const NAME_HELP = "its name (erasures/{id}), or its id";
+const NAME_HELP = "the erasure's name (erasures/{id}), or its id";
 const ITEMS_PER_CALL = 1_000;
 
 /** Defines `weir erasures` and its subcommands. */
@@ -39,7 +39,7 @@ export function define(command: WeirCommand): void {
     },
   );
   handle(
-    add("cancel", "Stop an erasure. What it has already found is still erased")
+    add("cancel", "Stop an erasure. The events that it has already found are still erased")
       .argument("<erasure>", NAME_HELP)
       .acceptYes(),
     ERASE_SCOPE,

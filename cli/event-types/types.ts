@@ -55,7 +55,10 @@ export function define(command: WeirCommand): void {
   );
 
   handle(
-    add("list", "List the types that are stored or described (the default)")
+    add(
+      "list",
+      "List the event types that have stored events or a description in the catalogue (the default)",
+    )
       .argument("[text]", "only types that contain this text")
       .addOption(limitOption()),
     READ_SCOPE,
@@ -70,7 +73,7 @@ export function define(command: WeirCommand): void {
     infer,
   );
   handle(
-    add("pull", "Write the described types to a folder")
+    add("pull", "Write the event types that the catalogue describes to a folder")
       .argument("[folder]", FOLDER_HELP, FOLDER)
       .option("--prune", "delete the files of types that are not described")
       .acceptYes(),
@@ -95,14 +98,19 @@ export function define(command: WeirCommand): void {
   );
   handle(
     withCheckOptions(
-      add("breaking", "Compare schemas with those in the catalogue, and show what the changes would break"),
+      add(
+        "breaking",
+        "Compare local schemas with the schemas in the catalogue, and show what the changes would break",
+      ),
     ),
     "the scope events.read, and subscriptions.read to name subscriptions",
     (context: Context<CheckOptions>, paths: string[]) =>
       breaking(context, paths.length > 0 ? paths : [FOLDER]),
     { 0: "no breaking change was found", 1: "a change is breaking, or its effect is unknown" },
   );
-  withDocumentOptions(add("export", "Write the described types as an AsyncAPI 3 document"))
+  withDocumentOptions(
+    add("export", "Write the event types that the catalogue describes as an AsyncAPI 3 document"),
+  )
     .option("--title <text>", "the document's title", "Events")
     .option("--api-version <text>", "the document's version", "1.0.0")
     .handler((options: DocumentOptions & { readonly title: string; readonly apiVersion: string }) =>
@@ -152,7 +160,7 @@ function withCheckOptions(command: WeirCommand): WeirCommand {
   return command
     .argument(
       "[paths...]",
-      `files of types, folders of them, or modules that export schemas (default: ${FOLDER})`,
+      `event type files, folders of such files, or modules that export schemas (default: ${FOLDER})`,
     )
     .option("--type <type>", "the event type, if the file is a plain JSON Schema")
     .option("--filter <filter>", "only events that match, such as 'time > now-7d'")

@@ -59,12 +59,12 @@ export function define(command: WeirCommand): void {
     .description(
       "Create a tenant for each Svix application and a subscription for each endpoint, after showing the plan. It only reads from Svix, with the token in $SVIX_AUTH_TOKEN",
     )
-    .option("--svix-url <url>", "the URL of Svix's API (default: that of the token's region)")
+    .option("--svix-url <url>", "the URL of Svix's API (default: the URL for the token's region)")
     .option("--app <id>", "import only the application with this id or uid (repeatable)", repeated)
     .addOption(
       new Option(
         "--tenant-from <field>",
-        "what becomes the tenant's id; an application without a uid has its id",
+        "what becomes the tenant's id; an application without a uid uses its id",
       )
         .choices(["uid", "id"])
         .default("uid"),

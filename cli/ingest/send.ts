@@ -63,7 +63,11 @@ export function define(command: WeirCommand): void {
       "the encoding of input without a byte order mark, such as windows-1252 (default: utf-8)",
       encodingName,
     )
-    .option("--time-zone <zone>", "the zone of times that have none, such as UTC or Europe/Berlin", timeZone)
+    .option(
+      "--time-zone <zone>",
+      "the time zone for times that have no UTC offset, such as UTC or Europe/Berlin",
+      timeZone,
+    )
     .option("--dry-run", "check the input without contacting Weir or writing any file")
     .option(
       "--refused <file>",

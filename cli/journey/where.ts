@@ -29,7 +29,7 @@ export function define(command: WeirCommand): void {
       "Show where an event is and how it got there: recorded in an outbox, accepted, stored, duplicate, dead-lettered, replayed, dismissed, skipped, expired or " +
         "in flight, and then its deliveries with their attempts. Responses and errors of endpoints are shown only with the " +
         `scope subscriptions.read. With that scope, it also says why up to ${MAX_EXPLAINED} subscriptions, of the event's tenant and your own, ` +
-        "did not get the event. If the event has a cause or effects, it then draws their chain, and says where that stopped.\n\n" +
+        "did not get the event. If the event has a cause or effects, the command then draws the chain of events, and says where the chain stopped.\n\n" +
         'On a terminal, each step is one line of text. Otherwise each step is a JSON line, such as {"time", "position", ' +
         '"accepted": {…}}, followed by any {"inFlight"}, {"truncated"}, {"unknown"}, {"otherTime"}, {"noDelivery"} and {"chain"} lines.',
     )
@@ -42,12 +42,12 @@ export function define(command: WeirCommand): void {
     )
     .option(
       "--time <time>",
-      "the event's time (RFC 3339, to the microsecond), if several share the name",
+      "the event's time (RFC 3339, to the microsecond), if several events share the name",
       timestamp,
     )
     .option(
       "--subscription <id|name>",
-      "explain only this subscription; a tenant's is tenants/TENANT/subscriptions/ID",
+      "explain only this subscription; a tenant's subscription is tenants/TENANT/subscriptions/ID",
     )
     .option("--json", "print JSON lines even on a terminal")
     .connectionOptions("the scope events.read")

@@ -51,18 +51,18 @@ export function define(keys: WeirCommand): void {
       .argument("<id>", "lower-case letters, digits and hyphens, such as billing")
       .option(
         "--source <source>",
-        "it may publish with this source, or a prefix such as '/billing/*'; repeatable",
+        "the key may publish with this source, or a prefix such as '/billing/*'; repeatable",
         repeated,
       )
       .option(
         "--type <type>",
-        "it may read this event type, or a prefix such as 'com.acme.order.*'; repeatable",
+        "the key may read this event type, or a prefix such as 'com.acme.order.*'; repeatable",
         repeated,
       )
-      .option("--subscription <id>", "it may pull this subscription; repeatable", repeated)
+      .option("--subscription <id>", "the key may pull this subscription; repeatable", repeated)
       .option(
         "--scope <scopes>",
-        "what else it allows, such as admin.read; comma-separated or repeated (with --local, a key that is given no scope gets all)",
+        "further scopes for the key, such as admin.read; comma-separated or repeated (with --local, a key that is given no scope gets all)",
         repeated,
       )
       .option(
@@ -70,10 +70,14 @@ export function define(keys: WeirCommand): void {
         "adds the scopes of a common kind of key; comma-separated or repeated",
         repeated,
       )
-      .option("--ttl <duration>", "how long it works, such as 90d (default: until it is deleted)", duration)
+      .option(
+        "--ttl <duration>",
+        "how long the key is valid, such as 90d (default: until it is deleted)",
+        duration,
+      )
       .option("--description <text>", "your own note")
       .addHelpText("after", describeScopes()),
-    "the scope keys.write and those of the new key",
+    "the scope keys.write and every scope of the new key",
     createKey,
   );
   handle(keys.command("list").description("List the keys (the default)"), "the scope keys.read", listKeys);
@@ -81,7 +85,7 @@ export function define(keys: WeirCommand): void {
     keys
       .command("delete")
       .description("Delete a key")
-      .argument("<id>", "its id, or its name (apiKeys/{id})")
+      .argument("<id>", "the key's id or name (apiKeys/{id})")
       .acceptYes(),
     "the scope keys.write",
     deleteKey,

@@ -78,7 +78,7 @@ export function define(command: WeirCommand): void {
   handle(
     add("get", "Show an entry with its event").argument(
       "<entry>",
-      "its name (outboxes/{id}/entries/{number})",
+      "the entry's name (outboxes/{id}/entries/{number})",
     ),
     `${READ_SCOPE}, and events.read for the payload`,
     async ({ client, print }, name: string) => {
@@ -102,11 +102,14 @@ export function define(command: WeirCommand): void {
   }
   handle(
     withPlanOptions(
-      add("resend", "Publish entries again that a restore or failover has lost, after showing the plan")
+      add(
+        "resend",
+        "Republish the entries whose events were lost in a restore or failover, after showing the plan",
+      )
         .argument("<outbox>", OUTBOX_HELP)
         .requiredOption(
           "--since <time>",
-          "those published since then, such as now-2h or an RFC 3339 time",
+          "resend the entries published since this time, such as now-2h or an RFC 3339 time",
           timestamp,
         ),
     ),

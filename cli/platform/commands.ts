@@ -6,7 +6,7 @@ import { UsageError } from "../command/usage-error.ts";
 import { execScript } from "./exec.ts";
 
 const SETTINGS = "Settings are environment variables: weir config lists them.";
-const STOPPING = "SIGTERM or Ctrl-C stops it gracefully, and a second Ctrl-C stops it immediately.";
+const STOPPING = "SIGTERM or Ctrl-C starts a graceful shutdown, and a second Ctrl-C exits immediately.";
 
 /** The commands that run Weir itself. Each starts a script, which reads its settings from the environment. */
 export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
@@ -17,7 +17,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
           "Start PostgreSQL, Kafka, the server and the workers for development, and print a token and the console's URL. " +
             `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker; without either, the event log is in PostgreSQL. ${STOPPING}`,
         )
-        .option("--demo", "also generate sample events, subscriptions, a source and dead letters")
+        .option("--demo", "also generate sample events, subscriptions, a webhook source and dead letters")
         .option("--no-kafka", "keep the event log in PostgreSQL, even if Kafka could run")
         .option("--move-log", "first move the event log from PostgreSQL to Kafka")
         .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
@@ -90,7 +90,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         command
           .description(
             "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
-              "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. Without Kafka, " +
+              "retention, lets the backup's API keys only publish, and lists what to review. Weir still accepts and stores events. Without Kafka, " +
               "it also has each outbox in $WEIR_OUTBOXES resend the events that the backup lacks, unless a worker is relaying it. " +
               "It is safe to run again. See docs/operating/backup.md. " +
               SETTINGS,
@@ -174,7 +174,7 @@ function defineLog(log: WeirCommand): void {
   log
     .command("decompress")
     .description(
-      "Rewrite the compressed batches of the log in PostgreSQL as plain ones. Only a rollback from Weir 0.6.0 to 0.5.0 needs this. " +
+      "Rewrite the compressed batches of the log in PostgreSQL as uncompressed batches. Only a rollback from Weir 0.6.0 to 0.5.0 needs this. " +
         "After an interruption, run it again.",
     )
     .exitCodes({ 0: "done", 1: "invalid settings, or a failure" })
@@ -201,7 +201,7 @@ function defineStore(store: WeirCommand): void {
   add(
     "clean",
     "After the switch, verify the copy in OpenSearch again, and delete the events in PostgreSQL, which frees their space.",
-  ).option("--accept-loss", "delete them without verifying, even if OpenSearch has lost some");
+  ).option("--accept-loss", "delete the events without verifying, even if OpenSearch has lost some");
 }
 
 /** A command that passes the options and arguments that `describe` declares on to a script. */

@@ -44,16 +44,16 @@ const JOURNEY_TIMEOUT_MS = 5_000;
 export function define(command: WeirCommand): void {
   command
     .description("Publish one event, and print its name. To publish many, use weir send.")
-    .requiredOption("--source <source>", "where it happened, such as /shop")
+    .requiredOption("--source <source>", "where the event happened, such as /shop")
     .requiredOption("--type <type>", "what happened, such as com.acme.order.placed")
     .option("--data <text>", "the payload, which is kept byte for byte")
     .option("--content-type <type>", "the payload's media type (default: application/json)")
-    .option("--subject <subject>", "what it happened to")
+    .option("--subject <subject>", "what the event is about, such as an order's id")
     .option("--id <id>", "the event's id (default: a random UUID)")
-    .option("--time <time>", "when it happened: RFC 3339, or now-1h (default: now)", timestamp)
+    .option("--time <time>", "when the event happened: RFC 3339, or now-1h (default: now)", timestamp)
     .option(
       "--idempotency-key <key>",
-      "makes it safe to run the command again: events with the same source, tenant and key are stored once",
+      "make the command idempotent, and so safe to run again: events with the same source, tenant and key are stored once",
     )
     .option("--ext <name=value>", "an extension attribute, such as severitytext=WARN (repeatable)", repeated)
     .option("--wait", "wait until the event is stored and can be searched")

@@ -26,7 +26,7 @@ export function define(command: WeirCommand): void {
     .argument("[id]", "the event's id, if the first argument is its source")
     .option(
       "--time <time>",
-      "the event's time (RFC 3339, to the microsecond), if several share the name",
+      "the event's time (RFC 3339, to the microsecond), if several events share the name",
       timestamp,
     )
     .option("--json", "print JSON even on a terminal")

@@ -29,7 +29,7 @@ interface Options extends ConnectionOptions {
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Count the stored events that match, and sum one of their fields exactly, in all or by group.\n\n" +
+      "Count the stored events that match, and sum one of their fields exactly, in total or by group.\n\n" +
         "The result says if it may be incomplete: if values are missing or are not numbers, if accepted events are not stored yet, or if erasure or retention " +
         "may have taken events. The command reads every match, as weir export does, and prints nothing if it is interrupted.",
     )

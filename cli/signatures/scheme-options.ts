@@ -26,7 +26,7 @@ export const SCHEME_OPTIONS: Readonly<Record<keyof SchemeOptions, Option>> = {
   signatureHeader: new Option("--signature-header <name>", "custom scheme: the header with the signature"),
   signatureValue: new Option(
     "--signature-value <text>",
-    "custom scheme: its value, such as 't=${timestamp},v1=${signature}' (default: '${signature}')",
+    "custom scheme: the signature header's value, such as 't=${timestamp},v1=${signature}' (default: '${signature}')",
   ),
   signedText: new Option(
     "--signed-text <text>",

@@ -29,20 +29,23 @@ const OPTIONS: Readonly<Record<string, readonly Option[]>> = {
   scheme: [
     new Option(
       "--provider <name>",
-      "whose signatures to verify, which cannot be changed. With token, --signature-header and --signature-value say where the token is",
+      "the provider whose signatures to verify; it cannot be changed later. With the provider token, --signature-header and --signature-value say where the token is",
     ).choices(choicesOf(Provider)),
     ...Object.values(SCHEME_OPTIONS),
   ],
   locations: [
     new Option(
       "--id-from <location>",
-      "for a provider without ids of its own: where the event's id is, such as header:X-Event-Id or body:event_id. Requests with the same id are one event. " +
-        "With none, each request is an event, also a redelivery (empty: a hash of the body, so equal bodies are one event)",
+      "for a provider without ids of its own: where the event's id is, such as header:X-Event-Id or body:event_id. Requests with the same id are " +
+        "deduplicated. With the value none, every request becomes a new event, even a redelivery (empty: a hash of the body, so equal bodies are deduplicated)",
     ),
-    new Option("--type-from <location>", "custom and token: where its type is (empty: unknown)"),
+    new Option(
+      "--type-from <location>",
+      "for the providers custom and token: where the event's type is (empty: unknown)",
+    ),
     new Option(
       "--subject-from <location>",
-      "where its subject is, such as body:entry.0.id. Events with one subject stay in order (empty: the provider's, if any)",
+      "where the event's subject is, such as body:entry.0.id. Events with the same subject stay in order (empty: the provider's default subject, if any)",
     ),
   ],
   kept_headers: [
@@ -57,8 +60,8 @@ const OPTIONS: Readonly<Record<string, readonly Option[]>> = {
       "query parameters to keep and forward, separated by commas (empty: none)",
     ),
   ],
-  tenant: [new Option("--tenant <id>", "the tenant of the source's events (empty: none)")],
-  description: [new Option("--description <text>", "a note for people")],
+  tenant: [new Option("--tenant <id>", "the tenant of the webhook source's events (empty: none)")],
+  description: [new Option("--description <text>", "a free-text description")],
 };
 
 /** Adds the options of `create` and `update`. */

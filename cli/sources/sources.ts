@@ -40,11 +40,11 @@ export function define(command: WeirCommand): void {
     command
       .command(name)
       .description(description)
-      .argument("<id>", "the source's id: lower-case letters, digits and hyphens");
+      .argument("<id>", "the webhook source's id: lower-case letters, digits and hyphens");
 
-  handle(command.command("list").description("List sources by id (the default)"), READ_SCOPE, list);
+  handle(command.command("list").description("List webhook sources by id (the default)"), READ_SCOPE, list);
   handle(
-    addSettings(add("create", "Create a source, and print the URL to give the provider")).option(
+    addSettings(add("create", "Create a webhook source, and print the URL to give the provider")).option(
       "--secret-env <variable>",
       "the environment variable with the provider's secret or token. If the provider wants the URL first, " +
         "as Stripe does, leave this out and run rotate-secret afterwards",
@@ -52,7 +52,11 @@ export function define(command: WeirCommand): void {
     ADMIT_SCOPES,
     create,
   );
-  handle(add("get", "Show a source's settings, and what it has accepted and rejected"), READ_SCOPE, get);
+  handle(
+    add("get", "Show a webhook source's settings, and the requests that it has accepted and rejected"),
+    READ_SCOPE,
+    get,
+  );
   handle(
     addSettings(add("update", "Change the given settings, and keep the others")),
     "the scope sources.write, and events.write for anything but the description",
@@ -75,7 +79,10 @@ export function define(command: WeirCommand): void {
     listRejections,
   );
   handle(
-    add("delete", "Delete a source, and keep its events").option("--yes", "do not ask for confirmation"),
+    add("delete", "Delete a webhook source, and keep its events").option(
+      "--yes",
+      "do not ask for confirmation",
+    ),
     "the scope sources.write",
     remove,
     { 1: "not found, or not confirmed" },

@@ -31,7 +31,7 @@ const OLDER_SERVER =
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Check the server, its dependencies, whether work has stopped, storage, consumer groups, dead letters, outboxes, subscriptions and sources. Parts that the token may not read are skipped.",
+      "Check the server, its dependencies, whether work has stopped, storage, consumer groups, dead letters, outboxes, subscriptions and webhook sources. Parts that the token may not read are skipped.",
     )
     .option("--json", "print the checks as JSON")
     .connectionOptions("the scopes admin.read, subscriptions.read and sources.read")

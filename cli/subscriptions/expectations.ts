@@ -34,7 +34,7 @@ export const EXPECTATION_SETTINGS: readonly Setting[] = [
     "expect.match",
     flag(
       "--match <fields>",
-      "what ties a follow-up to its event: subject (initially), cause, a field of both such as data.order, or the event's field and the follow-up's, such as subject=data.invoice",
+      "how to correlate a follow-up with its event: subject (initially), cause, a field of both events such as data.order, or the event's field and the follow-up's field, such as subject=data.invoice",
     ),
   ),
 ];

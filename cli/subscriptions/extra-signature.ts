@@ -12,7 +12,7 @@ export interface ExtraSignatureOptions extends SchemeOptions {
 
 export const EXTRA_SIGNATURE_OPTION: Option = new Option(
   "--extra-signature <provider>",
-  "also sign as this sender does (see docs/reference/signatures.md)",
+  "add a second signature in this provider's format (see docs/reference/signatures.md)",
 ).choices(EXTRA_PROVIDERS);
 
 export const EXTRA_SECRET_OPTION: Option = new Option(

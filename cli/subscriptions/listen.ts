@@ -92,15 +92,15 @@ export function define(command: WeirCommand): void {
     .option("--header-file <name=path>", "send a header with the content of a file (repeatable)", repeated)
     .addOption(EVENT_HEADER_OPTION)
     .addOption(
-      new Option("--timeout <duration>", "the time limit of each request, up to 5m")
+      new Option("--timeout <duration>", "the timeout of each request, up to 5m")
         .argParser(duration)
         .default(15_000, "15s"),
     )
-    .option("--concurrency <n>", "the most concurrent requests", integer(1, 500), 1)
+    .option("--concurrency <n>", "the maximum number of concurrent requests", integer(1, 500), 1)
     .option("--json", "print each result as a line of JSON")
     .connectionOptions("the scopes subscriptions.write, deliveries.pull and events.read")
     .exitCodes({
-      0: "stopped by a signal or by the reader",
+      0: "stopped by a signal, or because the output pipe was closed",
       2: "invalid arguments or filter",
       3: "Weir rejected a request, or the output failed",
     })

@@ -50,7 +50,10 @@ export const SETTINGS: readonly Setting[] = [
       "webhookEnv",
     ]),
   ),
-  setting("sqs.region", flag("--sqs-region <region>", "the queue's region, if its URL names none")),
+  setting(
+    "sqs.region",
+    flag("--sqs-region <region>", "the queue's region, if the queue's URL does not include the region"),
+  ),
   setting("sqs.access_key_id", flag("--sqs-access-key-id <id>", "the access key that may send to the queue")),
   setting(
     "sqs.secret_access_key",
@@ -64,7 +67,7 @@ export const SETTINGS: readonly Setting[] = [
       "the events to deliver or to watch (see docs/reference/filter.md; empty: all events)",
     ),
   ),
-  setting("description", flag("--description <text>", "a note for people")),
+  setting("description", flag("--description <text>", "a free-text description")),
   setting(
     "retry.delays",
     flag(
@@ -98,7 +101,7 @@ export const SETTINGS: readonly Setting[] = [
     "retry.max_age",
     flag(
       "--max-age <duration>",
-      "fail a delivery instead of sending it later than this after its event was accepted, recorded in an outbox or replayed, or its delay ended, from 1s to 30d (0: no limit)",
+      "fail a delivery instead of sending it once it is this old, from 1s to 30d. Its age counts from when the event was accepted, recorded in an outbox or replayed, or from the end of the delivery's delay (0: no limit)",
       duration,
     ),
     unlessZero,
@@ -153,14 +156,14 @@ export const SETTINGS: readonly Setting[] = [
   setting("webhook.user_agent", flag("--user-agent <text>", "the User-Agent header (empty: Weir)")),
   setting(
     "push.timeout",
-    flag("--timeout <duration>", "the time limit of each request, also to SQS (initially 15s)", duration),
+    flag("--timeout <duration>", "the timeout of each webhook or SQS request (initially 15s)", duration),
     fromMillis,
   ),
   setting(
     "destination.max_in_flight",
     flag(
       "--max-in-flight <n>",
-      "the most concurrent requests, or leased deliveries of a pull subscription (0: the default, which is 50 requests or unlimited leases)",
+      "the maximum number of concurrent requests, or leased deliveries of a pull subscription (0: the default, which is 50 requests or unlimited leases)",
       integer(0, 10_000),
     ),
   ),
@@ -168,7 +171,7 @@ export const SETTINGS: readonly Setting[] = [
     "destination.max_per_second",
     flag(
       "--max-per-second <n>",
-      "the most requests or pulled deliveries per second (0: unlimited)",
+      "rate limit: the maximum number of requests or pulled deliveries per second (0: unlimited)",
       integer(0, 100_000),
     ),
   ),
@@ -181,21 +184,25 @@ export const SETTINGS: readonly Setting[] = [
   },
   setting(
     "pull.lease",
-    flag("--lease <duration>", "how long a pull client may hold a delivery (initially 30s)", duration),
+    flag(
+      "--lease <duration>",
+      "visibility timeout: how long a pull consumer may hold a delivery (initially 30s)",
+      duration,
+    ),
     fromMillis,
   ),
   setting(
     "pull.fair_by",
     flag(
       "--fair-by <field>",
-      "group a pull subscription's deliveries by an attribute or extension, such as ext.tenant, and let the groups take turns (empty: no groups)",
+      "fair queuing: split the deliveries into fairness groups by this attribute or extension, such as ext.tenant, and serve the groups in rotation (empty: no fair queuing)",
     ),
   ),
   setting(
     "pull.max_in_flight_per_group",
     flag(
       "--max-in-flight-per-group <n>",
-      "the most leased deliveries of one group (0: unlimited)",
+      "the maximum number of leased deliveries in each fairness group (0: unlimited)",
       integer(0, 10_000),
     ),
   ),
@@ -220,7 +227,10 @@ export const SETTINGS: readonly Setting[] = [
     "webhook.oauth.audience",
     flag("--oauth-audience <api>", "the API that the OAuth token is for, as Auth0 needs it"),
   ),
-  setting("webhook.oauth.resource", flag("--oauth-resource <uri>", "the same as a resource of RFC 8707")),
+  setting(
+    "webhook.oauth.resource",
+    flag("--oauth-resource <uri>", "the API that the OAuth token is for, as an RFC 8707 resource indicator"),
+  ),
   setting(
     "webhook.tls.ca",
     flag("--ca-file <path>", "trust only the certificate authorities in this PEM file"),
@@ -233,7 +243,7 @@ export const SETTINGS: readonly Setting[] = [
   ),
   setting(
     "webhook.tls.client_key",
-    flag("--client-key-file <path>", "the PEM file with that certificate's private key"),
+    flag("--client-key-file <path>", "the PEM file with the client certificate's private key"),
     pemFile,
   ),
 ];
@@ -266,7 +276,7 @@ export const FIXED_SETTINGS: readonly Setting[] = [
     "pull.coalesce",
     flag(
       "--coalesce",
-      "of waiting events with the same source and subject, hand only the last to a pull client",
+      "if several waiting events have the same source and subject, give only the latest event to a pull consumer",
     ),
   ),
 ];

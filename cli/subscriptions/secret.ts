@@ -11,9 +11,9 @@ export interface SecretOptions {
 
 export function addSecretOptions(command: WeirCommand): WeirCommand {
   return command
-    .option("--secret <whsec_…>", "sign with a secret that the receiver already has (default: a new one)")
+    .option("--secret <whsec_…>", "sign with a secret that the receiver already has (default: a new secret)")
     .addOption(
-      new Option("--secret-env <variable>", "read that secret from an environment variable").conflicts(
+      new Option("--secret-env <variable>", "read the signing secret from an environment variable").conflicts(
         "secret",
       ),
     );

@@ -38,7 +38,7 @@ export interface FilterOptions {
 
 export const SOURCE_OPTION: Option = new Option(
   "--source <id>",
-  "forward only this source's events, as its provider sends them, signed with the handler's secret in --secret-env " +
+  "forward only this webhook source's events, as its provider sends them, signed with the handler's secret in --secret-env " +
     "(needs the scope sources.read; see docs/guides/receiving-webhooks.md)",
 ).conflicts([
   ...Object.keys({ ...FORMAT_OPTIONS, ...SCHEME_OPTIONS }),
@@ -50,7 +50,7 @@ export const SOURCE_OPTION: Option = new Option(
 
 export const ANY_PRINCIPAL_OPTION: Option = new Option(
   "--any-principal",
-  "let --filter drop the condition that events come from a source",
+  "let --filter drop the condition that events come from a webhook source",
 );
 
 /**

@@ -72,7 +72,7 @@ const ACTIONS = [
     "resume",
     "resumeSubscription",
     WRITE_SCOPE,
-    "Start sending again, after a pause or after Weir disabled it. It also closes the circuit and makes retries due",
+    "Start sending again, after a pause or after Weir disabled the subscription. This also closes the circuit breaker, and retries waiting deliveries immediately",
   ],
 ] as const;
 
@@ -90,11 +90,13 @@ export function define(command: WeirCommand): void {
   handle(
     addTenantOption(command.command("list"), true)
       .description("List subscriptions by id (the default)")
-      .option("--query <text>", "only those with this text in their id, description or URL")
+      .option("--query <text>", "only subscriptions with this text in their id, description or URL")
       .addOption(
-        new Option("--state <state>", "only those in this state").choices(choicesOf(SubscriptionState)),
+        new Option("--state <state>", "only subscriptions in this state").choices(
+          choicesOf(SubscriptionState),
+        ),
       )
-      .option("--failing", "only those that need attention")
+      .option("--failing", "only subscriptions that need attention")
       .option("--limit <n>", "maximum number to show (default: all)", integer(1, 1_000_000)),
     READ_SCOPE,
     list,
@@ -112,7 +114,7 @@ export function define(command: WeirCommand): void {
       .addOption(SOURCE_OPTION)
       .option(
         "--since <time>",
-        "also deliver the stored events from this event time on, such as now-7d or an RFC 3339 time. With --ordered, they come first. With --expect, they are checked",
+        "also deliver the stored events from this event time on, such as now-7d or an RFC 3339 time. With --ordered, these past events are delivered first. With --expect, they are checked",
         timestamp,
       )
       .option("--dry-run", "check the settings, and create nothing"),
@@ -137,7 +139,7 @@ export function define(command: WeirCommand): void {
     addSelectionOptions(
       add(
         "retry-now",
-        "Make the deliveries that wait for a retry due now, for example after a fix. It leaves scheduled and failed deliveries alone, and does not resume the subscription",
+        "Immediately retry the deliveries that are waiting for their next attempt, for example after a fix. This leaves scheduled and failed deliveries alone, and does not resume the subscription",
       ),
       true,
     ),

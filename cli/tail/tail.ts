@@ -50,7 +50,7 @@ export function define(command: WeirCommand): void {
     .option("--json", "print JSON lines even on a terminal")
     .connectionOptions("the scope events.read")
     .exitCodes({
-      0: "stopped by a signal or by the reader",
+      0: "stopped by a signal, or because the output pipe was closed",
       2: "invalid arguments or filter",
       3: "Weir rejected the request, or the output failed",
     })

@@ -93,7 +93,7 @@ export function define(command: WeirCommand): void {
   for (const [name, printed, description] of CREATORS) {
     handle(
       addForTenant(name, description)
-        .option("--ttl <duration>", "how long it works, at most 366d (default: 1h)", duration)
+        .option("--ttl <duration>", "how long the token is valid, at most 366d (default: 1h)", duration)
         .option("--read-only", "allow no changes and no pulling")
         .option("--description <text>", "your own note, which the tenant does not see"),
       "the scopes tenants.write and events.read",
@@ -114,7 +114,7 @@ export function define(command: WeirCommand): void {
   handle(addForTenant("tokens", "List a tenant's tokens").addOption(limitOption()), READ_SCOPE, listTokens);
   handle(
     add("revoke", "Delete a token")
-      .argument("<name>", "its name (tenants/{tenant}/tokens/{number})")
+      .argument("<name>", "the token's name (tenants/{tenant}/tokens/{number})")
       .acceptYes(),
     WRITE_SCOPE,
     async ({ client, print }, name: string) => {

@@ -16,16 +16,20 @@ const handle = createHandle(createWeirTenantClient, toApiJson);
 /** Defines `weir viewers` and its subcommands. */
 export function define(command: WeirCommand): void {
   command
-    .description("Create and end viewer tokens that have no tenant. See docs/guides/viewer-tokens.md.")
+    .description("Create and revoke viewer tokens that have no tenant. See docs/guides/viewer-tokens.md.")
     .helpCommand(false)
     .exitCodes(EXIT_CODES);
   handle(
     command
       .command("token")
       .description("Create a viewer token, and print it")
-      .requiredOption("--type <type>", "a type that it reads, or a prefix and *; can be repeated", repeated)
-      .requiredOption("--filter <filter>", "which of those events it reads")
-      .option("--ttl <duration>", "how long it works, at most 1h (default: 15m)", duration),
+      .requiredOption(
+        "--type <type>",
+        "an event type that the token may read, or a prefix and *; can be repeated",
+        repeated,
+      )
+      .requiredOption("--filter <filter>", "limit the token to the events that match this filter")
+      .option("--ttl <duration>", "how long the token is valid, at most 1h (default: 15m)", duration),
     "the scope viewers.write, and events.read for the types",
     async ({ client, options, print }: SubcommandContext<WeirTenantClient, TokenOptions>) => {
       const response = await client.tenants.createViewerToken({
@@ -38,7 +42,7 @@ export function define(command: WeirCommand): void {
     },
   );
   handle(
-    command.command("revoke-all").description("End all viewer tokens that have no tenant").acceptYes(),
+    command.command("revoke-all").description("Revoke all viewer tokens that have no tenant").acceptYes(),
     "the scope viewers.write",
     async ({ client, print }) => {
       const response = await client.tenants.deleteViewerTokens({});

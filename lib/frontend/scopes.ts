@@ -21,7 +21,7 @@ export interface ScopeExplanation {
 const EXPLANATIONS: Readonly<Record<Scope, ScopeExplanation>> = {
   "events.write": { allows: "Publish events with any source" },
   "events.read": { allows: "Search, follow and export events, with their payloads" },
-  "admin.read": { allows: "See dead letters with payloads, consumers, outboxes and the audit log" },
+  "admin.read": { allows: "See dead letters with payloads, consumer groups, outboxes and the audit log" },
   "admin.write": {
     allows: "Replay dead letters, skip records and discard outbox entries",
     isIrreversible: true,
@@ -38,9 +38,9 @@ const EXPLANATIONS: Readonly<Record<Scope, ScopeExplanation>> = {
   "events.erase": { allows: "Erase the content of stored events", isIrreversible: true },
   "keys.read": { allows: "See API keys, without the secrets" },
   "keys.write": { allows: "Create API keys, and delete any of them", isIrreversible: true },
-  "sources.read": { allows: "See inbound webhooks and what they reject" },
-  "sources.write": { allows: "Change and delete inbound webhooks", isIrreversible: true },
-  "viewers.write": { allows: "Issue viewer tokens for the types that it reads, and end all of them" },
+  "sources.read": { allows: "See webhook sources and their rejected requests" },
+  "sources.write": { allows: "Change and delete webhook sources", isIrreversible: true },
+  "viewers.write": { allows: "Issue viewer tokens for readable types, and revoke all viewer tokens" },
 };
 
 const NARROW_EXPLANATIONS: Readonly<Record<NarrowableScope, string>> = {

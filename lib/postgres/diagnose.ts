@@ -336,7 +336,7 @@ async function checkProcesses(client: pg.Client): Promise<Result> {
   if (unsupported !== undefined)
     return problem(
       unsupported,
-      "Stop it, because it cannot run beside this version. See docs/operating/upgrading.md.",
+      "Stop it, because it cannot run at the same time as this version. See docs/operating/upgrading.md.",
     );
   const older = await findOlderProcesses(client);
   if (older.length === 0) return ok("No older server or worker is connected.");

@@ -23,7 +23,7 @@ export async function checkConsumers(sources: SnapshotSources, signal: AbortSign
         code: "CONSUMER_NOT_RUNNING",
         severity: "problem",
         resource,
-        title: `Consumer ${group}: ${state === "RUNNING" ? "failing" : (state?.toLowerCase() ?? "no workers")}`,
+        title: `Consumer group ${group}: ${state === "RUNNING" ? "failing" : (state?.toLowerCase() ?? "no workers")}`,
         detail: `Workers: ${live.length}, lag: ${lag}. To see more, run: weir consumers show ${group}`,
         since: control.desired === "RUNNING" ? undefined : control.changedAt,
         ...(lastError !== "" && { lastError }),

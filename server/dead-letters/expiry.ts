@@ -51,7 +51,7 @@ export async function checkDeadLetterExpiry(
       title: "Dead letters are expiring",
       detail:
         `${subject} ${hasExpired ? "expired" : "expires"} at ${deadline.toISOString()}. ` +
-        "The event log deletes the content of an expired one, which then cannot be replayed. " +
+        "The event log deletes the content of an expired dead letter, which then cannot be replayed. " +
         `See ${weirCommand("dead-letters list")} and replay or resolve them, or raise WEIR_TOPIC_DEAD_LETTERS_RETENTION.`,
     },
   ];

@@ -50,7 +50,7 @@ function describeKeys(keys: readonly LoadedKey[], hasOtherTokens: boolean): Find
   }
   const expiring = valid.filter((key) => msLeft(key) < SOON_MS).map(({ id }) => id);
   if (expiring.length === 0) return [{ check, status: "ok", message: `Valid keys: ${valid.length}.` }];
-  const message = `These expire within two weeks: ${expiring.slice(0, 10).map(formatApiKeyName).join(", ")}${expiring.length > 10 ? " and more" : ""}.`;
+  const message = `These keys expire within two weeks: ${expiring.slice(0, 10).map(formatApiKeyName).join(", ")}${expiring.length > 10 ? " and more" : ""}.`;
   return [{ check, status: "note", message, remedy: "Give their users new keys." }];
 }
 

@@ -23,7 +23,7 @@ export async function reportChosenDatabase({ database }: Pick<Config, "database"
       {
         check,
         status: "note",
-        message: `It is the one in ${chosenDatabaseVariable()}, and could not be read.`,
+        message: `It is the database in ${chosenDatabaseVariable()}, and could not be read.`,
       },
     ];
   }

@@ -67,7 +67,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
 function checkNode(): Finding {
   const check = "Node.js version";
   if (UNSAFE_NODE) return { check, status: "note", ...UNSAFE_NODE };
-  const message = `This command runs on Node.js ${process.versions.node}, which has the security fixes that Weir knows of. For that of a running server, see \`${weirCommand("status")}\`.`;
+  const message = `This command runs on Node.js ${process.versions.node}, which has the security fixes that Weir knows of. For the Node.js version of a running server, see \`${weirCommand("status")}\`.`;
   return { check, status: "ok", message };
 }
 

@@ -19,7 +19,7 @@ export function formatText(findings: readonly Finding[]): string {
     const { length } = findings.filter((finding) => finding.status === status);
     return `${length} ${status}${length === 1 ? "" : "s"}`;
   };
-  const scope = `This checks the set-up and storing. To see whether other work has stopped, run \`${weirCommand("status")}\`.`;
+  const scope = `This checks the set-up, and that events are being stored. To see whether other work has stopped, run \`${weirCommand("status")}\`.`;
   return `${lines.map(printable).join("\n")}\n\n${scope}\n${count("problem")}, ${count("note")}.\n`;
 }
 

@@ -57,7 +57,12 @@ async function checkKeys({ key, algorithm }: Config["jwt"], keys: TokenKeys): Pr
   const { protocol, hostname } = new URL(url);
   if (protocol === "https:" || isLoopbackHost(hostname)) return { check, status: "ok", message };
   const remedy = `Use an HTTPS URL in ${setting}.`;
-  return { check, status: "note", message: `${message} Without TLS, it can be replaced in transit.`, remedy };
+  return {
+    check,
+    status: "note",
+    message: `${message} Without TLS, the key can be replaced in transit.`,
+    remedy,
+  };
 }
 
 function checkAudience({ key, audience, scopeClaims }: Config["jwt"]): Finding[] {

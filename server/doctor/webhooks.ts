@@ -11,7 +11,7 @@ import { type Finding } from "#runtime/finding.ts";
 const NO_KEYS: Finding = {
   check: "Secret keys",
   status: "note",
-  message: "WEIR_SECRET_KEYS is not set, so no webhook or source can be created.",
+  message: "WEIR_SECRET_KEYS is not set, so no webhook or webhook source can be created.",
   remedy: "Set it on every process to the same output of `openssl rand -base64 32`, and keep that key.",
 };
 
@@ -48,7 +48,7 @@ function checkKeys(
   const remedy =
     owner === "webhook"
       ? MISSING_KEY_REMEDY
-      : "Give every server and worker the same WEIR_SECRET_KEYS. If a key is lost, rotate the secrets of the sources that need it.";
+      : "Give every server and worker the same WEIR_SECRET_KEYS. If a key is lost, rotate the secrets of the webhook sources that need it.";
   return [{ check, status: "problem", message, remedy }];
 }
 

@@ -24,13 +24,13 @@ export function describeExpectation(view: SubscriptionView): Description | undef
   if (condition === "CATCHING_UP")
     return {
       detail: "The events from its start time on are being checked.",
-      advice: `To see how far it is, run: weir subscriptions get ${id}`,
+      advice: `To see its progress, run: weir subscriptions get ${id}`,
     };
   if (condition !== "LATE" || lateness === null) return undefined;
   return {
     detail: `Weir has not yet looked for the follow-ups of ${countEvents(lateness)}, although the deadline has long passed.`,
     advice:
-      "It looks once storing has caught up. If that has, read the log of a worker with the deliver role.",
+      "Weir looks for follow-ups once the persist worker has caught up. If there is no consumer lag, read the log of a worker with the deliver role.",
   };
 }
 
@@ -38,7 +38,7 @@ function describeSilence({ subscription, lastMatchAt, watchedSince, outage }: Su
   const last =
     lastMatchAt === null
       ? `none has come since Weir began to watch at ${formatTime(watchedSince!)}`
-      : `the last one came at ${formatTime(lastMatchAt)}`;
+      : `the last event came at ${formatTime(lastMatchAt)}`;
   const period = outage?.map((time) => formatTime(BigInt(time))).join(" to ");
   const cause = period ? ` The likely cause is that Weir itself was unavailable from about ${period}.` : "";
   return {
@@ -61,7 +61,7 @@ function describeOverdue({ subscription: { id, destination }, overdue }: Subscri
   ];
   return {
     detail: sentences.filter(Boolean).join(" ").replace(/^at/, "At"),
-    advice: `A follow-up that comes late still counts. To dismiss one, use \`weir deliveries cancel DELIVERY\`. To list them, run: weir deliveries list ${id} --overdue`,
+    advice: `A follow-up that comes late still counts. To dismiss an overdue delivery, use \`weir deliveries cancel DELIVERY\`. To list the overdue deliveries, run: weir deliveries list ${id} --overdue`,
     missingFilter: (destination as FollowUpDestination).filter,
   };
 }

@@ -79,7 +79,7 @@ async function findLateness(
     since: check.oldestPendingTime,
     detail:
       `Entries pending: ${check.pending.toLocaleString("en")}. The oldest was recorded at ${formatTime(check.oldestPendingTime!)}. ` +
-      "If a relay is running, look for a long transaction or a lock in the application's database, or add workers. " +
+      "If a relay is running, look for a long-running transaction or a lock in the application's database, or add workers. " +
       `To see the entries, run: weir outbox entries ${id}`,
   };
 }

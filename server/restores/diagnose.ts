@@ -20,7 +20,7 @@ export const RESTORE_CHECKS: Checks = {
     if (behind.length === 0) return { status: "ok", message: "No sequence is behind its table." };
     return {
       status: "problem",
-      message: `Sequences are behind their tables, as after a move by logical replication: ${behind.join(", ")}. Storing can stall, and deliveries can lose their order.`,
+      message: `Sequences are behind their tables, as after a move by logical replication: ${behind.join(", ")}. The persist worker can stall, and deliveries can lose their order.`,
       remedy: `Run \`${weirCommand("migrate")}\`, which advances them.`,
     };
   },

@@ -35,6 +35,6 @@ function noteOn({ name, health }: Source): Finding | undefined {
     ...about,
     code: "SOURCE_FINDS_NO_ID",
     title: "An inbound webhook has never found an id in a request",
-    detail: `Equal bodies are therefore one event. To see where it looks, run: weir sources get ${name}`,
+    detail: `Requests with equal bodies are therefore deduplicated. To see where Weir looks for the id, run: weir sources get ${name}`,
   };
 }

@@ -44,9 +44,17 @@ const DEPENDENCIES: Readonly<Record<string, Wording>> = {
   kafka: ["EVENT_LOG_UNAVAILABLE", "Kafka cannot be used", "New events are refused."],
   event_log: ["EVENT_LOG_UNAVAILABLE", "The event log cannot be used", "New events are refused."],
   postgresql: ["REPLICA_UNAVAILABLE", "The read replica cannot be used", "Searches fail."],
-  opensearch: ["OPENSEARCH_UNAVAILABLE", "OpenSearch cannot be used", "Storing and searches may fail."],
-  issuer: ["ISSUER_UNAVAILABLE", "The token issuer's keys cannot be loaded", "Its tokens are rejected."],
-  api_keys: ["API_KEYS_UNAVAILABLE", "The API keys cannot be loaded", "They are rejected."],
+  opensearch: [
+    "OPENSEARCH_UNAVAILABLE",
+    "OpenSearch cannot be used",
+    "Weir may be unable to store or search events.",
+  ],
+  issuer: [
+    "ISSUER_UNAVAILABLE",
+    "The token issuer's keys cannot be loaded",
+    "The issuer's tokens are rejected.",
+  ],
+  api_keys: ["API_KEYS_UNAVAILABLE", "The API keys cannot be loaded", "Calls with an API key are rejected."],
 };
 
 /** Whether a finding about the primary means that workers cannot write to it. */

@@ -121,7 +121,7 @@ export function findStalls(
       title: "Events are not being stored",
       since: ago(waitMs),
       detail:
-        `The oldest has waited ${formatWait(waitMs)}, and no progress is made in ${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")}. ` +
+        `The oldest event has waited ${formatWait(waitMs)}, and no progress is made in ${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")}. ` +
         `Read the workers' /readyz, and run: ${weirCommand(`consumers show ${group}`)}`,
     },
   ];

@@ -198,7 +198,7 @@ function adviceFor(view: SubscriptionView): string {
     severityOf(condition) === "warning" && withConsumer + waiting > 0 && !lateness?.awaitsRecovery;
   const sentences = [
     hasRetries &&
-      `Once the cause is fixed, \`weir subscriptions retry-now ${id}\` makes the waiting retries due.`,
+      `Once the cause is fixed, \`weir subscriptions retry-now ${id}\` retries the waiting deliveries immediately.`,
     mayBeNormal &&
       `If long handlers, a periodic job or a limit make this normal, allow more time with \`weir subscriptions update ${id} --late-after DURATION\`.`,
     nextCommandFor(view),
@@ -218,7 +218,7 @@ function nextCommandFor({
     return `Once the endpoint works, run: weir subscriptions resume ${id}`;
   if (condition === "KEY_BLOCKED")
     return `To skip that delivery, use \`weir deliveries cancel\`. To see its event and errors, run: weir deliveries get ${formatSubscriptionName(id)}/deliveries/${lateness!.blockedBy}`;
-  if (condition === "CATCHING_UP") return `To see how far it is, run: weir subscriptions get ${id}`;
+  if (condition === "CATCHING_UP") return `To see its progress, run: weir subscriptions get ${id}`;
   if (condition === "AWAITING_CANCELLATION" || (condition === "LATE" && lateness!.awaitsRecovery))
     return `To see why, run: weir deliveries recoveries ${id}`;
   if (failed === 0) return `To see its deliveries, run: weir deliveries list ${id}`;

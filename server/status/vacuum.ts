@@ -36,8 +36,10 @@ export async function checkVacuum(
   const { kind, id, ageMs, transactions } = oldest;
   const [subject, remedy] = KINDS[kind];
   const age = ageMs === null ? `${transactions.toLocaleString("en")} transactions` : formatWait(ageMs);
-  const title = "An old transaction holds vacuum back";
-  const harm = bloated ? ` ${bloated.name} has about ${bloated.deadRows.toLocaleString("en")} of them.` : "";
+  const title = "A long-running transaction is blocking vacuum";
+  const harm = bloated
+    ? ` ${bloated.name} has about ${bloated.deadRows.toLocaleString("en")} dead rows.`
+    : "";
   const detail = `${subject} ${id} has kept dead rows for ${age}, so tables grow and become slower.${harm} ${remedy}`;
   return [{ code: "OLD_TRANSACTION", severity: "warning", resource: "", title, detail }];
 }

@@ -24,7 +24,7 @@ export async function checkWebhooks(database: Database, signal: AbortSignal): Pr
   const count = `${queues.length === MAX_UNATTENDED ? "at least " : ""}${queues.length.toLocaleString("en")}`;
   const remedy =
     (await listDeliveryWorkers(database, signal)).length === 0
-      ? "No worker with the deliver role is alive. Start one, or add deliver to WEIR_WORKER_ROLES."
+      ? "No worker with the deliver role is alive. Start a worker, or add deliver to WEIR_WORKER_ROLES."
       : "Read the /readyz and the log of the workers that have the deliver role.";
   return [
     {

@@ -47,14 +47,14 @@ export function describeCondition(view: SubscriptionView): string {
     (isBehind || condition === "LATE") && adviseOnLimits(sharing, lateness!),
     isBehind &&
       sharing.fairBy !== undefined &&
-      `Groups take turns by ${sharing.fairBy}, so a large group can be late while the others are on time.`,
+      `Fair queuing groups the deliveries by ${sharing.fairBy}, so a large fairness group can be late while the others are on time.`,
     // A lease does not show whether its handler has begun, so only the reader can tell these two apart.
     mayHang &&
       "If its consumer waits that long for a batch to fill, nothing is stuck: set late_after above the batch's maximum wait. " +
         "Otherwise look for a handler that hangs, and restart its consumer.",
     Boolean(lateness?.places.givenBack) &&
       "A consumer pulls deliveries that it cannot begin, as when its database is down or an earlier call hangs. Its log says why.",
-    lateness?.blockedBy && `Delivery ${lateness.blockedBy} holds up the later ones with its key.`,
+    lateness?.blockedBy && `Delivery ${lateness.blockedBy} holds up the later deliveries with its key.`,
     lateness?.awaitsRecovery &&
       "A cancellation, undo or catch-up is still running, and can hold deliveries back.",
   ];
@@ -64,17 +64,19 @@ export function describeCondition(view: SubscriptionView): string {
 function adviseOnLimits(sharing: Sharing, { code, reachedLimit, isUngrouped }: Lateness): string {
   if (reachedLimit !== null && sharing[reachedLimit] !== undefined) {
     const remedy =
-      reachedLimit === "maxPerSecond" ? "Raise it if you can." : "Raise it, or make the handler faster.";
+      reachedLimit === "maxPerSecond"
+        ? "Raise the limit if you can."
+        : "Raise the limit, or make the handler faster.";
     const cause =
       reachedLimit === "maxInFlightPerGroup" && isUngrouped
-        ? `They count as one group, because their events lack ${sharing.fairBy} or they were queued before that field was chosen. Check its spelling.`
+        ? `They count as one fairness group, because their events lack ${sharing.fairBy} or they were queued before that field was chosen. Check the field's spelling.`
         : undefined;
     return `Deliveries wait for the limit of ${describeLimits(sharing, [reachedLimit])}, so more consumers would not help. ${cause ?? remedy}`;
   }
   // A limit that sets the pace is not reached at every moment, so this cannot rule one out.
   const limits = describeLimits(sharing);
   return code === "FALLING_BEHIND" && limits !== ""
-    ? `The subscription is limited to ${limits}. If the consumers have capacity to spare, allow more. Otherwise they do not keep up.`
+    ? `The subscription is limited to ${limits}. If the consumers have capacity to spare, raise the limit. Otherwise the consumers do not keep up.`
     : "";
 }
 

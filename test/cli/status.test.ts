@@ -273,7 +273,7 @@ test("an old event is a problem only while its partition stands still and the gr
   const record = encodeRecord({ ...sketchEvent({ offset: 0n }), acceptTime: Date.now() - 600_000 }, topic, 3);
   expect(await producer.publish({ ...record, partition: 1 })).toMatchObject({ outcome: "acknowledged" });
   expect((await readStatus(fixture.weir)).problems["storing"]).toMatch(
-    /^Events are not being stored. The oldest has waited 1\d min, and no progress is made in partition 1\./,
+    /^Events are not being stored. The oldest event has waited 1\d min, and no progress is made in partition 1\./,
   );
   expect(await doctor(fixture.weir, "Storing")).toMatchObject(problem("not being stored"));
   // A takeover is no progress, but a new position is.

@@ -284,7 +284,7 @@ test("an effect that may be held up on its way is unknown", async () => {
   // It conflicts with the stored event, and so becomes a dead letter.
   const { time } = await client.get((await orders.delivery("a")).event);
   await client.publish({ source: orders.source, id: "a", time, type: "conflict" });
-  await expect.poll(() => verify(orders)).toMatchObject(doubts(/storing is behind/));
+  await expect.poll(() => verify(orders)).toMatchObject(doubts(/the persist worker is behind/));
   expect((await verify(orders)).warnings).toEqual(listing(/may not be stored yet/));
   await admin.consumers.resumeConsumer({ name });
   await expect.poll(() => verify(orders)).toMatchObject(doubts(/dead letter/));

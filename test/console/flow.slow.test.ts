@@ -75,7 +75,7 @@ it("names a live consumer in the flow, on the page Consumers and on its subscrip
   await node(page, "1 consumer: mailer-1").waitFor();
   await node(page, "Tenants").waitFor();
   await goTo(page, "Consumers");
-  await rows(page, "Your consumers").getByText("mailer-1").click();
+  await rows(page, "Your pull consumers").getByText("mailer-1").click();
   await expectText(rows(page, "Consumers"), "mailer-1");
 });
 

@@ -265,7 +265,7 @@ describe("the overview", () => {
     await expectText(page.getByRole("region", { name: "Needs attention" }), "Outbox shop: 1 poisoned entry");
     await expectText(page.getByRole("region", { name: "Latest error events" }), HOSTILE_HTML);
     await expectText(page.getByRole("list", { name: "Sources" }), "javascript:alert(3)");
-    await expectText(page.getByRole("region", { name: "Storage" }), "Growth a day");
+    await expectText(page.getByRole("region", { name: "Storage" }), "Daily growth");
     expect(await page.locator("a[href^=javascript]").count()).toBe(0);
     await review(page, "overview");
 
@@ -310,7 +310,7 @@ describe("consumers", () => {
     await valueOf(page, "Not stored yet").toBe("0");
     await button(page, "Pause").click();
     await button(page.getByRole("dialog"), "Pause").click();
-    await expectText(page, "This group is not storing events.");
+    await expectText(page, "This consumer group is not storing events.");
     await page.locator(".page-title").getByText("Paused").waitFor();
     await send(
       Array.from({ length: 12 }, (_, n) => ({ subject: `skipped-${n}` })),
@@ -319,14 +319,14 @@ describe("consumers", () => {
     await valueOf(page, "Not stored yet").toBe("12");
     await review(page, "consumer");
 
-    await button(page, "Restart…").click();
+    await button(page, "Reset offsets…").click();
     await page.getByLabel("The end of the log").check();
     await screenshot(page, "consumer-restart");
     await button(page, "Review plan").click();
     await expectText(page, "Up to 12 records will be skipped");
     await screenshot(page, "consumer-restart-plan");
     await send([{ id: "after-the-plan" }], Stage.ACCEPTED);
-    await confirm(page, (await consumer()).name.replace("consumers/", ""), "Restart");
+    await confirm(page, (await consumer()).name.replace("consumers/", ""), "Reset offsets");
     await expect.poll(async () => (await consumer()).restart?.step).toBe(RestartStep.COMPLETED);
     expect((await consumer()).desiredState).toBe(DesiredState.RUNNING);
     const { stage } = await clients.search.waitForEvent({
@@ -334,7 +334,7 @@ describe("consumers", () => {
       timeout: { seconds: 25n },
     });
     expect(stage).toBe(Stage.STORED);
-    await page.getByRole("region", { name: "Last restart" }).waitFor();
+    await page.getByRole("region", { name: "Last offset reset" }).waitFor();
   });
 });
 
@@ -367,7 +367,7 @@ describe("every page", () => {
     await expectNeedsScope(page, "Resolve all matching…", "admin.write");
     await goTo(page, "Consumers");
     await rows(page, "Consumer groups").getByRole("link").click();
-    await expectNeedsScope(page, "Restart…", "admin.write");
+    await expectNeedsScope(page, "Reset offsets…", "admin.write");
     await goTo(page, "Outboxes");
     await page.getByRole("link", { name: "shop" }).click();
     await expectNeedsScope(page, "Discard all…", "admin.write");

@@ -150,7 +150,7 @@ describe("the webhook form", () => {
     await page.getByLabel("Existing secret").fill(SECRET!);
     await page.getByLabel("Add another sender's signature").check();
     await page.getByLabel("Extra signature").selectOption({ label: "Custom HMAC" });
-    await page.getByLabel("Its secret").fill("hunter2");
+    await page.getByLabel("Extra secret").fill("hunter2");
     await page.getByLabel("Signature header").fill("X-Signature");
     await page.getByLabel("Header value").fill("sha1=${signatur}");
     await page.getByLabel("Hash").selectOption({ label: "SHA-1" });

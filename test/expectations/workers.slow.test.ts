@@ -190,7 +190,7 @@ test("silence says when the last event came, and only a new event or a pause end
   expect(await findingsOf(watcher)).toMatchObject([
     {
       code: "SUBSCRIPTION_SILENT",
-      detail: expect.stringMatching(/every 1h, but the last one came at \d{4}-/),
+      detail: expect.stringMatching(/every 1h, but the last event came at \d{4}-/),
     },
   ]);
 

@@ -399,7 +399,7 @@ test("weir doctor says how to create the first key, and verifies a key without s
   const secret = await createApiKey({ databaseUrl: database.url }, { id: "one", scopes: ["events.write"] });
   await sql({ databaseUrl: database.url }, "update admin.api_key set expires_at = now() + interval '1 day'");
   expect(await checkApiKeys(config, secret)).toMatchObject([
-    { status: "note", message: "These expire within two weeks: apiKeys/one." },
+    { status: "note", message: "These keys expire within two weeks: apiKeys/one." },
     { status: "ok", message: "It is valid for apiKeys/one, with the scopes events.write." },
   ]);
   for (const token of [`${secret}0`, await weir.token()])

@@ -49,7 +49,7 @@ export async function findUnstored(
       return `Its effect may be in ${name}, which is behind.`;
   }
   if (await hasUnstoredBefore(client, Math.max(untilMs, Date.now() - STORING_BEHIND_MS)))
-    return "Its effect may be in the event log, because storing is behind.";
+    return "Its effect may be in the event log, because the persist worker is behind.";
   const query = { filter: `time >= "${since}"`, unresolved: true, pageSize: 1 };
   const { deadLetters } = await admin.deadLetters.listDeadLetters(query);
   if (deadLetters.length === 0) return undefined;

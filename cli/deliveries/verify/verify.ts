@@ -39,7 +39,7 @@ const DAY_MS = 86_400_000;
 export function defineVerify(group: WeirCommand): void {
   addTenantOption(group.command("verify"))
     .description(
-      "List the delivered events that caused no expected event, and those that cannot be checked. It only reads. See docs/guides/verifying.md",
+      "List the delivered events that caused no expected event, and the events that cannot be checked. The command changes nothing. See docs/guides/verifying.md",
     )
     .argument("<subscription>", "the subscription's id")
     .addOption(filterOption("the event that each delivery should cause", "--expect").makeOptionMandatory())
@@ -47,19 +47,19 @@ export function defineVerify(group: WeirCommand): void {
     .option("--exactly-one", "also list the events that caused more than one expected event")
     .option(
       "--since <time>",
-      "only deliveries created since then, such as now-2d or an RFC 3339 time (default: a day before --until)",
+      "only deliveries created since this time, such as now-2d or an RFC 3339 time (default: a day before --until)",
       timestamp,
     )
     .option(
       "--until <time>",
-      "only deliveries created before then (default: now-5m, less the subscription's delay)",
+      "only deliveries created before this time (default: now-5m, less the subscription's delay)",
       timestamp,
     )
     .option("--json", "print one line of JSON for each listed delivery, and one with the summary")
     .connectionOptions("the scopes subscriptions.read, events.read and admin.read")
     .exitCodes({
       0: "every delivery led to an expected event",
-      1: "some delivered events led to none, or with --exactly-one to several",
+      1: "some delivered events led to no expected event, or with --exactly-one to several",
       2: "invalid arguments or filter",
       3: "a call failed",
       4: "no effect is known to be missing, but not everything could be checked, or there was nothing to check",

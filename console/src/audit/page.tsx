@@ -74,7 +74,7 @@ export default function AuditPage() {
                   icon={History}
                   title={auditEntries.length > 0 ? "This page has only dry runs" : "No changes yet"}
                 >
-                  Replays, restarts and changes to subscriptions are recorded here.
+                  Replays, offset resets and changes to subscriptions are recorded here.
                 </EmptyState>
               }
             />

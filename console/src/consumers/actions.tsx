@@ -18,7 +18,7 @@ export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
   const [dialog, setDialog] = useState<"restart" | "clear">();
   const close = (): void => setDialog(undefined);
   const isStopped = desiredState === DesiredState.STOPPED;
-  const restarting = desiredState === DesiredState.RESTARTING ? "A restart is in progress." : undefined;
+  const restarting = desiredState === DesiredState.RESTARTING ? "An offset reset is in progress." : undefined;
   return (
     <>
       {desiredState === DesiredState.PAUSED && (
@@ -27,7 +27,7 @@ export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
           icon={Play}
           scope="admin.write"
           run={() => api.consumers.resumeConsumer({ name })}
-          done="The group is resuming."
+          done="The consumer group is resuming."
         >
           Resume
         </ActionButton>
@@ -37,9 +37,9 @@ export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
           icon={Pause}
           scope="admin.write"
           disabledReason={restarting}
-          warning="While the group is paused, Weir accepts events but does not store them or create their deliveries. They wait in the event log until you resume it."
+          warning="While the consumer group is paused, Weir accepts events but does not store them or create their deliveries. The events wait in the event log until you resume the consumer group."
           run={() => api.consumers.pauseConsumer({ name })}
-          done="The group is pausing."
+          done="The consumer group is pausing."
         >
           Pause
         </ActionButton>
@@ -51,7 +51,7 @@ export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
           icon={Play}
           scope="admin.write"
           run={() => api.consumers.startConsumer({ name })}
-          done="The group is starting."
+          done="The consumer group is starting."
         >
           Start
         </ActionButton>
@@ -60,9 +60,9 @@ export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
           key="stop"
           icon={Square}
           scope="admin.write"
-          warning="While the group is stopped, Weir accepts events but does not store them. Stopping also abandons a restart that is in progress."
+          warning="While the consumer group is stopped, Weir accepts events but does not store them. Stopping also abandons an offset reset that is in progress."
           run={() => api.consumers.stopConsumer({ name })}
-          done="The group is stopping."
+          done="The consumer group is stopping."
         >
           Stop
         </ActionButton>
@@ -73,14 +73,14 @@ export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
         disabledReason={restarting}
         onClick={() => setDialog("restart")}
       >
-        Restart…
+        Reset offsets…
       </Button>
       <Menu trigger={<Button icon={Ellipsis} aria-label="More actions" />}>
         <MenuItem
           danger
           icon={Eraser}
           scope="admin.write"
-          disabledReason={isStopped ? undefined : "Stop the group first."}
+          disabledReason={isStopped ? undefined : "Stop the consumer group first."}
           onSelect={() => setDialog("clear")}
         >
           Clear checkpoints…
@@ -96,9 +96,9 @@ function ClearDialog({ name, onClose }: { readonly name: string; readonly onClos
   return (
     <ConfirmDialog
       title={`Clear the checkpoints of ${idOf(name)}`}
-      description="Use this for a group that is being retired. Its committed offsets, events and dead letters remain."
+      description="Use this for a consumer group that is being retired. Its committed offsets, events and dead letters remain."
       plan={() => api.consumers.clearCheckpoints({ name, dryRun: true })}
-      blocked={({ cleared }) => (cleared.length === 0 ? "The group has no checkpoints." : undefined)}
+      blocked={({ cleared }) => (cleared.length === 0 ? "The consumer group has no checkpoints." : undefined)}
       phrase={idOf(name)}
       action="Clear checkpoints"
       run={() =>

@@ -92,13 +92,15 @@ function Problems({ consumer }: { readonly consumer: Consumer }) {
   return (
     <>
       {restart?.error && desiredState === DesiredState.STOPPED && (
-        <Notice tone="danger">The restart failed and left the group stopped: {restart.error}</Notice>
+        <Notice tone="danger">
+          The offset reset failed and left the consumer group stopped: {restart.error}
+        </Notice>
       )}
       {desiredState !== DesiredState.RUNNING && (
         <Notice tone="warning">
-          <strong>This group is not storing events.</strong>{" "}
+          <strong>This consumer group is not storing events.</strong>{" "}
           {desiredState === DesiredState.RESTARTING
-            ? "Restart requested"
+            ? "Offset reset requested"
             : labelOf(DesiredState, desiredState)}{" "}
           by {changedBy} <Time value={changeTime} relative />. New events wait in the event log.
         </Notice>
@@ -128,7 +130,7 @@ function Figures({ consumer }: { readonly consumer: Consumer }) {
         label="Not stored yet"
         value={lag === undefined ? "Unknown" : formatCount(lag)}
         tone={tone}
-        note="Accepted events (the lag)"
+        note="Accepted events (consumer lag)"
       />
       <Stat
         label="Oldest waiting record"
@@ -141,7 +143,7 @@ function Figures({ consumer }: { readonly consumer: Consumer }) {
         value={members.filter(({ gone }) => !gone).length}
         note={`${assigned} of ${partitions.length} partitions assigned`}
       />
-      <Stat label="Generation" value={formatCount(generation)} note="Increases with each restart" />
+      <Stat label="Generation" value={formatCount(generation)} note="Increases with each offset reset" />
     </div>
   );
 }
@@ -199,7 +201,7 @@ function LastRestart({ restart }: { readonly restart: ConsumerRestart }) {
   return (
     <Panel
       flush
-      title="Last restart"
+      title="Last offset reset"
       description={
         <>
           By {startedBy} at <Time value={startTime} />

@@ -54,8 +54,12 @@ function ConsumerList() {
   const [noSubscriptions, noAdmin] = [useMissingScope("subscriptions.read"), useMissingScope("admin.read")];
   return (
     <Page title="Consumers">
-      {noSubscriptions ? <Notice>Your consumers are not shown. {noSubscriptions}</Notice> : <OwnConsumers />}
-      {noAdmin ? <Notice>Weir's own consumers are not shown. {noAdmin}</Notice> : <Groups />}
+      {noSubscriptions ? (
+        <Notice>Your pull consumers are not shown. {noSubscriptions}</Notice>
+      ) : (
+        <OwnConsumers />
+      )}
+      {noAdmin ? <Notice>Weir's own consumer groups are not shown. {noAdmin}</Notice> : <Groups />}
     </Page>
   );
 }
@@ -67,11 +71,11 @@ function OwnConsumers() {
     { queryKey: ["consumers", pageToken], intervalMs: 5000 },
   );
   return (
-    <Panel flush title="Your consumers" description="They pull from your subscriptions" query={query}>
+    <Panel flush title="Your pull consumers" description="They pull from your subscriptions" query={query}>
       {({ subscriptions, nextPageToken }) => (
         <>
           <Table
-            label="Your consumers"
+            label="Your pull consumers"
             columns={OWN_COLUMNS}
             rows={subscriptions.flatMap(consumerRows)}
             rowKey={consumerKey}
@@ -95,7 +99,12 @@ function OwnConsumers() {
 function Groups() {
   const query = useQuery(ConsumerAdminService.method.listConsumers, {}, LIVE);
   return (
-    <Panel flush title="Weir's own" description="They store the accepted events" query={query}>
+    <Panel
+      flush
+      title="Weir's own consumer groups"
+      description="They store the accepted events"
+      query={query}
+    >
       {({ consumers }) => (
         <Table
           label="Consumer groups"

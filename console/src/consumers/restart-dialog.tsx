@@ -14,7 +14,11 @@ import { toast } from "../ui/toast.tsx";
 
 const KINDS = [
   { value: "stored", label: "The checkpoints", hint: "Continue after the last stored record." },
-  { value: "time", label: "A point in time", hint: "Start at the first record accepted at or after it." },
+  {
+    value: "time",
+    label: "A point in time",
+    hint: "Start at the first record accepted at or after that time.",
+  },
   {
     value: "earliest",
     label: "The start of the log",
@@ -49,12 +53,12 @@ export function RestartDialog({
   const [offsets, setOffsets] = useState("");
   const [isReviewing, setReviewing] = useState(false);
   const target = targetOf(kind, time, offsets);
-  const title = `Restart ${idOf(name)}`;
+  const title = `Reset the offsets of ${idOf(name)}`;
   if (!isReviewing || typeof target === "string") {
     return (
       <OptionsDialog
         title={title}
-        description="Choose where it resumes. Nothing changes until you confirm the plan."
+        description="Choose where the consumer group resumes. Nothing changes until you confirm the plan."
         problem={typeof target === "string" ? target : undefined}
         onReview={() => setReviewing(true)}
         onClose={onClose}
@@ -77,10 +81,10 @@ export function RestartDialog({
     <ConfirmDialog
       wide
       title={title}
-      description="All workers leave the group, its offsets are moved, and it starts again."
+      description="All workers leave the consumer group, its offsets are moved, and it starts again."
       plan={() => api.consumers.restartConsumer({ name, target, dryRun: true })}
       phrase={idOf(name)}
-      action="Restart"
+      action="Reset offsets"
       run={async ({ seeks }) => {
         // The end of the log keeps moving. Using the plan's offsets skips no more than was confirmed.
         const offsetsOfPlan = seeks.map(({ topic, partition, to }) => ({ topic, partition, offset: to }));
@@ -90,7 +94,7 @@ export function RestartDialog({
           target: kind === "latest" || kind === "time" ? pinned : target,
           dryRun: false,
         });
-        toast("The restart has begun.");
+        toast("The offset reset has begun.");
       }}
       onClose={onClose}
     >

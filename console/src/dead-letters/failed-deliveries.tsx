@@ -23,7 +23,7 @@ export function FailedDeliveriesNotice() {
       <Link href={href("/subscriptions", { name: subscriptionOf(name), state: "failed" })}>
         the failed deliveries of {subscriptionLabel(name)}
       </Link>
-      , which has the latest.
+      , which has the latest failure.
     </Notice>
   );
 }

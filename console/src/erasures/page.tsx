@@ -93,7 +93,7 @@ function ErasureDetail({ name }: { readonly name: string }) {
             icon={Ban}
             run={() => api.erasures.cancelErasure({ name })}
             done="Erasure cancelled."
-            warning="It looks no further. What it has already found is still erased."
+            warning="The erasure stops searching. The events that it has already found are still erased."
           >
             Cancel erasure
           </ActionButton>

@@ -52,7 +52,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
         />
         <TextField
           label="Filter"
-          hint="With a text, it narrows the events to read. Both are kept only while the erasure runs."
+          hint="With a text, the filter narrows the events to read. The text and the filter are kept only while the erasure runs."
           placeholder='data.customer.email = "a@example.com"'
           autoComplete="off"
           mono

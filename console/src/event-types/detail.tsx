@@ -108,7 +108,7 @@ function Schema({ schema }: { readonly schema: string }) {
     return (
       <Panel title="Schema">
         <EmptyState icon={Braces} title="No schema yet" action={action}>
-          Weir can infer one from the stored events. A schema never stops an event from being accepted.
+          Weir can infer a schema from the stored events. A schema never stops an event from being accepted.
         </EmptyState>
       </Panel>
     );

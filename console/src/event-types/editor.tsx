@@ -142,7 +142,7 @@ function SchemaEditor({ name, schema, onChange }: SchemaEditorProps) {
       <TextArea
         label="JSON Schema"
         hideLabel
-        hint="Draft 2020-12 or draft-07. Infer proposes one from stored events, and Check runs it over them."
+        hint="Draft 2020-12 or draft-07. Infer proposes a schema from stored events, and Check validates stored events against the schema."
         mono
         rows={26}
         value={schema}

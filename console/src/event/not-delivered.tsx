@@ -74,7 +74,9 @@ export function NotDelivered({ event, time, journey }: NotDeliveredProps) {
             ))}
           </ol>
         )}
-        {names.length > MAX_SHOWN && <p className="muted">There are more. Search for the one you need.</p>}
+        {names.length > MAX_SHOWN && (
+          <p className="muted">There are more. Search for the subscription that you need.</p>
+        )}
         {names.length === 0 && own.isSuccess && !ofTenants.isLoading && (
           <p className="muted">Found no subscription without a delivery.</p>
         )}

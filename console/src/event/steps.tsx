@@ -104,7 +104,7 @@ export function stepOf({ station, position }: Station): Step {
       return {
         icon: Ban,
         tone: "warning",
-        title: "Skipped by the consumer",
+        title: "Skipped by the persist worker",
         notes: [`${kind}: offsets ${fromOffset} to ${toOffset - 1n}`],
       };
     }

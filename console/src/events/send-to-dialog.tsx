@@ -45,7 +45,7 @@ export default function SendToDialog({ view, searchedAt, onClose }: SendToDialog
   return (
     <OptionsDialog
       title="Send these events to a subscription"
-      description={`${isFiltered ? "It gets only those that its own filter matches. " : ""}Nothing is sent until you confirm the plan.`}
+      description={`${isFiltered ? "The subscription gets only the events that its own filter matches. " : ""}Nothing is sent until you confirm the plan.`}
       problem={name === "" ? "Choose a subscription." : undefined}
       onReview={() => setReviewing(true)}
       onClose={onClose}
@@ -67,11 +67,11 @@ export default function SendToDialog({ view, searchedAt, onClose }: SendToDialog
             "Range",
             <>
               <Range {...request} />
-              {!selection.until && "on, including new ones"}
+              {!selection.until && "on, including new events"}
             </>,
           ],
           ["Search", selection.filter && <code>{selection.filter}</code>],
-          ["Its own filter", ownFilter && <code>{ownFilter}</code>],
+          ["Subscription's filter", ownFilter && <code>{ownFilter}</code>],
         ]}
       />
       <Choices label="What to send" options={MODES} value={mode} onChange={setMode} />

@@ -27,7 +27,7 @@ export function Storage() {
           items={[
             ["Stored", formatBytes(bytes)],
             ["Whole database", databaseBytes > 0n ? formatBytes(databaseBytes) : ""],
-            ["Growth a day", formatBytes(bytesPerDay)],
+            ["Daily growth", formatBytes(bytesPerDay)],
             ["Oldest event", <Time key="oldest" value={oldestEventTime} />],
             ["Kept for deliveries", heldEvents > 0n ? plural(heldEvents, "expired event") : ""],
             [

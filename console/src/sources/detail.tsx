@@ -75,7 +75,7 @@ function OnlyRejects({ source }: { readonly source: Source }) {
             : "This inbound webhook only rejects requests."}
         </strong>{" "}
         {lacksSecret
-          ? "It rejects every event until it has the provider's."
+          ? "It rejects every event until it has the provider's secret."
           : health?.lastRejection?.likelyCause}
       </Notice>
       {isRotating && <RotateDialog source={source} onClose={() => setRotating(false)} />}

@@ -54,7 +54,7 @@ export function LatestEvents({ name }: { readonly name: string }) {
     <Panel
       flush
       title={TITLE}
-      description="Open one to see its journey."
+      description="Open an event to see its journey."
       actions={<Link href={href("/events", { filter, from: "all" })}>All its events</Link>}
       query={query}
     >

@@ -34,7 +34,7 @@ const LOCATIONS = [
     key: "subject",
     label: "Event subject",
     placeholder: "body:data.id",
-    hint: "Default: the provider's, if any",
+    hint: "Default: the provider's subject, if any",
   },
 ] as const;
 
@@ -195,13 +195,13 @@ function EventFields({ draft, onChange }: FieldsProps) {
         <>
           <p className="muted">
             Say where a request has each attribute, as <code>header:NAME</code> or <code>body:PATH</code>.
-            Events with one subject stay in order.
+            Events with the same subject stay in order.
           </p>
           {locatable.includes("id") && (
             <p className="muted">
-              Requests with the same event ID are one event, and by default so are those with equal bodies. If
-              the sender has no IDs, enter <code>none</code>: each request is then an event, also a
-              redelivery.
+              Requests with the same event ID are deduplicated, and by default so are requests with equal
+              bodies. If the sender has no IDs, enter <code>none</code>: each request is then a new event,
+              even a redelivery.
             </p>
           )}
           <div className="field-row">

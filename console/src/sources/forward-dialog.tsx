@@ -19,7 +19,7 @@ const SECRET = {
 };
 const PRIVATE_KEY = {
   label: "Private key",
-  hint: "Make one with: openssl ecparam -name prime256v1 -genkey -noout. Your handler needs its public key in place of the provider's.",
+  hint: "Make a key with: openssl ecparam -name prime256v1 -genkey -noout. Your handler needs its public key in place of the provider's key.",
 };
 
 /** Creates a subscription that sends a source's events to a handler as its provider would, and opens its page. */
@@ -69,7 +69,7 @@ export function ForwardDialog({
         placeholder="https://example.com/webhooks"
         hint={
           format && signsUrl(format)
-            ? "The signature covers this URL, so the handler must check for the same one."
+            ? "The signature covers this URL, so the handler must check for the same URL."
             : undefined
         }
         value={url}

@@ -80,7 +80,7 @@ function SourceList() {
   return (
     <Page
       title="Inbound webhooks"
-      description="Receive webhooks from Stripe, GitHub and others as events. The API and the CLI call these sources."
+      description="Receive webhooks from Stripe, GitHub and others as events. The API and the CLI call these webhook sources."
       actions={
         <Button
           variant="primary"

@@ -54,7 +54,7 @@ export function Rejections({ parent }: { readonly parent: string }) {
     <Panel
       flush
       title="Latest rejections"
-      description="Have the provider send these again. One that is not verified may be from anyone."
+      description="Have the provider send these requests again. A request that is not verified may be from anyone."
       query={query}
     >
       {({ rejections, nextPageToken }) => (

@@ -91,7 +91,7 @@ export function RotateDialog({ source, onClose }: { readonly source: Source; rea
       <SecretField
         provider={scheme!.provider}
         label="New secret"
-        hint="The provider must have the same one."
+        hint="The provider must have the same secret."
         value={secret}
         onChange={setSecret}
       />

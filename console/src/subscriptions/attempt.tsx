@@ -52,7 +52,8 @@ export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
       {responsePreview !== "" && <CodeBlock label="Response body" text={responsePreview} />}
       {attempt.textRemoved && (
         <p className="muted">
-          The response or error is no longer kept. Only the first attempt and the latest five keep theirs.
+          The response or error is no longer kept. Only the first attempt and the latest five attempts keep
+          these details.
         </p>
       )}
     </div>

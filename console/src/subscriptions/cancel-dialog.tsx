@@ -60,7 +60,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
   return (
     <ConfirmDialog
       title={title}
-      description="A worker cancels these deliveries. Later events are sent as usual. You can undo it for those that match the subscription's filter."
+      description="A worker cancels these deliveries. Later events are sent as usual. You can undo the cancellation for the deliveries that match the subscription's filter."
       plan={plan}
       blocked={({ counted, running }) => {
         if (running) return stops ? undefined : "Stop the running recovery, or wait for it.";
@@ -84,7 +84,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
           {running && (
             <Notice tone="warning">
               <p>
-                A recovery ({actionOf(running)}) is running, and only one can at a time.{" "}
+                A recovery ({actionOf(running)}) is running, and only one recovery can run at a time.{" "}
                 {warnOfStopping(running)}
               </p>
               <Checkbox label="Stop it first" checked={stops} onChange={setStops} />

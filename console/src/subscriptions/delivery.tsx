@@ -131,7 +131,7 @@ function Actions({ delivery }: { readonly delivery: Delivery }) {
       {isResending && (
         <ConfirmDialog
           title="Send this event again"
-          description="The receiver already has this event or a later one. The webhook-id stays the same."
+          description="The receiver already has this event or a later event. The webhook-id stays the same."
           plan={() => api.deliveries.getDelivery({ name })}
           phrase="send"
           action="Send again"

@@ -45,7 +45,7 @@ const TABS = [
 const CIRCUIT_NOTES: Partial<Record<CircuitState, string>> = {
   [CircuitState.CLOSED]: "Requests are sent normally",
   [CircuitState.OPEN]: "Only probes are sent",
-  [CircuitState.HALF_OPEN]: "One more success closes it",
+  [CircuitState.HALF_OPEN]: "One more success closes the circuit",
 };
 
 /** One subscription: its health, deliveries, recoveries and settings. */
@@ -107,7 +107,8 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
       {tab === "" && current?.expect && <FollowUps parent={name} />}
       {tab === "" && !current?.expect && (
         <SelectedDeliveries parent={name}>
-          Each matching event that is stored from now on gets one. Use Recover to backfill older events.
+          Each matching event that is stored from now on gets a delivery. Use Recover to backfill older
+          events.
         </SelectedDeliveries>
       )}
       {tab === "handled" && <HandledBy subscription={name} />}
@@ -146,7 +147,7 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
     return (
       <Notice tone="warning">
         This subscription is paused. Deliveries are still collected, and are sent when you resume it.
-        {Boolean(health?.failed) && " Some have failed. Use Recover to queue them again."}
+        {Boolean(health?.failed) && " Some deliveries have failed. Use Recover to queue them again."}
       </Notice>
     );
   return (

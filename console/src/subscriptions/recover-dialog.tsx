@@ -23,9 +23,13 @@ export const MODES = [
   {
     value: "ALL",
     label: "All deliveries",
-    hint: "Send every matching event, even those that were delivered. Unfinished and cancelled ones stay as they are.",
+    hint: "Send every matching event, even events that were delivered. Unfinished and cancelled deliveries stay as they are.",
   },
-  { value: "UNDO_CANCEL", label: "Cancelled deliveries", hint: "Undo a cancellation, and queue them again." },
+  {
+    value: "UNDO_CANCEL",
+    label: "Cancelled deliveries",
+    hint: "Undo a cancellation, and queue the cancelled deliveries again.",
+  },
 ] as const;
 
 /** The value of one of MODES. */
@@ -34,7 +38,7 @@ export type Mode = (typeof MODES)[number]["value"];
 const FINISHED = {
   value: "FINISHED",
   label: "What finished in a period",
-  hint: "Send again what was delivered or failed then, however old its events are. Use this after a bad deploy.",
+  hint: "Resend the deliveries that succeeded or failed in that period, however old their events are. Use this after a bad deploy.",
 } as const;
 
 const RANGE_LABELS = {

@@ -87,8 +87,8 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
               rowKey={({ name }) => name}
               empty={
                 <EmptyState icon={History} title="No recoveries yet">
-                  A recovery retries the failed deliveries of a time range, backfills missing ones, or sends
-                  everything again.
+                  A recovery retries the failed deliveries of a time range, backfills missing deliveries, or
+                  sends everything again.
                 </EmptyState>
               }
             />
@@ -99,7 +99,7 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
       {cancelling !== undefined && (
         <ConfirmDialog
           title={`Stop this ${noun}`}
-          description={`It cannot be resumed. What it has already queued or cancelled stays so. ${isCancellation ? STOPPING_SENDS : ""}`}
+          description={`It cannot be resumed. Deliveries that it has already queued or cancelled stay queued or cancelled. ${isCancellation ? STOPPING_SENDS : ""}`}
           plan={() => api.deliveries.getRecovery({ name: cancelling })}
           phrase="stop"
           action={`Stop ${noun}`}

@@ -98,7 +98,7 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
               mono
               label="New secret"
               placeholder={isExtra ? undefined : "whsec_…"}
-              hint={isExtra ? undefined : "Leave it empty to get a random one."}
+              hint={isExtra ? undefined : "Leave it empty to get a random secret."}
               value={given}
               onChange={setGiven}
             />

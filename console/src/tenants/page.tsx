@@ -54,8 +54,8 @@ function TenantList() {
         text && <Link href={href("/tenants", { name: formatTenantName(text) })}>Go to the tenant {text}</Link>
       }
     >
-      An event belongs to the tenant in its <code>tenant</code> extension. A tenant needs no creating, and is
-      listed once it has a token or a subscription. To go to any other, search for its ID.
+      An event belongs to the tenant in its <code>tenant</code> extension. You do not need to create a tenant:
+      it is listed once it has a token or a subscription. To go to any other tenant, search for its ID.
     </EmptyState>
   );
   return (

@@ -130,7 +130,7 @@ function describeWaitForPull({ sharing, reachedLimit }: Circumstances): string {
   return join(
     sharing.fairBy === undefined
       ? "It is due, and waits for a consumer to pull it."
-      : `It is due, and waits for a consumer to pull it in its turn. Groups take turns by ${sharing.fairBy}.`,
+      : `It is due, and waits for a consumer to pull it. Fair queuing groups the deliveries by ${sharing.fairBy}.`,
     limits !== "" && `The subscription is limited to ${limits}.`,
   );
 }

@@ -39,7 +39,11 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
   DISABLED: define("problem", "Disabled", "Nothing is sent until it is resumed."),
   PAUSED: define("note", "Paused", ""),
   PAUSED_WITH_FAILURES: define("note", "Paused, recent failures", FAILED),
-  CREDENTIALS_MISSING: define("problem", "Credentials missing", "Its origin changed. Enter them again."),
+  CREDENTIALS_MISSING: define(
+    "problem",
+    "Credentials missing",
+    "The destination's origin changed. Enter the credentials again.",
+  ),
   NO_CONSUMER: define(
     "problem",
     "No consumer",
@@ -70,7 +74,7 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
   KEY_BLOCKED: define(
     "warning",
     "Key blocked",
-    "Deliveries wait behind an earlier one with the same key, which is being retried.",
+    "Deliveries wait behind an earlier delivery with the same key, which is being retried.",
   ),
   FALLING_BEHIND: define(
     "warning",
@@ -87,7 +91,7 @@ export const CONDITIONS: Readonly<Record<ConditionCode, Condition>> = {
   AWAITING_CANCELLATION: define(
     "note",
     "Awaiting cancellation",
-    "A cancellation, or the undoing of one, is still running. The deliveries that it covers wait for it.",
+    "A cancellation is still running or being undone. The affected deliveries wait until that has finished.",
   ),
   HEALTHY: define("ok", "Active", ""),
 };

@@ -75,7 +75,7 @@ async function checkTopic(db: Database, topic: Topic): Promise<Finding> {
   return {
     check,
     status: "note",
-    message: `${message} Some are older than its retention, so the log keeps growing, and may still have erased events.`,
+    message: `${message} Some records are older than the topic's retention, so the log keeps growing, and may still have erased events.`,
     remedy: `Records stay until they are stored. Check with \`${weirCommand("status")}\` that workers run the roles persist and maintain.`,
   };
 }

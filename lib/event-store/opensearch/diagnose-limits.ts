@@ -47,7 +47,7 @@ function checkRoom({ shards, replicas }: Shape, settings: Settings, health: Heal
   const needed = shards * (replicas + 1);
   const message = `The cluster has ${used} of the ${limit} shards that ${setting} allows. A new index needs ${needed}.`;
   if (used + FEW_INDICES * needed <= limit) return { check, status: "ok", message };
-  const remedy = `Storing stops when the next index does not fit. Delete indices, add nodes, or raise ${setting}.`;
+  const remedy = `Weir stops storing events when the next index does not fit. Delete indices, add nodes, or raise ${setting}.`;
   return { check, status: used + needed > limit ? "problem" : "note", message, remedy };
 }
 
@@ -67,7 +67,7 @@ function checkCopies({ replicas }: Shape, settings: Settings): Finding {
     check,
     status: "problem",
     message: `${AWARENESS}.balance requires a multiple of ${zones} copies of each shard, but a new index has ${copies}.`,
-    remedy: `Storing stops at the next index. Set WEIR_OPENSEARCH_REPLICAS=${Math.ceil(copies / zones) * zones - 1}.`,
+    remedy: `Weir stops storing events when it needs the next index. Set WEIR_OPENSEARCH_REPLICAS=${Math.ceil(copies / zones) * zones - 1}.`,
   };
 }
 

@@ -122,7 +122,7 @@ async function checkIndices(cluster: Cluster, db: Database): Promise<Finding> {
   if (others !== undefined) return { check, status: "problem", ...others };
   if (lost.length > 0) {
     const remedy = `Check WEIR_OPENSEARCH_URL, restore them from a snapshot, or run \`${weirCommand("migrate --accept-loss")}\`. See docs/operating/opensearch.md#repair.`;
-    return { check, status: "problem", message: `These are lost: ${listNames(lost)}.`, remedy };
+    return { check, status: "problem", message: `These indices are lost: ${listNames(lost)}.`, remedy };
   }
   const blocks = await cluster.request<Record<string, { settings: Record<string, string> }>>({
     method: "GET",
@@ -133,14 +133,15 @@ async function checkIndices(cluster: Cluster, db: Database): Promise<Finding> {
     .map(({ index }) => index)
     .filter((index) => Object.values(blocks[index]?.settings ?? {}).includes("true"));
   if (blocked.length > 0) {
-    const message = `These reject writes, as they do when a disk is full: ${blocked.join(", ")}.`;
+    const message = `These indices reject writes, as they do when a disk is full: ${blocked.join(", ")}.`;
     return { check, status: "problem", message, remedy: RUNBOOK };
   }
   const detached = (await readSizes(cluster)).filter(({ hasAlias }) => !hasAlias);
   if (detached.length > 0) {
     const megabytes = Math.ceil(detached.reduce((sum, { bytes }) => sum + bytes, 0) / 1e6);
     const message = `Detached indices are piling up: ${detached.length}, with ${megabytes} MB of expired events.`;
-    const remedy = "Archive and delete them. To have Weir delete future ones, set WEIR_RETENTION_DROP=true.";
+    const remedy =
+      "Archive and delete them. To have Weir delete expired indices from now on, set WEIR_RETENTION_DROP=true.";
     return { check, status: "note", message, remedy };
   }
   return { check, status: "ok", message: `Indices in use: ${found.length}. None is lost or blocked.` };

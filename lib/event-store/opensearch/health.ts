@@ -35,7 +35,7 @@ export async function readHealth(
       dataNodes,
       ...(status === "red" && { reason: "A primary shard of OpenSearch is missing." }),
       ...(status === "yellow" && {
-        note: "A replica in OpenSearch is missing. Storing waits if a shard that it needs has only one copy left.",
+        note: "A replica in OpenSearch is missing. The persist worker waits if a shard that it needs has only one copy left.",
       }),
     };
   } catch (error) {

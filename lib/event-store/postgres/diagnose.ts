@@ -14,7 +14,7 @@ export const DATABASE_CHECKS: Checks = {
       status: "note",
       message: `Detached table partitions are piling up: ${count}, with ${size} of expired events.`,
       remedy:
-        "Archive and drop them (docs/operating/retention.md). To have Weir drop future ones, set WEIR_RETENTION_DROP=true.",
+        "Archive and drop them (docs/operating/retention.md). To have Weir drop expired partitions from now on, set WEIR_RETENTION_DROP=true.",
     };
   },
 };

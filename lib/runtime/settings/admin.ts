@@ -25,7 +25,7 @@ export const ADMIN = defineGroup({
       default: "4",
       unit: "connections",
       description:
-        "The maximum number of connections to WEIR_DATABASE_URL that a server uses for its admin services. They count towards WEIR_DATABASE_CONNECTIONS.",
+        "The maximum number of connections to WEIR_DATABASE_URL that a server uses for its admin services. These connections count towards WEIR_DATABASE_CONNECTIONS.",
     },
     statementTimeoutMs: {
       name: "WEIR_ADMIN_STATEMENT_TIMEOUT",

@@ -16,7 +16,7 @@ export const CONSOLE = defineGroup({
       name: "WEIR_CONSOLE_OIDC_ISSUER",
       schema: url("https:", "http:"),
       unit: "URL",
-      description: "The OpenID Connect provider that people sign in with. Unset: they paste a token.",
+      description: "The OpenID Connect provider that people sign in with. If unset, people paste a token.",
     },
     oidcClientId: {
       name: "WEIR_CONSOLE_OIDC_CLIENT_ID",
@@ -29,7 +29,7 @@ export const CONSOLE = defineGroup({
       schema: text,
       unit: "scopes, separated by spaces",
       description:
-        "The scopes that the console asks the provider for. Unset: openid and the read and write scopes of events, admin and subscriptions, or only openid if WEIR_JWT_SCOPE_CLAIMS has neither scope nor scp.",
+        "The scopes that the console asks the provider for. If unset, it asks for openid and the read and write scopes of events, admin and subscriptions, or only openid if WEIR_JWT_SCOPE_CLAIMS has neither scope nor scp.",
     },
     oidcAudience: {
       name: "WEIR_CONSOLE_OIDC_AUDIENCE",

@@ -21,7 +21,7 @@ export const DATABASE = defineGroup({
       schema: certificates,
       unit: "PEM",
       description:
-        "One or more certificate authorities, as PEM text. It turns on TLS and counts like sslrootcert in every PostgreSQL URL, including those of the replica and the outboxes.",
+        "One or more certificate authorities, as PEM text. It turns on TLS and counts like sslrootcert in every PostgreSQL URL, including the URLs of the replica and the outboxes.",
     },
     /** In bytes. */
     capacity: {
@@ -29,14 +29,14 @@ export const DATABASE = defineGroup({
       schema: diskSize,
       unit: "size",
       description:
-        "The size that the database may reach, such as 10GB: its disk less the write-ahead log. The status warns at 80% of it, or two weeks before it is reached. Nothing is deleted or refused because of it. Set it for the workers. A server without it uses theirs.",
+        "The size that the database may reach, such as 10GB: its disk less the write-ahead log. The status warns at 80% of this size, or two weeks before it is reached. Nothing is deleted or refused because of it. Set it for the workers. A server without this setting uses the workers' value.",
     },
     connections: {
       name: "WEIR_DATABASE_CONNECTIONS",
       schema: integer(6, 10_000),
       unit: "connections",
       description:
-        "The most connections that this process opens to WEIR_DATABASE_URL. If unset, it is 7 for `weir serve`. A server or worker gets enough to fill all its pools, or 6 and 8 if PostgreSQL allows fewer than 50 connections. Setting a pool's size raises these defaults.",
+        "The maximum number of connections that this process opens to WEIR_DATABASE_URL. If unset, it is 7 for `weir serve`. A server or worker gets enough to fill all its pools, or 6 and 8 if PostgreSQL allows fewer than 50 connections. Setting a pool's size raises these defaults.",
     },
     poolSize: {
       name: "WEIR_DATABASE_POOL",
@@ -44,7 +44,7 @@ export const DATABASE = defineGroup({
       default: "6",
       unit: "connections",
       description:
-        "The maximum number of connections that a worker uses for storing, maintenance and redrives. The deliver role has WEIR_DELIVERY_DATABASE_POOL, and a server does not use this setting. They count towards WEIR_DATABASE_CONNECTIONS.",
+        "The maximum number of connections that a worker uses for storing events, for maintenance and for redrives. The deliver role has WEIR_DELIVERY_DATABASE_POOL, and a server does not use this setting. These connections count towards WEIR_DATABASE_CONNECTIONS.",
     },
     connectTimeoutMs: {
       name: "WEIR_DATABASE_CONNECT_TIMEOUT",

@@ -10,14 +10,15 @@ export const DELIVERY = defineGroup({
       schema: integer(2, 1_000),
       default: "4",
       unit: "connections",
-      description: "The most connections of the deliver role. They count towards WEIR_DATABASE_CONNECTIONS.",
+      description:
+        "The maximum number of connections of the deliver role. These connections count towards WEIR_DATABASE_CONNECTIONS.",
     },
     leaseMs: {
       name: "WEIR_DELIVERY_LEASE",
       schema: duration("2s", "5m"),
       default: "15s",
       unit: "duration",
-      description: "How long after a worker dies another one takes over its webhooks.",
+      description: "How long after a worker dies another worker takes over its webhooks.",
     },
     fastSlots: {
       name: "WEIR_DELIVERY_FAST_LANE",
@@ -25,14 +26,14 @@ export const DELIVERY = defineGroup({
       default: "2000",
       unit: "requests",
       description:
-        "The most requests that a worker has in flight in the fast lane. Each tenant, and each of the operator's webhooks, can always have four. A request counts once for each 256 KiB of payload.",
+        "The maximum number of requests that a worker has in flight in the fast lane. Each tenant, and each of the operator's webhooks, can always have four requests in flight. A request counts once for each 256 KiB of payload.",
     },
     slowSlots: {
       name: "WEIR_DELIVERY_SLOW_LANE",
       schema: integer(1, 100_000),
       default: "200",
       unit: "requests",
-      description: "The most requests that a worker has in flight in the slow lane.",
+      description: "The maximum number of requests that a worker has in flight in the slow lane.",
     },
     slowRequestMs: {
       name: "WEIR_DELIVERY_SLOW_AFTER",
@@ -55,7 +56,7 @@ export const DELIVERY = defineGroup({
       default: "30s",
       unit: "duration",
       description:
-        "How long an open circuit waits before its first probe. The wait doubles after each failed probe.",
+        "How long an open circuit breaker waits before its first probe. The delay doubles after each failed probe (exponential backoff).",
     },
     maxProbeDelayMs: {
       name: "WEIR_CIRCUIT_MAX_PROBE_DELAY",
@@ -63,7 +64,7 @@ export const DELIVERY = defineGroup({
       default: "5m",
       unit: "duration",
       description:
-        "The longest wait between two probes. The wait of an endpoint that is throttled repeatedly also grows up to this, unless its Retry-After asks for more.",
+        "The longest delay between two probes. The delay for an endpoint that is throttled repeatedly also grows up to this limit, unless its Retry-After asks for more.",
     },
     disableAfterMs: {
       name: "WEIR_CIRCUIT_DISABLE_AFTER",
@@ -71,7 +72,7 @@ export const DELIVERY = defineGroup({
       default: "5d",
       unit: "duration",
       description:
-        "A subscription is disabled once its circuit has been open, or every response has been Retry-After, for this long.",
+        "A subscription is disabled once its circuit breaker has been open, or every response has been Retry-After, for this long.",
     },
     expiryMs: {
       name: "WEIR_DELIVERY_EXPIRY",
@@ -79,7 +80,7 @@ export const DELIVERY = defineGroup({
       default: "30d",
       unit: "duration",
       description:
-        "A delivery that has waited this long fails as EXPIRED. For a scheduled one, it counts from when that is due.",
+        "A delivery that has waited this long fails as EXPIRED. For a scheduled delivery, the time counts from when the delivery is due.",
     },
     deliveredMs: {
       name: "WEIR_DELIVERY_RETENTION",

@@ -26,7 +26,7 @@ export const HTTP = defineGroup({
       schema: port,
       unit: "port",
       description:
-        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT, where `weir serve` asks for the scope admin.read unless it listens on loopback. Several processes use consecutive ports, starting at this one.",
+        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT, where `weir serve` asks for the scope admin.read unless it listens on loopback. Several processes use consecutive ports, starting at this port.",
     },
     tlsCertificate: {
       name: "WEIR_TLS_CERT_FILE",

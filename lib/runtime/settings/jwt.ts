@@ -37,7 +37,7 @@ export const JWT = defineGroup({
       required: true,
       unit: "algorithm",
       description:
-        "The only signature algorithm accepted for JSON Web Tokens: HS256–512, RS256–512, ES256–512 or EdDSA. Needed if another WEIR_JWT_ setting, WEIR_JWKS_URL or WEIR_CONSOLE_OIDC_ISSUER is set. Without any, the server accepts only API keys and tenant tokens.",
+        "The only signature algorithm accepted for JSON Web Tokens: HS256–512, RS256–512, ES256–512 or EdDSA. Needed if another WEIR_JWT_ setting, WEIR_JWKS_URL or WEIR_CONSOLE_OIDC_ISSUER is set. Without any of these settings, the server accepts only API keys and tenant tokens.",
     },
     secret: {
       name: "WEIR_JWT_SECRET",

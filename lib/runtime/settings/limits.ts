@@ -68,7 +68,7 @@ export const LIMITS = defineGroup({
       default: "true",
       unit: "true or false",
       description:
-        "Whether ingest rejects an event without a time. If false, such an event stays without one, sorts by its receive time, and is identified by its source and id alone. Inbound webhooks never have a time, whatever this says.",
+        "Whether ingest rejects an event without a time. If false, such an event stays without a time, sorts by its receive time, and is identified by its source and id alone. Events from webhook sources never have a time, whatever this says.",
     },
     timeAheadMs: {
       name: "WEIR_TIME_AHEAD",
@@ -83,7 +83,7 @@ export const LIMITS = defineGroup({
       default: "90d",
       unit: "duration",
       description:
-        "How far behind the server's clock an event's time may be. Raise it to import history, for the workers too: they create table partitions for the months that it covers.",
+        "How far behind the server's clock an event's time may be. Raise it to import history. Set it for the workers too, because they create table partitions for the months that it covers.",
     },
     batchEvents: {
       name: "WEIR_MAX_BATCH_EVENTS",

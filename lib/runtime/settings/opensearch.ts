@@ -27,7 +27,7 @@ export const OPENSEARCH = defineGroup({
       unit: "list of URLs",
       secret: true,
       description:
-        "Keeps events in this OpenSearch cluster instead of PostgreSQL, such as https://search:9200. With several nodes, requests go to those that respond.",
+        "Keeps events in this OpenSearch cluster instead of PostgreSQL, such as https://search:9200. With several nodes, requests go to the nodes that respond.",
     },
     username: {
       name: "WEIR_OPENSEARCH_USERNAME",
@@ -40,7 +40,7 @@ export const OPENSEARCH = defineGroup({
       schema: text,
       unit: "text",
       secret: true,
-      description: "That user's password.",
+      description: "The password for HTTP Basic authentication.",
     },
     awsRegion: {
       name: "WEIR_OPENSEARCH_AWS_REGION",
@@ -53,7 +53,7 @@ export const OPENSEARCH = defineGroup({
       name: "WEIR_OPENSEARCH_CA_FILE",
       schema: file,
       unit: "path",
-      description: "The cluster's certificate authority in PEM, if it is a private one.",
+      description: "The cluster's certificate authority in PEM, if it is a private authority.",
     },
     indexPrefix: {
       name: "WEIR_OPENSEARCH_INDEX_PREFIX",
@@ -64,7 +64,7 @@ export const OPENSEARCH = defineGroup({
       default: "weir",
       unit: "text",
       description:
-        "What the names of Weir's indices begin with. Installations that share a cluster need different prefixes. It cannot be changed later.",
+        "The prefix of Weir's index names. Installations that share a cluster need different prefixes. It cannot be changed later.",
     },
     shards: {
       name: "WEIR_OPENSEARCH_SHARDS",
@@ -80,7 +80,7 @@ export const OPENSEARCH = defineGroup({
       default: "1",
       unit: "replicas",
       description:
-        "The number of replicas of a new index. With any, an event counts as stored once two nodes have it. A single node needs 0.",
+        "The number of replicas of a new index. With at least one replica, an event counts as stored once two nodes have it. A single node needs 0.",
     },
     indexDays: {
       name: "WEIR_OPENSEARCH_INDEX_DAYS",

@@ -67,7 +67,7 @@ export const OUTBOX = defineGroup({
       default: "1s",
       unit: "duration",
       description:
-        "How long an idle relay waits before it looks for entries without a notification. While notifications work and none arrives, it waits up to five times as long, within 5 s.",
+        "How long an idle relay waits before it looks for entries without a notification. While notifications work and none arrives, it waits up to five times as long, but at most 5 s.",
     },
     retryDelayMs: {
       name: "WEIR_OUTBOX_RETRY_DELAY",
@@ -75,7 +75,7 @@ export const OUTBOX = defineGroup({
       default: "2s",
       unit: "duration",
       description:
-        "The delay after a failed pass or a rejected entry. It doubles with each further failure, up to 4 s for a pass and 60 s for an entry.",
+        "The delay after the relay fails to publish a batch, or after an entry is rejected. The delay doubles with each further failure (exponential backoff), up to 4 s for a batch and 60 s for an entry.",
     },
     retentionMs: {
       name: "WEIR_OUTBOX_RETENTION",

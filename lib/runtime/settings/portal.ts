@@ -52,7 +52,7 @@ export const PORTAL = defineGroup({
       schema: listOf(frameOrigin),
       unit: "list of origins",
       description:
-        "The origins that may embed the portal in a frame. A subdomain or port may be *. Unset: none, but `weir start` allows localhost.",
+        "The origins that may embed the portal in a frame. A subdomain or port may be *. If unset, no origin may embed the portal, but `weir start` allows localhost.",
     },
   },
 });

@@ -36,7 +36,7 @@ export const PROCESS = defineGroup({
       default: "15s",
       unit: "duration",
       description:
-        "How long shutdown waits for work in flight: requests, records being published and batches being stored.",
+        "How long a graceful shutdown waits for work in flight: requests, records being published and batches being stored.",
     },
     stopTimeoutMs: {
       name: "WEIR_STOP_TIMEOUT",

@@ -18,7 +18,7 @@ export const SEARCH = defineGroup({
       default: "8",
       unit: "connections",
       description:
-        "The maximum number of connections that a server uses for searches, exports and lagging tails. It is raised to WEIR_SEARCH_EXPORTS + WEIR_TAIL_READS + 1 if that is more. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events. They count towards WEIR_DATABASE_CONNECTIONS.",
+        "The maximum number of connections that a server uses for searches, exports and lagging tails. It is raised to WEIR_SEARCH_EXPORTS + WEIR_TAIL_READS + 1 if that is more. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events. These connections count towards WEIR_DATABASE_CONNECTIONS.",
     },
     statementTimeoutMs: {
       name: "WEIR_READ_DATABASE_STATEMENT_TIMEOUT",
@@ -63,7 +63,7 @@ export const SEARCH = defineGroup({
       default: "4",
       unit: "exports",
       description:
-        "How many exports run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further exports fail with UNAVAILABLE. A tenant's export counts only while it fetches, and eight times as many can be open.",
+        "How many exports run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further exports fail with UNAVAILABLE. A tenant's export counts only while it fetches, and eight times as many tenant exports can be open.",
     },
     exportStatementTimeoutMs: {
       name: "WEIR_SEARCH_EXPORT_STATEMENT_TIMEOUT",

@@ -34,7 +34,7 @@ export const TAIL = defineGroup({
       schema: duration("100ms", "5m"),
       default: "10s",
       unit: "duration",
-      description: "How long one statement of a tail, or of a wait for stored events, may run.",
+      description: "How long one statement of a tail, or of a call that waits for stored events, may run.",
     },
   },
 });

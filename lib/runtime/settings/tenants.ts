@@ -30,7 +30,7 @@ export const TENANTS = defineGroup({
       default: "false",
       unit: "true or false",
       description:
-        "Whether the server accepts only tenant and viewer tokens, and serves only the portal and the URLs of sources, as one on the public internet should. /metrics then needs WEIR_METRICS_PORT.",
+        "Whether the server accepts only tenant and viewer tokens, and serves only the portal and the URLs of webhook sources. Turn it on for a server on the public internet. /metrics then needs WEIR_METRICS_PORT.",
     },
     /** Without a slash at the end. */
     publicUrl: {
@@ -40,7 +40,7 @@ export const TENANTS = defineGroup({
         .transform((value) => value.replace(/\/+$/, "")),
       unit: "URL",
       description:
-        "Where tenants and providers reach Weir, such as https://events.example.com. Portal links and the URLs of sources begin with it. Unset: the address that the call for them was sent to. A source whose provider signs its URL, such as Twilio, needs it on every server.",
+        "Where tenants and providers reach Weir, such as https://events.example.com. Portal links and the URLs of webhook sources begin with this URL. If unset, they begin with the address at which the caller reached the API. A webhook source whose provider signs its URL, such as Twilio, needs this setting on every server.",
     },
     limits: {
       name: "WEIR_TENANT_LIMITS",
@@ -51,7 +51,7 @@ export const TENANTS = defineGroup({
       default: TENANT_LIMITS.map((limit) => `${limitName(limit)}=${DEFAULT_TENANT_LIMITS[limit]}`).join(", "),
       unit: "list of NAME=NUMBER",
       description:
-        "The limits of a tenant that has none of its own. List only those that you change. Give servers and workers the same value.",
+        "The default limits for tenants that have no limits of their own. List only the limits that you change. Give servers and workers the same value.",
     },
     /** JSON, which the server checks when it starts. */
     webhookDefaults: {
@@ -59,7 +59,7 @@ export const TENANTS = defineGroup({
       schema: text,
       unit: "JSON",
       description:
-        "What a tenant's new webhook gets if it does not choose: a Webhook message with any of format, template, extra_signature.scheme, event_headers and user_agent. Give every server the same value.",
+        "The default settings of a tenant's new webhook: a Webhook message with any of format, template, extra_signature.scheme, event_headers and user_agent. Give every server the same value.",
     },
   },
 });

@@ -23,21 +23,21 @@ export const WEBHOOKS = defineGroup({
       secret: true,
       unit: "list of keys",
       description:
-        "The keys that encrypt the secrets and credentials of webhooks and sources, the same on every server and worker. The first encrypts and all decrypt. Workers re-encrypt with the first within a minute. Unset: neither can be created.",
+        "The keys that encrypt the secrets and credentials of webhooks and webhook sources. Use the same keys on every server and worker. The first key encrypts, and every key can decrypt. Workers re-encrypt with the first key within a minute. If unset, no webhook or webhook source can be created.",
     },
     allowedNetworks: {
       name: "WEIR_WEBHOOK_ALLOWED_NETWORKS",
       schema: NETWORKS,
       unit: "list of CIDRs",
       description:
-        "Private or special networks that the operator's webhooks may reach, over http too. Unset: only public addresses, over https.",
+        "Exceptions to the SSRF protection: private or special networks that the operator's webhooks may reach, over http too. If unset, these webhooks reach only public addresses, over https.",
     },
     tenantAllowedNetworks: {
       name: "WEIR_TENANT_ALLOWED_NETWORKS",
       schema: NETWORKS,
       unit: "list of CIDRs",
       description:
-        "Private or special networks that tenants' webhooks may reach, over http too. Tenants can read the responses. Unset: only public addresses, over https.",
+        "Exceptions to the SSRF protection: private or special networks that tenants' webhooks may reach, over http too. Tenants can read the responses. If unset, these webhooks reach only public addresses, over https.",
     },
     proxyUrl: {
       name: "WEIR_WEBHOOK_PROXY",

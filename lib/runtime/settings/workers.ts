@@ -51,7 +51,7 @@ export const WORKERS = defineGroup({
       default: "60s",
       unit: "duration",
       description:
-        "How long the consumer may be unresponsive, or receive nothing although records are available, before it is replaced.",
+        "How long the persist worker's event log consumer may be unresponsive, or receive nothing although records are available, before it is replaced.",
     },
   },
 });

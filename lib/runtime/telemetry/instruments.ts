@@ -320,7 +320,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   "weir.producer.queue.size": { unit: "By", help: "Bytes queued or in flight.", labels: NONE },
   "weir.consumer.lag": {
     unit: "{record}",
-    help: "Records in the event log that are not accounted for yet, even while the group is paused or stopped. Only one worker reports each partition, so the values can be summed.",
+    help: "Consumer lag: records in the event log that are not accounted for yet, even while the consumer group is paused or stopped. Only one worker reports each partition, so the values can be summed.",
     labels: { group: "a consumer group's name", topic: TOPIC, partition: "a partition's number" },
   },
   "weir.consumer.divergence": {
@@ -355,7 +355,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   "weir.store.partitions.ahead": {
     unit: "{partition}",
-    help: "Table partitions after the current one. Below two, they cannot be created and the workers' /readyz says why. If the metric is absent, no worker has the maintain role.",
+    help: "Table partitions after the current partition. A value below two means that new partitions cannot be created, and the workers' /readyz says why. If the metric is absent, no worker has the maintain role.",
     labels: NONE,
   },
   "weir.store.partitions.detached": {
@@ -372,7 +372,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   "weir.search.waiting": { unit: "{search}", help: "Reads waiting in the queue.", labels: NONE },
   "weir.database.connections": {
     unit: "{connection}",
-    help: "Connections of a pool, by state. Those of export and tail are part of read.",
+    help: "Connections of a pool, by state. The read pool includes the connections of the export and tail pools.",
     labels: {
       pool: ["write", "read", "export", "tail", "progress", "admin", "pull"],
       state: ["idle", "used", "waiting"],
@@ -386,7 +386,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   "nodejs.eventloop.delay": {
     unit: "s",
-    help: "How long the turns of the event loop took, since the previous scrape or export.",
+    help: "How long the iterations of the event loop took, since the previous scrape or export.",
     labels: { statistic: ["p50", "p99", "max"] },
   },
   ...DEAD_LETTER_GAUGES,

@@ -98,9 +98,9 @@ const REASON = "The reason code, if the request was rejected.";
 
 const ATTEMPT: Readonly<Record<keyof AttemptAttributes, string>> = {
   "server.address": "The destination's host.",
-  "server.port": "Its port.",
+  "server.port": "The destination's port.",
   "http.request.resend_count":
-    "The attempts that the delivery has used up before, if any. A throttled attempt or a failed probe uses up none.",
+    "The attempts that the delivery has used up before, if any. A throttled attempt or a failed probe does not count.",
   "http.response.status_code": "The status, if there was a response.",
   "cloudevents.event_id": "The event's id.",
   "cloudevents.event_type": "The event's type.",
@@ -117,7 +117,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   rpc: {
     kind: "SERVER",
     name: "the method",
-    help: "One RPC call. It is a child of the request's traceparent, or starts a trace if there is none. A consumer's calls, which are those with the scope deliveries.pull, never start a trace. Health and reflection calls have no span.",
+    help: "One RPC call. It is a child of the request's traceparent, or starts a trace if there is none. A pull consumer's calls, which are the calls with the scope deliveries.pull, never start a trace. Health and reflection calls have no span.",
     attributes: {
       "rpc.system.name": "connectrpc, or grpc for gRPC and gRPC-Web.",
       "rpc.method": "The full name, such as weir.v1.IngestService/CreateEvent.",
@@ -141,7 +141,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   relay: {
     kind: "CONSUMER",
     name: "process and the outbox",
-    help: "One try to relay an outbox entry, from checking it to the event log's acknowledgement. It is a child of the event's traceparent extension, and an entry without one has no span. Its error.type is rejected if the event is at fault, and otherwise not_acknowledged.",
+    help: "One attempt to relay an outbox entry, from checking it to the event log's acknowledgement. It is a child of the event's traceparent extension, and an entry without that extension has no span. Its error.type is rejected if the event is at fault, and otherwise not_acknowledged.",
     attributes: {
       "messaging.system.name": "postgresql.",
       "messaging.operation.name": "process.",
@@ -153,7 +153,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   publish: {
     kind: "PRODUCER",
     name: "send and the topic",
-    help: "One record, from being queued to being acknowledged by the event log. It is a child of the context that was sent beside its event, or else of the request's or the relay's span, or of the batch's span for a dead letter. The record's traceparent and the row's trace_parent refer to this span.",
+    help: "One record, from being queued to being acknowledged by the event log. It is a child of the context that was sent with its event, or else of the request's or the relay's span, or of the batch's span for a dead letter. The record's traceparent and the row's trace_parent refer to this span.",
     attributes: {
       "messaging.system.name": "The event log: kafka or postgresql.",
       "messaging.operation.name": "send.",
@@ -182,12 +182,12 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   store: {
     kind: "INTERNAL",
     name: "store and the topic",
-    help: "One try to store an event, from the start of its batch until its outcome is committed. It is a child of the event's publish span, whatever else is in the batch. A conflict or a dead letter is an error. Only the first 500 sampled events of a batch have one.",
+    help: "One attempt to store an event, from the start of its batch until its outcome is committed. It is a child of the event's publish span, whatever else is in the batch. A conflict or a dead letter is an error. Only the first 500 sampled events of a batch have this span.",
     attributes: {
       "cloudevents.event_id": "The event's id, if its record can be decoded.",
-      "cloudevents.event_type": "The event's type, likewise.",
+      "cloudevents.event_type": "The event's type, if its record can be decoded.",
       "weir.store.outcome":
-        "written, duplicate, conflict, redelivered or dead_lettered, as in weir.persist.records. A try that failed has none.",
+        "written, duplicate, conflict, redelivered or dead_lettered, as in weir.persist.records. A failed attempt has no outcome.",
     },
   },
   transaction: {

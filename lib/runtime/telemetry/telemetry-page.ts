@@ -107,14 +107,14 @@ extensions of the same names.
                                              └→ process in an SDK, for each attempt → handler
 
 - In \`BatchCreateEvents\` and \`StreamEvents\`, each event can have its own context, in \`trace_contexts\` or \`trace_context\`. It replaces the
-  headers for that event, and an empty one means no trace. [The SDK](sdk.md#traces) uses this when callers share a batch.
-- If neither the request nor that context names a trace, an event continues the one in its \`traceparent\` extension, as from an outbox.
+  headers for that event, and an empty context means no trace. [The SDK](sdk.md#traces) uses this when callers share a batch.
+- If neither the request nor that context names a trace, an event continues the trace in its \`traceparent\` extension, as from an outbox.
 - By default, a request with a traceparent is recorded if its sampled flag is set. \`WEIR_TRACE_SAMPLING\` or
-  \`OTEL_TRACES_SAMPLER\` decides for the others. The relay, Weir's attempts and a consumer's calls only continue a trace, and never start one.
+  \`OTEL_TRACES_SAMPLER\` decides for other requests. The relay, Weir's attempts and a pull consumer's calls only continue a trace, and never start a new trace.
 - An attempt joins its event's trace however late it is made, also in a recovery. A test request has no attempt span. The span of a
   pulled delivery is [made by the SDK](sdk.md#the-spans-of-a-consumer), in the consumer's process.
 - A receiver's \`traceparent\` always has the event's trace id. If the attempt is recorded, it names the attempt's span, so it differs
-  in each retry. Otherwise it is the one that was stored with the event. A tenant's subscription has spans, but is sent no \`traceparent\`.
+  in each retry. Otherwise it is the value that was stored with the event. A tenant's subscription has spans, but is sent no \`traceparent\`.
   The event's own extensions never change.
 - No span has a payload, a header, a response's body, or the path or query of a webhook's URL.
 - Up to 2,048 spans are queued, and they are sent within a second. A slow or unavailable endpoint loses spans but never

@@ -239,7 +239,7 @@ it("beside an old snapshot, reads cost about what they do without it, the status
   const warn = async (deadRows: number) =>
     (await checkVacuum(db, NEVER, { ...ANY_AGE, deadRows }))[0]?.detail;
   expect(await warn(100_000)).toBeUndefined();
-  expect(await warn(10_000)).toMatch(/delivery\.delivery has about [\d,]+ of them/);
+  expect(await warn(10_000)).toMatch(/delivery\.delivery has about [\d,]+ dead rows/);
 
   await clock.advance(MINUTE + 10_000);
   await maintainStarts(db, NEVER);

@@ -224,7 +224,7 @@ test("a handler that hangs and fills its group is reported after a resume, while
   await pass(16);
   await queue.add("b1", "b2");
   await queue.handle(1);
-  expect(await queue.waitOf("b2")).toContain("in its turn. Groups take turns by subject.");
+  expect(await queue.waitOf("b2")).toContain("to pull it. Fair queuing groups the deliveries by subject.");
   expect((await findings())[0]!.detail).toMatch(
     /^2 deliveries .*limit of 1 in flight per group.*a handler that hangs/,
   );

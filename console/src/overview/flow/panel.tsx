@@ -84,7 +84,7 @@ export function FlowPanel({ period, events, traffic, own }: FlowProps) {
       </div>
       {types.length > 0 && (
         <small className="panel-footer wrap flow-legend">
-          <span className="row">The source published the type. Wider is more.</span>
+          <span className="row">The source published the type. A wider line means more events.</span>
           {(events?.isSampled || Boolean(own.data?.unlisted)) &&
             "Not everything was searched, so lines may be missing."}
           {flow.matched.length > 0 && <span className="row">The subscription can match the type.</span>}

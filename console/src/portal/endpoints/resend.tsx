@@ -25,7 +25,11 @@ const PRESETS = {
 };
 
 const MODES = [
-  { value: "FAILED", label: "Failed deliveries", hint: "Those that we gave up on, or that wait for a retry" },
+  {
+    value: "FAILED",
+    label: "Failed deliveries",
+    hint: "Deliveries that we gave up on, or that wait for a retry",
+  },
   {
     value: "MISSING",
     label: "Events never sent",
@@ -34,7 +38,7 @@ const MODES = [
   {
     value: "UNDO_CANCEL",
     label: "Discarded deliveries",
-    hint: "Those that show as cancelled",
+    hint: "Deliveries that show as cancelled",
   },
 ] as const;
 
@@ -130,7 +134,7 @@ function ResendDialog({ endpoint, onClose }: DialogProps) {
       {scope.types}
       {endpoint.state !== SubscriptionState.ACTIVE && (
         <Notice tone="neutral">
-          The events since the endpoint stopped are already queued. To send those, resume it.
+          The events since the endpoint stopped are already queued. To send these events, resume the endpoint.
         </Notice>
       )}
     </OptionsDialog>
@@ -170,7 +174,7 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
   return (
     <FormDialog
       title={TITLE}
-      description="An event keeps its webhook-id, so your endpoint can skip those that it already has."
+      description="An event keeps its webhook-id, so your endpoint can skip the events that it already has."
       action="Send"
       values={[]}
       disabled={plan.data === undefined || (!hasWork && waiting === 0n)}

@@ -61,7 +61,7 @@ export default function EventsPage() {
     <Page
       fill
       title="Events"
-      description="What happened in your account. Open one to see where it went."
+      description="What happened in your account. Open an event to see where it went."
       actions={live}
     >
       <div className="admin-toolbar" role="search">

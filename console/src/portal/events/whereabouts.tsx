@@ -141,7 +141,8 @@ const REASONS: Readonly<Partial<Record<NoDeliveryReason, string>>> = {
   [NoDeliveryReason.OTHER_TYPE]: `The endpoint does not receive this event type. ${BY_TODAY}`,
   [NoDeliveryReason.LATER_SUBSCRIPTION]: "The endpoint was added after this event.",
   [NoDeliveryReason.DELIVERY_REMOVED]: `The event matches, but its delivery is too old to be on record. ${BY_TODAY}`,
-  [NoDeliveryReason.MATCHES_NOW]: "The event matches today's settings, but did not match those of its time.",
+  [NoDeliveryReason.MATCHES_NOW]:
+    "The event matches today's settings, but did not match the settings when it happened.",
 };
 
 interface NotSentProps extends Pick<WhereaboutsProps, "event" | "time"> {

@@ -72,7 +72,7 @@ export function Guide() {
         />
         <p>
           An event can arrive more than once. Its <code>webhook-id</code> header is the same each time, so
-          skip one that you have already processed.
+          skip any event that you have already processed.
         </p>
       </Panel>
     </>
@@ -84,7 +84,7 @@ function describeFormat(format: WebhookFormat): { body: string; fields: readonly
     return { body: "with a JSON body, which each type's example shows", fields: [] };
   if (format === WebhookFormat.BINARY) {
     const fields = ATTRIBUTES.map(([name, meaning]): Field => [`ce-${name}`, meaning]);
-    return { body: "whose body is the event's data. Headers say the rest", fields };
+    return { body: "whose body is the event's data. Headers carry the event's attributes", fields };
   }
   const body = "with a JSON body, in the CloudEvents format";
   return format === WebhookFormat.THIN

@@ -37,7 +37,7 @@ export default function ReferencePage() {
     </Link>
   );
   return (
-    <Page title="Reference" description="How to receive events, and what each one contains.">
+    <Page title="Reference" description="How to receive events, and what each event type contains.">
       <Loaded query={useCatalogue()}>
         {(types) => (
           <div className="reference">

@@ -42,7 +42,7 @@ function PullFields(props: FieldsProps) {
       <TextField
         label="Lease"
         placeholder="30s"
-        hint="How long a client may hold a delivery before the attempt counts as failed."
+        hint="The visibility timeout: how long a pull consumer may hold a delivery before the attempt counts as failed."
         value={draft.lease}
         onChange={(lease) => change({ lease })}
         error={errorAt("pull.lease")}
@@ -74,7 +74,7 @@ function SharingFields({ draft, change, errorAt }: FieldsProps) {
         <TextField
           label="Deliveries in flight"
           placeholder="Unlimited"
-          hint="How many all consumers may hold at once."
+          hint="How many deliveries all pull consumers may hold at once."
           value={draft.maxInFlight}
           onChange={(maxInFlight) => change({ maxInFlight })}
           error={errorAt("pull.max_in_flight")}
@@ -83,8 +83,8 @@ function SharingFields({ draft, change, errorAt }: FieldsProps) {
       <div className="field-row">
         <TextField
           label="Fair by"
-          placeholder="No groups"
-          hint="A field such as ext.tenant. Each value is a group, and the groups take turns."
+          placeholder="No fair queuing"
+          hint="The field for fair queuing, such as ext.tenant. Each value is a fairness group, and the groups are served in rotation."
           value={draft.fairBy}
           onChange={(fairBy) => change({ fairBy })}
           error={errorAt("pull.fair_by")}
@@ -92,7 +92,7 @@ function SharingFields({ draft, change, errorAt }: FieldsProps) {
         <TextField
           label="In flight per group"
           placeholder="Unlimited"
-          hint="Keeps one group from occupying every handler."
+          hint="Keeps one fairness group from occupying every handler."
           value={draft.maxInFlightPerGroup}
           onChange={(maxInFlightPerGroup) => change({ maxInFlightPerGroup })}
           error={errorAt("pull.max_in_flight_per_group")}

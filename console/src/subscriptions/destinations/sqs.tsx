@@ -41,8 +41,8 @@ function SqsFields(props: FieldsProps) {
       <QueueFields {...props} />
       {isFifo(props.draft) && !props.draft.ordered && (
         <Notice tone="warning">
-          A FIFO queue keeps the order in which events reach it. That is their own order only if the
-          subscription delivers in order.
+          A FIFO queue keeps the order in which events reach it. That is the events' original order only if
+          the subscription delivers in order.
         </Notice>
       )}
       <LimitFields {...props} />
@@ -66,7 +66,7 @@ export function QueueFields({ draft, change, errorAt }: FieldsProps) {
         hint="A standard or FIFO queue. Each event becomes one message."
         {...field("queueUrl", "queue_url")}
       />
-      <TextField label="Region" placeholder="The one in the URL" {...field("region", "region")} />
+      <TextField label="Region" placeholder="The region in the URL" {...field("region", "region")} />
       <div className="field-row">
         <TextField
           label="Access key ID"

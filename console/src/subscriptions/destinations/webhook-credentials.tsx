@@ -23,7 +23,7 @@ export function CredentialFields(props: FieldsProps) {
           mono
           label="Existing secret"
           placeholder="whsec_…"
-          hint="If the receiver already has a signing secret. Otherwise a new one is created."
+          hint="If the receiver already has a signing secret. Otherwise a new secret is created."
           value={draft.secret}
           onChange={(secret) => change({ secret })}
           error={errorAt("secret")}
@@ -123,7 +123,7 @@ function TlsFields(props: FieldsProps) {
     <>
       <TextArea
         label="Certificate authorities (PEM)"
-        placeholder="Empty trusts the usual ones"
+        placeholder="Empty trusts the usual authorities"
         {...field("ca", "ca")}
       />
       <div className="field-row">

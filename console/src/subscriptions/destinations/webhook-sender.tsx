@@ -44,7 +44,7 @@ export function senderDetails(webhook: Webhook) {
   return [
     ["Extra signature", scheme && `${PROVIDERS[scheme.provider].label}, with ${secret}`],
     [
-      "Its header",
+      "Extra signature's header",
       format && (
         <code>
           {format.header}: {format.value}
@@ -52,14 +52,14 @@ export function senderDetails(webhook: Webhook) {
       ),
     ],
     [
-      "It signs",
+      "Signed text",
       scheme?.provider === "custom" && format ? (
         <>
           <code>{format.signedText}</code> with {format.hash.toUpperCase()}, in {format.encoding}
         </>
       ) : undefined,
     ],
-    ["Its timestamp", format?.timestampHeader && <code>{format.timestampHeader}</code>],
+    ["Timestamp header", format?.timestampHeader && <code>{format.timestampHeader}</code>],
     [
       "Event headers",
       headers.length > 0 ? <CodeBlock label="Event headers" text={headers.join("\n")} /> : undefined,
@@ -109,7 +109,7 @@ function Fields(props: FieldsProps) {
         {extraScheme.provider !== Provider.UNSPECIFIED && (
           <TextField
             mono
-            label="Its secret"
+            label="Extra secret"
             placeholder={secretPlaceholder(props)}
             value={draft.extraSecret}
             onChange={(extraSecret) => change({ extraSecret })}

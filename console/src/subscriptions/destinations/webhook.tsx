@@ -176,7 +176,7 @@ export function TemplateField({ draft, change, errorAt }: FieldsProps) {
         label="Template"
         rows={7}
         placeholder='{"text": "Order ${subject}", "amount": "${data.amount}"}'
-        hint="JSON with placeholders for the event's fields, such as ${data.amount}. One that is alone in its string keeps its JSON type."
+        hint="JSON with placeholders for the event's fields, such as ${data.amount}. A placeholder that is alone in its string keeps its JSON type."
         value={draft.template}
         onChange={(template) => change({ template })}
         error={errorAt("webhook.template")}

@@ -71,7 +71,7 @@ function FollowUpFields({ draft, isNew, change, errorAt }: FieldsProps) {
         mono
         label="Match by"
         placeholder="subject"
-        hint="What ties the two events together: subject, cause, a field of both such as data.order, or the first event's field and the follow-up's, such as subject=data.invoice."
+        hint="How to correlate the two events: subject, cause, a field of both events such as data.order, or the first event's field and the follow-up's field, such as subject=data.invoice."
         value={draft.match}
         onChange={(match) => change({ match })}
         error={errorAt("expect.match")}

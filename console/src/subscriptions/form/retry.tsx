@@ -48,7 +48,7 @@ export function RetryFields({ draft, isNew, isForTenant, change, errorAt }: Fiel
         <TextField
           label="Retry delays"
           placeholder="5s, 5m, 30m, 2h, 5h, 10h, …"
-          hint="One for each retry. The default is 18 attempts."
+          hint="One delay for each retry. The default is 18 attempts."
           value={draft.delays}
           onChange={(delays) => change({ delays })}
           error={errorAt("retry.delays")}
@@ -82,7 +82,7 @@ export function RetryFields({ draft, isNew, isForTenant, change, errorAt }: Fiel
       <TextField
         label="Maximum age"
         placeholder="None"
-        hint="Such as 15m. A delivery fails instead of being sent later than this after its event was published, or its delay ended. This includes those that already wait."
+        hint="Such as 15m. A delivery fails instead of being sent once it is this old, counted from when its event was published or its delay ended. This also applies to deliveries that are already waiting."
         value={draft.maxAge}
         onChange={(maxAge) => change({ maxAge })}
         error={errorAt("retry.max_age")}

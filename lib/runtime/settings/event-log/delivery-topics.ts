@@ -50,7 +50,7 @@ export const DELIVERY_TOPICS = defineGroup({
       default: "7d",
       unit: "duration",
       description:
-        "How long records for these topics, and weir.subscription events, wait in PostgreSQL while the event log is unavailable. Older ones are dropped, except weir.subscription.event_failed. The deliveries themselves are not affected.",
+        "How long records for these topics, and weir.subscription events, wait in PostgreSQL while the event log is unavailable. Older records and events are dropped, except weir.subscription.event_failed. The deliveries themselves are not affected.",
     },
   },
   build(values) {

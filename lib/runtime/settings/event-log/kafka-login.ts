@@ -58,7 +58,7 @@ export const LOGIN_SETTINGS = {
     schema: text,
     unit: "text",
     secret: true,
-    description: "The password of that key, if it is encrypted.",
+    description: "The password of the client certificate's private key, if it is encrypted.",
   },
   saslMechanism: {
     name: "WEIR_KAFKA_SASL_MECHANISM",

@@ -48,7 +48,7 @@ export const KAFKA = defineGroup({
       schema: listOf(hostPort).refine((brokers) => brokers.length > 0, "must name at least one broker"),
       unit: "list of host:port",
       description:
-        "The bootstrap brokers, such as kafka-1:9092,kafka-2:9092. If unset, the event log is in PostgreSQL. The first migration records which, and every process must agree.",
+        "The bootstrap brokers, such as kafka-1:9092,kafka-2:9092. If unset, the event log is in PostgreSQL. The first migration records which event log is used, and every process must agree.",
     },
     clientId: {
       name: "WEIR_KAFKA_CLIENT_ID",
@@ -69,7 +69,7 @@ export const KAFKA = defineGroup({
       schema: file,
       unit: "path",
       description:
-        "The brokers' certificate authority in PEM, if it is a private one. Requires WEIR_KAFKA_TLS.",
+        "The brokers' certificate authority in PEM, if it is a private authority. Requires WEIR_KAFKA_TLS.",
     },
     ...LOGIN_SETTINGS,
     connectTimeoutMs: {

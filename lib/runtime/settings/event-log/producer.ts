@@ -11,7 +11,7 @@ export const PRODUCER = defineGroup({
       default: "8192",
       unit: "records",
       description:
-        "How many records may be queued or in flight. Further records are rejected with UNAVAILABLE.",
+        "How many records may be queued or in flight. Further records are rejected with UNAVAILABLE, which applies backpressure to publishers.",
     },
     queueBytes: {
       name: "WEIR_PRODUCER_QUEUE_SIZE",

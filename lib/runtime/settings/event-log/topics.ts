@@ -48,7 +48,7 @@ export const TOPICS = defineGroup({
       schema: duration("1m", "3650d"),
       unit: "duration",
       description:
-        "How long the event log keeps an event. If unset, it is 7d in Kafka, and in PostgreSQL 1d, or 7d for a record that was skipped. A topic with a longer retention then keeps that. If set, it also shortens the retention of an existing topic, which deletes older records.",
+        "How long the event log keeps an event. If unset, it is 7d in Kafka, and in PostgreSQL 1d, or 7d for a record that was skipped. A topic with a longer retention then keeps its own retention. If set, it also shortens the retention of an existing topic, which deletes older records.",
     },
     eventsMaxBytes: {
       name: "WEIR_TOPIC_EVENTS_MAX_SIZE",
@@ -78,7 +78,7 @@ export const TOPICS = defineGroup({
       schema: duration("1m", "3650d"),
       unit: "duration",
       description:
-        "How long a dead letter is kept. If unset, it is 30d, a topic with a longer retention keeps that, and the log in PostgreSQL keeps an unresolved one until it is resolved. If set, it also shortens the retention of an existing topic, which deletes older dead letters.",
+        "How long a dead letter is kept. If unset, it is 30d, a topic with a longer retention keeps its own retention, and the log in PostgreSQL keeps an unresolved dead letter until it is resolved. If set, it also shortens the retention of an existing topic, which deletes older dead letters.",
     },
     deadLettersMaxBytes: {
       name: "WEIR_TOPIC_DEAD_LETTERS_MAX_SIZE",

@@ -46,7 +46,7 @@ export interface DeliveryGauges {
 export const DELIVERY_COUNTERS: Instruments<DeliveryCounters> = {
   "weir.deliveries.finished": {
     unit: "{delivery}",
-    help: "Webhook and pull deliveries that finished, by state. Each is counted by the worker that publishes it to the delivery topics, so the count waits for Kafka unless they are off.",
+    help: "Webhook and pull deliveries that finished, by state. Each is counted by the worker that publishes it to the delivery topics, so the count waits for Kafka unless the delivery topics are off.",
     labels: { state: ["DELIVERED", "FAILED", "CANCELLED", "COALESCED"] },
   },
   "weir.deliveries.notices.dropped": {
@@ -68,12 +68,12 @@ export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buc
 export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.subscriptions": {
     unit: "{subscription}",
-    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next twelve, so aggregate them with max.",
+    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' subscriptions too. Every server reports the same totals for this gauge and the next twelve, so aggregate them with max.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.subscriptions.open_circuits": {
     unit: "{subscription}",
-    help: "Subscriptions whose circuit is open or half open, by the subscription's state.",
+    help: "Subscriptions whose circuit breaker is open or half open, by the subscription's state.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.deliveries.backlog": {
@@ -108,7 +108,7 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   },
   "weir.subscription.backlog": {
     unit: "{delivery}",
-    help: `A subscription's pending and retrying deliveries that are not scheduled. Counting stops at ${SUBSCRIPTION_GAUGE_LIMITS.backlog}. At most ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions} subscriptions have this gauge and the next two. Those with a backlog come first: active ones before others, and then the oldest backlog.`,
+    help: `A subscription's pending and retrying deliveries that are not scheduled. Counting stops at ${SUBSCRIPTION_GAUGE_LIMITS.backlog}. At most ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions} subscriptions have this gauge and the next two. Subscriptions with a backlog come first: active subscriptions before others, and then the oldest backlog.`,
     labels: BY_SUBSCRIPTION,
   },
   "weir.subscription.late": {
@@ -123,12 +123,12 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   },
   "weir.subscription.silent": {
     unit: "{subscription}",
-    help: `1 if no event has come within a subscription's expect_every, otherwise 0. Only subscriptions that expect events have this gauge and the next: at most ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions}, and first those with a warning.`,
+    help: `1 if no event has come within a subscription's expect_every, otherwise 0. Only subscriptions that expect events have this gauge and the next: at most ${SUBSCRIPTION_GAUGE_LIMITS.subscriptions}, starting with the subscriptions that have a warning.`,
     labels: BY_SUBSCRIPTION,
   },
   "weir.subscription.overdue": {
     unit: "{delivery}",
-    help: `A subscription's events that have no follow-up after their deadline; 0 unless it is active. The gauges of the backlog leave them out. Counting stops at ${SUBSCRIPTION_GAUGE_LIMITS.late}.`,
+    help: `A subscription's events that have no follow-up after their deadline; 0 unless it is active. The backlog gauges do not count these events. Counting stops at ${SUBSCRIPTION_GAUGE_LIMITS.late}.`,
     labels: BY_SUBSCRIPTION,
   },
   "weir.webhook.slots": {

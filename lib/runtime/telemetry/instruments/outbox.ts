@@ -31,7 +31,7 @@ export const OUTBOX_COUNTERS: Instruments<OutboxCounters> = {
   },
   "weir.outbox.pass.failures": {
     unit: "{pass}",
-    help: "Relay passes that published nothing because the event log or the outbox's database failed.",
+    help: "Iterations of the relay's loop that published nothing because the event log or the outbox's database failed.",
     labels,
   },
 };
@@ -39,7 +39,7 @@ export const OUTBOX_COUNTERS: Instruments<OutboxCounters> = {
 export const OUTBOX_HISTOGRAMS: Instruments<OutboxHistograms, { readonly buckets: readonly number[] }> = {
   "weir.outbox.claim.size": {
     unit: "{entry}",
-    help: "Entries claimed in one relay pass. Passes that claim nothing are not counted.",
+    help: "Entries claimed in one iteration of the relay's loop. Iterations that claim nothing are not counted.",
     labels,
     buckets: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000],
   },
