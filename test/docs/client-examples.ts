@@ -22,6 +22,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "createOutbox",
       "weir.consume",
       "weir.list",
+      "searchEvents",
       "/viewer-token",
       "verifyWebhook",
       "createTestClient",

@@ -91,6 +91,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /\/tailed/,
     },
     ...runBy("test/server/pages.slow.test.ts", "/TailEvents"),
+    { has: "weir.tail", isEndless: true, prints: /^com\.acme\.door\.opened \{"door":4\}$/m },
+  ],
+  "docs/guides/browser.md": [
+    { has: "createViewerToken", prints: /^\S{40,}$/m },
+    ...runBy("test/sdk/browser.release.test.ts", "weir.tail", "searchEvents"),
   ],
   "docs/guides/sqs.md": [
     {

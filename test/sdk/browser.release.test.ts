@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { globSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, mkdtempDisposableSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
@@ -99,15 +99,21 @@ test("a cross-origin page publishes, searches and reads back", async ({ skip }) 
   });
 }, 60_000);
 
-test.skipIf(!HAS_CHROMIUM)("the README's page shows past and new events", { timeout: 60_000 }, async () => {
+/** Bundles the block of the manual that contains `has`, and serves it as /dist/index.html. */
+async function serveExample(path: string, has: string): Promise<void> {
   using root = mkdtempDisposableSync(join(tmpdir(), "weir-page-"));
-  const { text } = blocksOf("README.md").find(({ language }) => language === "js")!;
+  const { text } = blocksOf(path).find((block) => block.text.includes(has))!;
   const script = text.replace("http://127.0.0.1:8080", weir.baseUrl);
   writeFileSync(join(root.path, "index.html"), `<script type="module">${script}</script>`);
-  const alias = { "@weir/sdk": join(ROOT, "sdk/index.ts") };
+  symlinkSync(join(ROOT, "node_modules"), join(root.path, "node_modules"));
+  const alias = { "@weir/sdk/gen": join(ROOT, "sdk/gen"), "@weir/sdk": join(ROOT, "sdk/index.ts") };
   await build({ root: root.path, base: "/dist/", configFile: false, logLevel: "silent", resolve: { alias } });
   for (const file of globSync("dist/**/*.{html,js}", { cwd: root.path }))
     files.set(`/${file}`, readFileSync(join(root.path, file), "utf8"));
+}
+
+test.skipIf(!HAS_CHROMIUM)("the README's page shows past and new events", { timeout: 60_000 }, async () => {
+  await serveExample("README.md", "weir.tail");
   files.set("/token", await weir.token({ scope: "events.read" }));
 
   const client = createWeirClient({ baseUrl: weir.baseUrl, token: await weir.token() });
@@ -118,6 +124,26 @@ test.skipIf(!HAS_CHROMIUM)("the README's page shows past and new events", { time
   await expect.poll(() => tab.innerText("body")).toBe("Refunded 120.");
   await client.publish({ ...refund, data: { amount: 80 } });
   await expect.poll(() => tab.innerText("body")).toBe("Refunded 120. Refunded 80.");
+});
+
+test.skipIf(!HAS_CHROMIUM)("the browser guide shows only a user's orders", { timeout: 60_000 }, async () => {
+  const token = await weir.token({ scope: "events.write events.read viewers.write" });
+  const client = createWeirClient({ baseUrl: weir.baseUrl, token });
+  const order = { source: "/shop", type: "com.acme.order.placed", subject: "order-17" };
+  await client.publish({ ...order, extensions: { user: "u-2" }, data: { amount: 80 } });
+  await client.publish({ ...order, extensions: { user: "u-7" }, data: { amount: 120 } });
+  const viewer = await client.tenants.createViewerToken({ types: [order.type], filter: 'ext.user = "u-7"' });
+  files.set("/viewer-token", viewer.secret);
+
+  await using tab = await browser!.newPage();
+  for (const [has, shown] of [
+    ["weir.tail", "order-17: 120."],
+    ["searchEvents", "com.acme.order.placed."],
+  ] as const) {
+    await serveExample("docs/guides/browser.md", has);
+    await tab.goto(`http://127.0.0.1:${String(port)}/dist/index.html`);
+    await expect.poll(() => tab.innerText("body")).toBe(shown);
+  }
 });
 
 test("a page from an origin that Weir does not allow gets UNREACHABLE", async ({ skip }) => {

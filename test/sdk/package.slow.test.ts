@@ -278,6 +278,10 @@ describe("the snippets of the tour and the reference, run against a real Weir", 
     expect(await run(snippetWith("weir.list"))).toEqual(["found: 120", "followed: order-17"]);
   });
 
+  test("a generated client finds the order", async () => {
+    expect(await run(snippetWith("weir.search.searchEvents"))).toEqual(["com.acme.order.placed"]);
+  });
+
   test("a page follows the order with a token from its backend", async () => {
     const browser = `const send = fetch;
 globalThis.fetch = async (url, init) => url === "/viewer-token" ? new Response(process.env.WEIR_TOKEN) : send(url, init);
