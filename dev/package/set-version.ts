@@ -16,7 +16,8 @@ const PLACES: Readonly<Record<string, RegExp>> = {
 const UNRELEASED = /^## Unreleased$/m;
 
 /**
- * Sets the version in the clone that is the current folder, and gives it to the changelog's section "Unreleased".
+ * Sets the version in the clone that is the current folder, and replaces the changelog's heading "Unreleased" with the
+ * version and today's date in UTC.
  *
  * @returns the files that it has changed.
  * @throws before it changes anything, if a file lacks its place for the version.
@@ -26,11 +27,12 @@ export function setVersion(version: string): string[] {
     throw new Error(
       'Nothing was changed. First describe the release in CHANGELOG.md, under "## Unreleased".',
     );
+  const today = new Date().toISOString().slice(0, 10);
   const edited = [
     ...Object.entries(PLACES).map(([file, before]) =>
       edit(file, new RegExp(`(?<=${before.source})\\d+\\.\\d+\\.\\d+`, "gm"), version),
     ),
-    edit("CHANGELOG.md", UNRELEASED, `## ${version}`),
+    edit("CHANGELOG.md", UNRELEASED, `## ${version} - ${today}`),
   ];
   for (const { file, text } of edited) writeFileSync(file, text);
   return edited.map(({ file }) => file);

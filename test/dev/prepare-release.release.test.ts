@@ -77,7 +77,11 @@ test("sets the version wherever it names a package, and lists outdated dependenc
     "im",
   );
   expect(FILES.filter((file) => old.test(read(file)))).toEqual([]);
-  expect(read("CHANGELOG.md")).toBe(`# Changelog\n\n## ${NEXT}\n\n## 0.1.0\n`);
+  // The run may have crossed midnight.
+  const days = [Date.now() - 600_000, Date.now()].map((time) => new Date(time).toISOString().slice(0, 10));
+  expect(days.map((day) => `# Changelog\n\n## ${NEXT} - ${day}\n\n## 0.1.0\n`)).toContain(
+    read("CHANGELOG.md"),
+  );
 });
 
 test("refuses pins that are behind their line, unless told to go on", async () => {
