@@ -9,7 +9,7 @@ import {
   DEAD_LETTER_TEXT_BYTES,
   PREVIEW_BYTES,
 } from "./insert.ts";
-import { type ElementType, type ElementValue, encodeArray } from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
 import { orm } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 import { type Database } from "../db/pool.ts";
@@ -98,27 +98,23 @@ export async function saveCorrections(
   });
 }
 
+const FOREIGN = bulkRows<ForeignRecord>({
+  topic: ["text", ({ topic }) => topic],
+  partition: ["int4", ({ partition }) => partition],
+  offset: ["int8", ({ offset }) => offset],
+  time: ["timestamptz", ({ timestamp }) => toMicrosWithin(timestamp)],
+  why: ["text", ({ why }) => truncateText(replaceNul(why), DEAD_LETTER_TEXT_BYTES.detail)],
+  value_size: ["int4", ({ value }) => value?.byteLength],
+  key_preview: ["bytea", ({ key }) => key?.subarray(0, PREVIEW_BYTES)],
+  preview: ["bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)],
+});
+
 async function insertForeign(tx: Tx, records: readonly ForeignRecord[]): Promise<void> {
   if (records.length === 0) return;
-  const list = <T extends ElementType>(
-    type: T,
-    valueOf: (record: ForeignRecord) => ElementValue<T>,
-  ): Buffer => encodeArray(type, records.map(valueOf));
   await tx.query({
     name: "reconciliation.foreign",
-    text: `insert into consumer.foreign_letter (topic, partition, "offset", time, why, value_size, key_preview, preview)
-      select * from unnest($1::text[], $2::int4[], $3::int8[], $4::timestamptz[], $5::text[], $6::int4[], $7::bytea[], $8::bytea[])
-      on conflict do nothing`,
-    values: [
-      list("text", ({ topic }) => topic),
-      list("int4", ({ partition }) => partition),
-      list("int8", ({ offset }) => offset),
-      list("timestamptz", ({ timestamp }) => toMicrosWithin(timestamp)),
-      list("text", ({ why }) => truncateText(replaceNul(why), DEAD_LETTER_TEXT_BYTES.detail)),
-      list("int4", ({ value }) => value?.byteLength),
-      list("bytea", ({ key }) => key?.subarray(0, PREVIEW_BYTES)),
-      list("bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)),
-    ],
+    text: `insert into consumer.foreign_letter (${FOREIGN.names}) select * from ${FOREIGN.unnest} on conflict do nothing`,
+    values: FOREIGN.values(records),
   });
 }
 

@@ -1,8 +1,13 @@
-import { mayBeOwnEvent, REPORT_DELAY_MS, summarizeFailures } from "#core/deliveries/failure-summary.ts";
+import {
+  type FailureSummary,
+  mayBeOwnEvent,
+  REPORT_DELAY_MS,
+  summarizeFailures,
+} from "#core/deliveries/failure-summary.ts";
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 
-import { encodeArray } from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
 import { replaceNul, truncateText } from "../db/encoding/text.ts";
 import { type Tx } from "../db/tx.ts";
 import { type DeliveryUpdate, type QueueUpdates } from "./updates.ts";
@@ -11,10 +16,18 @@ import { type DeliveryUpdate, type QueueUpdates } from "./updates.ts";
 
 const MAX_ERROR_BYTES = 1_024;
 
+const SUMMARIES = bulkRows<FailureSummary & { readonly key: number }>({
+  subscription: ["int4", ({ key }) => key],
+  last_error_at: ["timestamptz", ({ attempt }) => attempt?.time],
+  last_http_status: ["int2", ({ attempt }) => attempt?.httpStatus],
+  last_error: ["text", ({ attempt }) => storable(attempt?.error)],
+  unreported: ["int4", ({ count }) => count],
+  unreported_reason: ["text", ({ reason }) => storable(reason)],
+});
+
 const RECORD = `
-insert into delivery.failure_summary as stored
-  (subscription, last_error_at, last_http_status, last_error, unreported, unreported_reason, report_at)
-select *, now() + interval '${REPORT_DELAY_MS} ms' from unnest($1::int4[], $2::timestamptz[], $3::int2[], $4::text[], $5::int4[], $6::text[])
+insert into delivery.failure_summary as stored (${SUMMARIES.names}, report_at)
+select *, now() + interval '${REPORT_DELAY_MS} ms' from ${SUMMARIES.unnest}
 on conflict (subscription) do update set
   last_error_at = coalesce(excluded.last_error_at, stored.last_error_at),
   last_http_status = case when excluded.last_error_at is null then stored.last_http_status else excluded.last_http_status end,
@@ -30,28 +43,7 @@ export function recordFailures(tx: Tx, queues: readonly QueueUpdates[], changed:
     return summary === undefined ? [] : { key, ...summary };
   });
   if (rows.length === 0) return;
-  const column = <T>(valueOf: (row: (typeof rows)[number]) => T): T[] => rows.map(valueOf);
-  tx.defer({
-    name: "deliveries.record-failures",
-    text: RECORD,
-    values: [
-      column(({ key }) => key),
-      encodeArray(
-        "timestamptz",
-        column(({ attempt }) => attempt?.time),
-      ),
-      column(({ attempt }) => attempt?.httpStatus),
-      encodeArray(
-        "text",
-        column(({ attempt }) => storable(attempt?.error)),
-      ),
-      column(({ count }) => count),
-      encodeArray(
-        "text",
-        column(({ reason }) => storable(reason)),
-      ),
-    ],
-  });
+  tx.defer({ name: "deliveries.record-failures", text: RECORD, values: SUMMARIES.values(rows) });
 }
 
 function storable(text: string | undefined): string | undefined {
