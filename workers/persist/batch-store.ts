@@ -85,7 +85,7 @@ export interface BatchStore {
   release(partition: TopicPartition): void;
 }
 
-/** See {@link BatchStore}. */
+/** See {@link BatchStore}. docs/internals/walkthroughs/publish.md follows one batch through its steps. */
 export function createBatchStore({
   db,
   store,
