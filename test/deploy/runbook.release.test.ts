@@ -9,18 +9,17 @@ const RUNBOOK = read("../docs/operating/runbook.md").replace(
   /^## A handler did the wrong thing[^]*?^## /m,
   "",
 );
-const BLOCKS = [...RUNBOOK.matchAll(/^```(sh|sql)\n([^]*?)^```/gm)];
+const CONSUMER_GROUPS = read("../docs/operating/consumer-groups.md");
+const BLOCKS = [...(RUNBOOK + CONSUMER_GROUPS).matchAll(/^```(sh|sql)\n([^]*?)^```/gm)];
 /** The commands that ask for confirmation on a terminal. */
 const ASKS = /^weir (consumers restart|outbox requeue) (?!.*--plan)/;
 
-test("the runbook's commands and SQL run as written, in order", async () => {
+test("the commands and SQL of the runbook and the page on consumer groups run as written, in order", async () => {
   await using demo = await startDemo();
   const { weir } = demo;
 
   const ran = { sh: 0, sql: 0 };
   for (const [, language, text] of BLOCKS) {
-    // runbook.slow.test.ts runs these.
-    if (text!.startsWith("call")) continue;
     const own = text!.replaceAll("weir.persist.v1", weir.group).replaceAll("weir.events.v1", weir.topic);
     if (language === "sql") {
       await sql(weir, own);

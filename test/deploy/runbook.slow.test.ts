@@ -8,10 +8,10 @@ import { sql } from "../support/server/poison.ts";
 import { startDemo } from "./demo.ts";
 import { read } from "./files.ts";
 
-const [DEFINITION, ...CALLS] = read("../docs/operating/runbook.md").match(/^call\b.*/gm)!;
+const [DEFINITION, ...CALLS] = read("../docs/operating/buf-curl.md").match(/^call\b.*/gm)!;
 const BIN = join(import.meta.dirname, "../../node_modules/.bin");
 
-test("the runbook shows every method for consumer groups and dead letters", () => {
+test("the page on buf curl shows every method for consumer groups and dead letters", () => {
   const methods = [...ConsumerAdminService.methods, ...DeadLetterAdminService.methods];
   const shown = CALLS.filter((line) => line.includes("Admin ")).map((line) => line.split(" ")[2]);
   expect(new Set(shown)).toEqual(new Set(methods.map(({ name }) => name)));

@@ -315,6 +315,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       replace: { "--reason": "--yes --reason", "redrives/ID": "--help" },
       prints: /redrives\/(?!ID)/,
     },
+    {
+      has: "GetDeadLetterDepth",
+      replace: { "buf curl": "node_modules/.bin/buf curl" },
+      prints: /"total":\s*"[1-9]/,
+    },
     { has: "letter_scan", prints: /^DELETE/ },
   ],
   "docs/operating/postgresql.md": [

@@ -45,6 +45,8 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
   ],
   "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operating/runbook.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
+  "docs/operating/consumer-groups.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
+  "docs/operating/buf-curl.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],
   "docs/operating/deploy.md": [
     ...notRun(
       "It needs a container engine or a cluster.",
