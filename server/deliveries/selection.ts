@@ -18,8 +18,8 @@ import { fromMicros } from "../rpc/mappers.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 
 const MAX_SUMMARIZED = 100_000;
-/** A lower limit, for a tenant's request and for comparing errors, which takes the database much longer. */
-const REDUCED_MAX_SUMMARIZED = 10_000;
+/** A lower limit, so that a tenant's request puts less load on the database. */
+const MAX_SUMMARIZED_FOR_TENANT = 10_000;
 
 /** Reads a request's field `selection`. Returns undefined if it has no condition. */
 export function readSelection(
@@ -93,8 +93,7 @@ export function readSummaryRequest(
   const range = fields.timeRange(request);
   fields.throwIfInvalid();
   const { restriction } = ref!;
-  const comparesErrors = by === "ERROR" || selection.error !== undefined;
-  const limit = restriction.tenant !== undefined || comparesErrors ? REDUCED_MAX_SUMMARIZED : MAX_SUMMARIZED;
+  const limit = restriction.tenant === undefined ? MAX_SUMMARIZED : MAX_SUMMARIZED_FOR_TENANT;
   return { ref: ref!, query: { restriction, by: by!, selection, ...range, limit } };
 }
 

@@ -2835,8 +2835,8 @@ export const DeliveryService: GenService<{
   },
   /**
    * Counts a subscription's deliveries by their latest attempt: by its error, its consumer or that consumer's version. The
-   * summary is computed for each call, from at most 100,000 deliveries, or 10,000 for a tenant token or if it groups or selects
-   * by error. Weir 0.8 and earlier lack this method.
+   * summary is computed for each call, from at most 100,000 deliveries, or 10,000 for a tenant token. Weir 0.8 and earlier lack
+   * this method.
    *
    * @generated from rpc weir.v1.DeliveryService.SummarizeDeliveries
    */
