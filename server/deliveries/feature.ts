@@ -15,7 +15,7 @@ import { createLostWaitsTask } from "./lost-waits.ts";
 import { createPullWaiters } from "./pull-waiters.ts";
 import { createPullMethods } from "./pull.ts";
 import { createPuller, pullCapacityReached } from "./puller.ts";
-import { createQueueMemory } from "./queue-memory.ts";
+import { createEmptyQueueCache } from "./empty-queue-cache.ts";
 import { createRecordMethods } from "./records.ts";
 
 // The server's side of delivery. Most of this folder serves pull clients, and docs/internals/walkthroughs/pull.md
@@ -26,7 +26,7 @@ import { createRecordMethods } from "./records.ts";
 //
 // - Which queue a subscription's name refers to (pull-queues.ts).
 // - Which calls are waiting, so that a notification can wake the first of them (pull-waiters.ts).
-// - Until when a queue has nothing due, so that a wait can begin without a transaction (queue-memory.ts).
+// - Until when a queue has nothing due, so that a wait can begin without a transaction (empty-queue-cache.ts).
 // - Which consumers have called, so that a pull needs no write to record that (consumers.ts).
 //
 // In `weir serve`, the transaction that stores an event can lease its delivery to a waiting call. This is a "handover"
@@ -47,7 +47,7 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
     config.tenants.tenantsOnly,
   );
   const { consumers, task } = trackConsumers(context);
-  const { memory = createQueueMemory(), handovers } = context.pulls ?? {};
+  const { emptyQueues = createEmptyQueueCache(), handovers } = context.pulls ?? {};
   const tasks = [task];
   if (handovers) tasks.push(createLostWaitsTask(pullDatabase, handovers, context.log.scope("deliveries")));
   const service = {
@@ -58,8 +58,8 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
         database: pullDatabase,
         store: context.storeOn(pullDatabase),
         withPermit: createAdminLimiter(pulls, schema, context.eventLog.name, pullCapacityReached),
-        waiters: resources.use(createPullWaiters(adminDatabase.listener, memory)),
-        memory,
+        waiters: resources.use(createPullWaiters(adminDatabase.listener, emptyQueues)),
+        emptyQueues,
         handovers,
         consumers,
         stopping,

@@ -2,7 +2,7 @@ import { type Listener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 import { EVENT_BACK_OFF_MS, repeat } from "#runtime/periodic.ts";
 import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
-import { type QueueMemory } from "./queue-memory.ts";
+import { type EmptyQueueCache } from "./empty-queue-cache.ts";
 
 /** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
 export interface PullWaiters extends Disposable {
@@ -21,16 +21,19 @@ const POLL_MS = 1_000;
 const HEAD_START_MS = 25;
 
 /** Connects to PostgreSQL only when the first pull waits. */
-export function createPullWaiters(notifications: Listener, memory: Pick<QueueMemory, "forget">): PullWaiters {
+export function createPullWaiters(
+  notifications: Listener,
+  emptyQueues: Pick<EmptyQueueCache, "invalidate">,
+): PullWaiters {
   const queues = new Map<number, Set<Wakeup>>();
   let waiting = 0;
   const wakeFirst = (key: number): void => queues.get(key)?.values().next().value?.notify();
   const wake = (key: number): void => {
-    memory.forget(key);
+    emptyQueues.invalidate(key);
     wakeFirst(key);
   };
   const wakeAll = (): void => {
-    memory.forget();
+    emptyQueues.invalidate();
     for (const key of queues.keys()) wakeFirst(key);
   };
   const disposed = new AbortController();

@@ -21,14 +21,14 @@ import { type Handovers, type OpenWait } from "./handovers.ts";
 import { abandonWait } from "./lost-waits.ts";
 import { createPullQueues } from "./pull-queues.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
-import { type QueueMemory } from "./queue-memory.ts";
+import { type EmptyQueueCache } from "./empty-queue-cache.ts";
 
 export interface PullOptions {
   readonly database: Database;
   readonly store: EventSource;
   readonly withPermit: AdminLimiter;
   readonly waiters: PullWaiters;
-  readonly memory: QueueMemory;
+  readonly emptyQueues: EmptyQueueCache;
   /** Undefined if the process has no workers. */
   readonly handovers: Handovers | undefined;
   readonly consumers: ConsumerTracker;
@@ -110,7 +110,7 @@ export function createPuller({
   store,
   withPermit,
   waiters,
-  memory,
+  emptyQueues,
   handovers,
   consumers,
   stopping,
@@ -153,7 +153,7 @@ export function createPuller({
     let pulled: Pulled;
     try {
       workOf(context).charge();
-      pulled = await memory.remember(queue, () => pull(database, store, queue, demand, acks, holder));
+      pulled = await emptyQueues.refresh(queue, () => pull(database, store, queue, demand, acks, holder));
     } catch (error) {
       // The pull can fail on a tenant's limit or an outage of the event store. Its
       // acknowledgements are still recorded, or the client would have to handle those events again.
@@ -187,10 +187,12 @@ export function createPuller({
     const isDone = ({ hasFound, nextDueMs }: Pulled): boolean =>
       hasFound || remaining(nextDueMs === 0 ? Math.max(waitMs, MAX_CLEARING_MS) : waitMs) <= 0;
 
-    async function recallOrPull(queue: PullQueue, leases: readonly Ack[]): Promise<Pulled> {
+    async function getCachedOrPull(queue: PullQueue, leases: readonly Ack[]): Promise<Pulled> {
       // A call that cannot wait any longer reads the queue, because a notification may still be on its way.
-      const mayRecall = demand.isWaitOnly && leases.length === 0 && remaining(waitMs) > 0;
-      return (mayRecall ? memory.recall(queue.key) : undefined) ?? pullOnce(queue, context, request, leases);
+      const mayUseCache = demand.isWaitOnly && leases.length === 0 && remaining(waitMs) > 0;
+      return (
+        (mayUseCache ? emptyQueues.get(queue.key) : undefined) ?? pullOnce(queue, context, request, leases)
+      );
     }
 
     using resources = new DisposableStack();
@@ -208,7 +210,7 @@ export function createPuller({
         open = resources.use(
           handovers?.open({ queue, waitId: handover.waitId, holder }, handover.count, context.signal, waiter),
         );
-      return recallOrPull(queue, acks);
+      return getCachedOrPull(queue, acks);
     });
 
     let ended: AbortSignal | undefined;
@@ -222,7 +224,7 @@ export function createPuller({
         await waiter.wait(Math.min(remaining(waitMs), dueMs), ended);
         if (stopping.aborted || open?.isOver()) break;
       }
-      pulled = await withQueue(ref, context, (queue) => recallOrPull(queue, []));
+      pulled = await withQueue(ref, context, (queue) => getCachedOrPull(queue, []));
     }
     const mayHandOver = handovers !== undefined && pulled.handover !== undefined;
     const result = { ...pulled, acknowledged: first.acknowledged, mayHandOver };

@@ -1,22 +1,22 @@
 import { type LocalPulls } from "#postgres/deliveries/fan-out.ts";
 import { createHandovers, type Handovers } from "./handovers.ts";
-import { createQueueMemory, type QueueMemory } from "./queue-memory.ts";
+import { createEmptyQueueCache, type EmptyQueueCache } from "./empty-queue-cache.ts";
 
 /** What a server shares with the workers of its process, so that storing can answer its waiting pulls. */
 export interface SharedPulls extends LocalPulls {
-  readonly memory: QueueMemory;
+  readonly emptyQueues: EmptyQueueCache;
   readonly handovers: Handovers;
 }
 
 export function createSharedPulls(): SharedPulls {
-  const memory = createQueueMemory();
+  const emptyQueues = createEmptyQueueCache();
   const handovers = createHandovers();
   return {
-    memory,
+    emptyQueues,
     handovers,
-    noteDue: (key) => memory.noteDue(key),
+    noteDue: (key) => emptyQueues.noteDue(key),
     reserve(key) {
-      const terms = memory.handoverTerms(key);
+      const terms = emptyQueues.handoverTerms(key);
       return terms && handovers.reserve(key, terms);
     },
   };

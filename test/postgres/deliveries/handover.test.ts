@@ -19,7 +19,7 @@ import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
 import { createQueue, MINUTE, PULL, type QueueOptions } from "../../support/deliveries/queue.ts";
 
-// No wake-up reaches the server's memory of the queues here, so the storing transaction has to notice every change itself.
+// No wake-up reaches the server's cache of empty queues here, so the storing transaction has to notice every change itself.
 
 let db: Database;
 const pulls = createSharedPulls();
@@ -38,7 +38,9 @@ beforeAll(async () => {
 async function startWaiting(options: QueueOptions = {}) {
   const [queue, store, call] = [await createQueue(db, options), createEventStore(db), new AbortController()];
   const ref = { queue: queue.pullQueue, waitId: -7n, holder: "billing-1\tv2\talice" };
-  await pulls.memory.remember(ref.queue, () => pull(db, store, ref.queue, { count: 1, isWaitOnly: true }));
+  await pulls.emptyQueues.refresh(ref.queue, () =>
+    pull(db, store, ref.queue, { count: 1, isWaitOnly: true }),
+  );
   const open = () => pulls.handovers.open(ref, 3, call.signal, { notify() {} });
   const wait = open();
   return {

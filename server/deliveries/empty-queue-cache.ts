@@ -2,20 +2,20 @@ import { type Pulled } from "#postgres/deliveries/pull/pull.ts";
 import { type PullQueue } from "#postgres/deliveries/pull/queue.ts";
 
 /**
- * Remembers until when each queue has nothing due, so that a call that only waits needs no transaction. Whatever would wake a
- * waiting pull must call `forget`. The periodic poll does so for all queues, which also limits their number.
+ * Caches until when each queue has nothing due, so that a call that only waits needs no transaction. Whatever would wake a
+ * waiting pull must call `invalidate`. The periodic poll does so for all queues, which also limits their number.
  */
-export interface QueueMemory {
-  /** Runs a pull. Its result is kept, unless the queue is forgotten or read again meanwhile. */
-  remember(queue: Pick<PullQueue, "key" | "ordered">, pull: () => Promise<Pulled>): Promise<Pulled>;
+export interface EmptyQueueCache {
+  /** Runs a pull. Its result is kept, unless the queue is invalidated or read again meanwhile. */
+  refresh(queue: Pick<PullQueue, "key" | "ordered">, pull: () => Promise<Pulled>): Promise<Pulled>;
   /** What a call that only waits would find, if that is known. Only one call is told of a due delivery. */
-  recall(key: number): Pulled | undefined;
+  get(key: number): Pulled | undefined;
   /** The terms of a handover, if the queue is known to have nothing due. */
   handoverTerms(key: number): Pulled["handover"];
   /** Notes that this process has committed a due delivery. */
   noteDue(key: number): void;
-  /** Forgets that this queue has nothing due. Without a key, it forgets everything. */
-  forget(key?: number): void;
+  /** Drops the entry of this queue, unless it has a new delivery to report. Without a key, it drops all entries. */
+  invalidate(key?: number): void;
 }
 
 interface Entry {
@@ -25,10 +25,10 @@ interface Entry {
   hasNewDelivery?: boolean;
 }
 
-export function createQueueMemory(): QueueMemory {
+export function createEmptyQueueCache(): EmptyQueueCache {
   const entries = new Map<number, Entry>();
   return {
-    async remember({ key, ordered }, pull) {
+    async refresh({ key, ordered }, pull) {
       const startedAt = performance.now();
       const entry: Entry = { ordered };
       entries.set(key, entry);
@@ -41,7 +41,7 @@ export function createQueueMemory(): QueueMemory {
         };
       return pulled;
     },
-    recall(key) {
+    get(key) {
       const { empty, hasNewDelivery } = entries.get(key) ?? {};
       if (empty === undefined) return undefined;
       if (hasNewDelivery) {
@@ -60,7 +60,7 @@ export function createQueueMemory(): QueueMemory {
       // In an ordered queue, any other unfinished delivery may be ahead of the new one.
       if (entry?.empty && (!entry.ordered || entry.empty.until === Infinity)) entry.hasNewDelivery = true;
     },
-    forget(key) {
+    invalidate(key) {
       if (key === undefined) entries.clear();
       else if (!entries.get(key)?.hasNewDelivery) entries.delete(key);
     },
