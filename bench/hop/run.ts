@@ -7,7 +7,7 @@ import { DELAYS_MS, install, type Installation } from "../support/installation.t
 import { choose, positive } from "../support/options.ts";
 import { currentVersion, type Version, VERSION_OPTIONS, versionAt } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
-import type { Load, Receiving, ServicesOptions } from "./services-task.ts";
+import type { Load, LoadResult, Receiving, ServicesOptions } from "./services-task.ts";
 import { printRoundTrips, printTurns, takeTurn, type Turn } from "./turns.ts";
 
 // `npm run bench -- hop`: from one service to the next, without a backlog. bench/README.md describes the options.
@@ -16,13 +16,14 @@ const CASES = {
   default: {},
   ordered: { ordered: true },
   concurrency: { options: { concurrency: 10 } },
+  three: { consumers: 3 },
   webhook: { isWebhook: true },
   quiet: {},
   idle: {},
 } as const satisfies Record<string, Receiving>;
 type Case = keyof typeof CASES;
 
-const WARM_UP_RATE = 100;
+const MIN_WARM_UP_RATE = 100;
 /** Lets a turn include the acknowledgement of its last event. */
 const SETTLE_MS = 150;
 
@@ -32,7 +33,9 @@ interface Running {
   readonly weir: Installation;
 }
 
-type Timing = Readonly<Record<"rounds" | "seconds" | "rate" | "warmUpSeconds" | "quietSeconds", number>>;
+interface Timing extends Readonly<Record<"rounds" | "seconds" | "warmUpSeconds" | "quietSeconds", number>> {
+  readonly rates: readonly number[];
+}
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -46,6 +49,7 @@ export async function run(args: readonly string[]): Promise<void> {
       separate: { type: "boolean", default: false },
       kafka: { type: "boolean", default: false },
       "same-database": { type: "boolean", default: false },
+      direct: { type: "boolean", default: false },
       statements: { type: "boolean", default: false },
       rate: { type: "string", default: "20" },
       seconds: { type: "string", default: "3" },
@@ -60,7 +64,7 @@ export async function run(args: readonly string[]): Promise<void> {
   const timing: Timing = {
     rounds: positive(values, "rounds"),
     seconds: positive(values, "seconds"),
-    rate: positive(values, "rate"),
+    rates: values.rate.split(",").map((rate) => positive({ rate }, "rate")),
     warmUpSeconds: positive(values, "warm-up-seconds"),
     quietSeconds: positive(values, "quiet-seconds"),
   };
@@ -76,7 +80,7 @@ export async function run(args: readonly string[]): Promise<void> {
     const options = {
       serve: !values.separate,
       databaseDelayMs: DELAYS_MS[distance],
-      countsRoundTrips: true,
+      countsRoundTrips: !values.direct,
       ...(origins.includes("outbox") && { outboxDatabase }),
     };
     const running: Running[] = [];
@@ -84,21 +88,22 @@ export async function run(args: readonly string[]): Promise<void> {
       running.push({ name, version, weir: stack.use(await install(version, broker, {}, options)) });
     for (const origin of origins) {
       for (const each of cases) {
-        const results = await measure(running, origin, each, timing);
-        printTurns(`${origin}, ${each}, ${distance}`, results);
-        if (values.statements) for (const [name, turns] of results) printRoundTrips(name, turns);
+        for await (const { rate, results } of measure(running, origin, each, timing)) {
+          printTurns(`${origin}, ${each}, ${distance}${rate ? `, ${rate}/s` : ""}`, results);
+          if (values.statements) for (const [name, turns] of results) printRoundTrips(name, turns);
+        }
       }
     }
   }
 }
 
-/** Runs one case on a subscription of its own, and returns each version's turns. */
-async function measure(
+/** Runs one case on a subscription of its own, and yields each version's turns at each rate. */
+async function* measure(
   running: readonly Running[],
   origin: "publish" | "outbox",
   which: Case,
-  { rounds, seconds, rate, warmUpSeconds, quietSeconds }: Timing,
-): Promise<Map<string, Turn[]>> {
+  { rounds, seconds, rates, warmUpSeconds, quietSeconds }: Timing,
+): AsyncGenerator<{ rate?: number; results: Map<string, Turn[]> }> {
   await using stack = new AsyncDisposableStack();
   const subscription = `${origin}-${which}`;
   const starting = running.map(async ({ name, version: { root }, weir }) => {
@@ -114,26 +119,31 @@ async function measure(
       await services[Symbol.asyncDispose]();
       await weir.clients.subscriptions.deleteSubscription({ name: `subscriptions/${subscription}` });
     });
-    const send = async (load: Load): Promise<number[]> =>
-      sleep(SETTLE_MS, (await services.ask(load)) as number[]);
-    await send({ count: WARM_UP_RATE * warmUpSeconds, perSecond: WARM_UP_RATE, seed: 0 });
+    const send = async (load: Load): Promise<LoadResult> =>
+      sleep(SETTLE_MS, (await services.ask(load)) as LoadResult);
+    const perSecond = Math.max(MIN_WARM_UP_RATE, ...rates);
+    await send({ count: perSecond * warmUpSeconds, perSecond, seed: 0 });
     return { name, weir, send, turns: [] as Turn[] };
   });
   const contenders = await Promise.all(starting);
 
+  const takeResults = (): Map<string, Turn[]> =>
+    new Map(contenders.map(({ name, turns }) => [name, turns.splice(0)]));
   const quietMs = quietSeconds * 1_000;
   if (which === "idle") {
-    await sleep(quietMs);
-    await Promise.all(
-      contenders.map(async ({ weir, turns }) => turns.push(await takeTurn(weir, () => sleep(quietMs, [])))),
-    );
-  } else {
+    const idle = (): Promise<LoadResult> => sleep(quietMs, { latencies: [], cpuSeconds: 0 });
+    await idle();
+    await Promise.all(contenders.map(async ({ weir, turns }) => turns.push(await takeTurn(weir, idle))));
+    yield { results: takeResults() };
+    return;
+  }
+  for (const rate of rates) {
     for (let round = 1; round <= rounds; round++) {
       if (which === "quiet") await sleep(quietMs);
       const load = { count: which === "quiet" ? 1 : rate * seconds, perSecond: rate, seed: round };
       for (const { weir, send, turns } of round % 2 === 0 ? contenders.toReversed() : contenders)
         turns.push(await takeTurn(weir, () => send(load)));
     }
+    yield { ...(which !== "quiet" && { rate }), results: takeResults() };
   }
-  return new Map(contenders.map(({ name, turns }) => [name, turns]));
 }

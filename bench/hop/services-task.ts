@@ -14,12 +14,14 @@ import { reply, taskOptions } from "../support/child-task.ts";
 import { createRandom } from "../support/random.ts";
 
 // A producer and a consumer, in one process so that they share a clock. It creates the subscription, and answers each
-// `Load` with the milliseconds that its events took.
+// `Load` with a `LoadResult`.
 
 /** How events are received. */
 export interface Receiving {
   readonly isWebhook?: boolean;
   readonly ordered?: boolean;
+  /** How many consumers share the subscription. Default 1. */
+  readonly consumers?: number;
   readonly options?: { readonly concurrency: number };
 }
 
@@ -39,6 +41,14 @@ export interface Load {
   readonly count: number;
   readonly perSecond: number;
   readonly seed: number;
+}
+
+/** What the process measured during a `Load`. */
+export interface LoadResult {
+  /** Of each event, in milliseconds. */
+  readonly latencies: readonly number[];
+  /** Of the producer and the consumers together. */
+  readonly cpuSeconds: number;
 }
 
 const KEYS = 100;
@@ -78,7 +88,8 @@ async function send(index: number): Promise<number> {
 }
 
 /** Sends each event at a random moment of its share of the time, so that none keeps step with a timer of Weir's. */
-async function measure({ count, perSecond, seed }: Load): Promise<number[]> {
+async function measure({ count, perSecond, seed }: Load): Promise<LoadResult> {
+  const cpuBefore = process.cpuUsage();
   const random = createRandom(seed);
   using _deadline = setTimeout(
     () => {
@@ -86,13 +97,15 @@ async function measure({ count, perSecond, seed }: Load): Promise<number[]> {
     },
     (count * 1_000) / perSecond + ARRIVAL_TIMEOUT_MS,
   );
-  const latencies = Array.from({ length: count }, async (_, place) => {
+  const sending = Array.from({ length: count }, async (_, place) => {
     await sleep((place * 1_000 + random(1_000)) / perSecond);
     const arrival = Promise.withResolvers<number>();
     const sentAt = await send(arrivals.push(arrival.resolve) - 1);
     return (await arrival.promise) - sentAt;
   });
-  return await Promise.all(latencies);
+  const latencies = await Promise.all(sending);
+  const { user, system } = process.cpuUsage(cpuBefore);
+  return { latencies, cpuSeconds: (user + system) / 1e6 };
 }
 
 function receive(event: unknown): void {
@@ -122,4 +135,9 @@ await consumer.subscriptions.createSubscription({
 process.on("disconnect", () => process.exit());
 process.on("message", (load: Load) => void measure(load).then(reply));
 reply({});
-if (!given.isWebhook) await consumer.consume(subscription, receive, given.options);
+if (!given.isWebhook)
+  await Promise.all(
+    Array.from({ length: given.consumers ?? 1 }, () =>
+      consumer.consume(subscription, receive, given.options),
+    ),
+  );

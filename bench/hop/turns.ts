@@ -2,43 +2,51 @@ import { totalOf } from "../pipeline/steady.ts";
 import { cpuSince, type Installation } from "../support/installation.ts";
 import { machineCpuSeconds } from "../support/process-usage.ts";
 import { type RoundTrips } from "../support/round-trips.ts";
-import { percentile } from "../support/statistics.ts";
+import { percentile, spreadOf } from "../support/statistics.ts";
+import type { LoadResult } from "./services-task.ts";
 
 /** What one version did in one turn. */
 export interface Turn {
   readonly seconds: number;
   /** Of each event, in milliseconds. */
   readonly latencies: readonly number[];
-  /** In seconds. `other` is the rest of the machine, including the load, the proxy and any Kafka. */
-  readonly cpu: Readonly<Record<"weir" | "postgres" | "other", number>>;
+  /** In seconds. `other` is the rest of the machine, including the proxy and any Kafka. */
+  readonly cpu: Readonly<Record<"weir" | "postgres" | "client" | "other", number>>;
+  /** How many of the events were handed over. */
+  readonly handovers: number;
   readonly roundTrips: RoundTrips;
 }
 
-/** Measures an installation while `work` runs, which returns the latencies of its events. */
-export async function takeTurn(weir: Installation, work: () => Promise<readonly number[]>): Promise<Turn> {
+// Through JSON, because releases before 0.8.0 lack the column.
+const HANDOVERS = "select count(to_jsonb(delivery) ->> 'wait_id') from delivery.delivery";
+
+/** Measures an installation while `work` runs. */
+export async function takeTurn(weir: Installation, work: () => Promise<LoadResult>): Promise<Turn> {
+  const lastId = await weir.count("select max(id) from delivery.delivery");
   await weir.takeRoundTrips();
   const [before, machineBefore, began] = [weir.cpuSeconds(), machineCpuSeconds(), performance.now()];
-  const latencies = await work();
+  const { latencies, cpuSeconds: client } = await work();
   const { server = 0, workers = 0, postgres = 0 } = cpuSince(weir, before);
-  const other = machineCpuSeconds() - machineBefore - server - workers - postgres;
+  const other = machineCpuSeconds() - machineBefore - server - workers - postgres - client;
   return {
     seconds: (performance.now() - began) / 1_000,
     latencies,
-    cpu: { weir: server + workers, postgres, other },
+    cpu: { weir: server + workers, postgres, client, other },
     roundTrips: await weir.takeRoundTrips(),
+    handovers: await weir.count(`${HANDOVERS} where id > ${lastId}`),
   };
 }
 
-/** Prints a table of the versions' figures, with the ratio of the first to the second. */
+/** Prints a table of the medians of each version's turns, with the ratio of the first to the second. */
 export function printTurns(title: string, versions: ReadonlyMap<string, readonly Turn[]>): void {
-  const columns = [...versions.values()].map(figuresOf);
+  const columns = [...versions.values()].map(mediansOf);
   const [ours, theirs] = [columns[0]!, columns[1]];
   printLine(title, [...versions.keys(), ...(theirs ? ["ratio"] : [])]);
   for (const [what, value] of Object.entries(ours)) {
     const cells = [...columns.map((figures) => figures[what]!), ...(theirs ? [value / theirs[what]!] : [])];
     printLine(
       `  ${what}`,
-      cells.map((cell) => cell.toFixed(2)),
+      cells.map((cell) => (Number.isFinite(cell) ? cell.toFixed(2) : "-")),
     );
   }
   process.stdout.write("\n");
@@ -57,22 +65,30 @@ export function printRoundTrips(version: string, turns: readonly Turn[]): void {
 }
 
 function printLine(label: string, cells: readonly string[]): void {
-  process.stdout.write(`${label.padEnd(36)}${cells.map((cell) => ` ${cell.padStart(9)}`).join("")}\n`);
+  process.stdout.write(`${label.padEnd(40)}${cells.map((cell) => ` ${cell.padStart(9)}`).join("")}\n`);
 }
 
-function figuresOf(turns: readonly Turn[]): Record<string, number> {
-  const latencies = turns.flatMap((turn) => turn.latencies);
-  const { unit, divisor } = unitOf(turns);
+function mediansOf(turns: readonly Turn[]): Record<string, number> {
+  const all = turns.map(figuresOf);
+  return Object.fromEntries(
+    Object.keys(all[0]!).map((what) => [what, spreadOf(all.map((figures) => figures[what]!)).median]),
+  );
+}
+
+function figuresOf(turn: Turn): Record<string, number> {
+  const { latencies, handovers, cpu, roundTrips, seconds } = turn;
+  const { unit, divisor } = unitOf([turn]);
   return {
     ...(latencies.length > 0 && {
       "p50, ms": percentile(latencies, 0.5),
       "p99, ms": percentile(latencies, 0.99),
+      "handed over, %": (100 * handovers) / divisor,
+      [`client's CPU, ms ${unit}`]: (cpu.client * 1_000) / divisor,
     }),
-    [`CPU, ms ${unit}`]: (sum(turns, ({ cpu }) => cpu.weir + cpu.postgres) * 1_000) / divisor,
-    "  of that, PostgreSQL's": (sum(turns, ({ cpu }) => cpu.postgres) * 1_000) / divisor,
-    [`round trips ${unit}`]: sum(turns, ({ roundTrips }) => totalOf(roundTrips)) / divisor,
-    "cores used by other processes":
-      sum(turns, ({ cpu }) => cpu.other) / sum(turns, ({ seconds }) => seconds),
+    [`Weir's CPU, ms ${unit}`]: (cpu.weir * 1_000) / divisor,
+    [`PostgreSQL's CPU, ms ${unit}`]: (cpu.postgres * 1_000) / divisor,
+    [`round trips ${unit}`]: totalOf(roundTrips) / divisor || NaN,
+    "cores used by other processes": cpu.other / seconds,
   };
 }
 
