@@ -24,6 +24,8 @@ interface Options extends KillOptions<Part>, Pick<PlatformOptions, "eventLog" | 
   readonly events: number;
   /** How long `tenant` measures each of its periods. */
   readonly seconds: number;
+  /** The orders a second of `shop` with --serve. */
+  readonly rate?: number;
 }
 
 interface Torture extends Pick<Options, "events" | "kills" | "parts"> {
@@ -79,6 +81,7 @@ const {
   options: {
     events: { type: "string" },
     kills: { type: "string" },
+    rate: { type: "string" },
     seed: { type: "string" },
     seconds: { type: "string" },
     "no-kafka": { type: "boolean" },
@@ -89,7 +92,7 @@ const [name = ""] = positionals;
 const chosen = Object.hasOwn(TORTURES, name) ? TORTURES[name] : undefined;
 if (chosen === undefined || !Object.values(values).every((value) => /^\d+$/.test(value))) {
   process.stderr.write(
-    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N] [--seconds N] [--no-kafka] [--serve]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
+    `Usage: npm run torture -- NAME [--events N] [--kills N] [--rate N] [--seed N] [--seconds N] [--no-kafka] [--serve]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
   );
   process.exit(2);
 }
@@ -116,6 +119,7 @@ const { isWell, ...result } = await chosen.run({
   parts: noKafka ? (chosen.partsWithoutKafka ?? withoutKafka(chosen.parts)) : chosen.parts,
   eventLog: noKafka ? "postgres" : "kafka",
   serve,
+  ...(Number(values.rate) > 0 && { rate: Number(values.rate) }),
   seconds: Number(values.seconds ?? 120),
   seed,
   say,

@@ -23,7 +23,7 @@ import { createTasks } from "./task.ts";
 // This file connects three parts:
 //
 // - The pull loop fetches deliveries, and waits when none is due (pull-loop.ts). It leaves out the request fields that
-//   an older server lacks (server-support.ts).
+//   an older server lacks (server-support.ts), and asks for handovers (wait-ids.ts).
 // - The scheduler decides when a handler begins, and how many deliveries to fetch (scheduler.ts). call.ts calls the
 //   application's code, and reporter.ts tells the application of errors.
 // - The lease keeper extends each lease until its delivery has a result, and then sends that (leases.ts).

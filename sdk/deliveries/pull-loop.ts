@@ -10,6 +10,7 @@ import { type Presence } from "./presence.ts";
 import { type ResultQueue } from "./leases/result-queue.ts";
 import { type Demand, type Scheduler } from "./scheduler.ts";
 import { createServerSupport } from "./server-support.ts";
+import { createWaitIds } from "./wait-ids.ts";
 
 // A consumer makes two kinds of call. A pull leases deliveries and returns at once. A wait can last long, so a stop or a proxy
 // may cut it off. It therefore leases nothing, unless it has an id by which the consumer can tell Weir that it was cut off.
@@ -19,9 +20,6 @@ const WAIT_MS = 20_000;
 const MIN_WAIT_MS = 500;
 /** How long waits stay short after one was cut off. The cause may have been a crash rather than a proxy. */
 const SHORTENED_MS = 3_600_000;
-/** A consumer that was blocked for this long between the starts of two waits asks for no handover for a while. */
-const LONG_BLOCK_MS = 2_000;
-const NO_HANDOVER_MS = 3_600_000;
 const TIMEOUT_MS = WAIT_MS + 10_000;
 
 export interface PullLoopOptions extends Pick<
@@ -52,7 +50,7 @@ export interface PullLoopOptions extends Pick<
 export interface PullLoop {
   /** Resolves when the consumer stops. */
   run(): Promise<void>;
-  /** The id of a wait that was cut off, until Weir has been told. Otherwise 0. */
+  /** The id of a wait that was kept or cut off, until Weir has been told. Otherwise 0. */
   abandonedWaitId(): bigint;
   /** Whether its next call can come soon, and can carry acknowledgements. */
   carriesAcks(): boolean;
@@ -62,13 +60,11 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   const { service, subscription, presence, acks, scheduler, stopping, givingUp, onFailure, onOpen, onLost } =
     options;
   const server = createServerSupport(options.version);
+  const waitIds = createWaitIds(server, scheduler.prefetches, options.blockedMs);
   let isMoreDue = true;
   let isWaiting = false;
   let mayDelayAcks = false;
-  let abandonedWaitId = 0n;
   let shortened = { waitMs: WAIT_MS, until: 0 };
-  let seenBlockedMs = 0;
-  let noHandoverUntil = 0;
   let meanPullMs = 0;
 
   async function call(
@@ -76,29 +72,33 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     signal: AbortSignal,
   ): Promise<PullDeliveriesResponse> {
     const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
+    const ids = waitIds.beginCall(isWaiting);
     const response = await service.pullDeliveries(
       {
         ...request,
         ...(server.mayBeCurrent && {
           ...presence.identity,
           consumerVersion: server.consumerVersion(),
-          abandonedWaitId,
+          ...ids,
         }),
       },
       { signal, headers: presence.headers, timeoutMs: TIMEOUT_MS },
     );
     const count = response.deliveries.length;
     server.noteResponse(response);
-    abandonedWaitId = 0n;
+    waitIds.noteResponse(ids, response);
     isMoreDue = server.isAtLeast07 ? response.moreDue : count >= request.maxCount;
     // A pull that finds several deliveries shows a busy queue, where pulling again is quicker than waiting to be woken.
-    if (count > 0) mayDelayAcks = response.mayDelayAcks && scheduler.prefetches && (count === 1 || isWaiting);
+    const isBusy = count > 1 && !isWaiting && !response.waitKept;
+    if (count > 0 || response.waitKept)
+      mayDelayAcks = response.mayDelayAcks && scheduler.prefetches && !isBusy;
     const waitedMs = response.waited ? durationMs(response.waited) : 0;
     options.onResponse(
       { ...response, mayDelayAcks },
       {
         sentAt: Math.min(sentAt + waitedMs, performance.now()),
         blockedMs: options.blockedMs() - blockedBefore,
+        keptMs: Math.max(0, -waitedMs),
       },
     );
     return response;
@@ -120,14 +120,6 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     }
   }
 
-  /** Deliveries that are handed to a blocked process wait for it, although other consumers may be idle. */
-  function wantsHandover(): boolean {
-    const blockedMs = options.blockedMs();
-    if (blockedMs - seenBlockedMs >= LONG_BLOCK_MS) noHandoverUntil = performance.now() + NO_HANDOVER_MS;
-    seenBlockedMs = blockedMs;
-    return server.handsOver && scheduler.prefetches && performance.now() >= noHandoverUntil;
-  }
-
   /** Waits until deliveries are due. It sends the counts too, because Weir 0.6 lacks `waitOnly`, and leases what becomes due. */
   async function wait({ maxCount, prefetchCount }: Demand): Promise<void> {
     const startedAt = performance.now();
@@ -138,7 +130,6 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       prefetchCount,
       waitOnly: server.isAtLeast07,
       wait: durationFromMs(waitMs),
-      waitId: wantsHandover() ? crypto.getRandomValues(new BigInt64Array(1))[0]! : 0n,
     };
     isWaiting = true;
     acks.schedule();
@@ -148,7 +139,6 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       // The pause prevents a busy loop, because a server that is shutting down ends every wait at once.
       if (hasEndedEarly && !isMoreDue && deliveries.length === 0) await pause(backoffMs(0), stopping);
     } catch (error) {
-      abandonedWaitId = request.waitId;
       const halfMs = Math.floor((performance.now() - startedAt) / 2);
       // Weir's own errors have a reason, so a proxy may have cut this call off. If it did so after 10 s, the next waits last 5 s.
       if (weirErrorOf(error)?.reason === undefined && halfMs >= MIN_WAIT_MS)
@@ -181,7 +171,8 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
         await gatherResults();
         continue;
       }
-      const shouldPull = isMoreDue || (ackCount > 0 && !acks.mayDelayAll());
+      const mustReport = waitIds.firstUnanswered() !== 0n || (ackCount > 0 && !acks.mayDelayAll());
+      const shouldPull = isMoreDue || (mustReport && !waitIds.hasKeptWait());
       // A quick handler is about to finish. One pull can then acknowledge its event and get the next of its
       // key. Starting a wait now would take three calls: the wait, an acknowledgement and a pull.
       if (!shouldPull && !mayDelayAcks && server.isAtLeast07 && scheduler.resultExpectedMs() > 0) {
@@ -210,5 +201,9 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     }
   }
 
-  return { run, abandonedWaitId: () => abandonedWaitId, carriesAcks: () => server.isAtLeast07 && !isWaiting };
+  return {
+    run,
+    abandonedWaitId: () => waitIds.firstUnanswered(),
+    carriesAcks: () => server.isAtLeast07 && !isWaiting,
+  };
 }

@@ -16,6 +16,8 @@ export interface ServerSupport {
   readonly mayBeCurrent: boolean;
   /** Whether the server can answer a wait with deliveries. */
   readonly handsOver: boolean;
+  /** Whether the server can keep a wait between two calls. */
+  readonly keepsWaits: boolean;
   /** The consumer's version, or "" for a while after a server has rejected it, as Weir 0.8 does in JSON. */
   consumerVersion(): string;
   noteResponse(response: PullDeliveriesResponse): void;
@@ -28,6 +30,7 @@ const NO_CONSUMER_VERSION_MS = 60_000;
 export function createServerSupport(consumerVersion = ""): ServerSupport {
   let version: "unknown" | "before 0.7" | "at least 0.7" = "unknown";
   let handsOver = false;
+  let keepsWaits = false;
   let sentVersion = "";
   let noVersionUntil = 0;
   return {
@@ -40,17 +43,21 @@ export function createServerSupport(consumerVersion = ""): ServerSupport {
     get handsOver() {
       return handsOver;
     },
+    get keepsWaits() {
+      return keepsWaits;
+    },
     consumerVersion: () => (sentVersion = performance.now() < noVersionUntil ? "" : consumerVersion),
     noteResponse(response) {
-      handsOver = response.mayHandOver;
+      [handsOver, keepsWaits] = [response.mayHandOver, response.mayKeepWait];
       version = response.acceptsAcks ? "at least 0.7" : "before 0.7";
     },
     noteFailure(error) {
       const mayBeOlder = version !== "before 0.7" && weirErrorOf(error)?.code === Code.InvalidArgument;
       // The newest field goes first, so that the next call still has the consumer's name.
-      if (mayBeOlder && sentVersion !== "") noVersionUntil = performance.now() + NO_CONSUMER_VERSION_MS;
-      version = mayBeOlder && sentVersion === "" ? "before 0.7" : "unknown";
-      handsOver = false;
+      const mayBeBefore09 = mayBeOlder && !keepsWaits;
+      if (mayBeBefore09 && sentVersion !== "") noVersionUntil = performance.now() + NO_CONSUMER_VERSION_MS;
+      version = mayBeBefore09 && sentVersion === "" ? "before 0.7" : "unknown";
+      [handsOver, keepsWaits] = [false, false];
       return mayBeOlder;
     },
   };

@@ -30,7 +30,8 @@ import { createRecordMethods } from "./records.ts";
 // - Which consumers have called, so that a pull needs no write to record that (consumers.ts).
 //
 // In `weir serve`, the transaction that stores an event can lease its delivery to a waiting call. This is a "handover"
-// (handovers.ts, shared-pulls.ts). If the delivery does not reach the client, lost-waits.ts releases it.
+// (handovers.ts, shared-pulls.ts). Between two calls of a client, a "kept wait" takes the place of the call. If the delivery
+// does not reach the client, lost-waits.ts releases it.
 //
 // The rest is for every kind of subscription: records.ts shows and repairs deliveries, explain.ts says why an event has
 // none, and monitor.ts reports the state of delivery in gauges and /readyz.

@@ -1,7 +1,7 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { releaseWait } from "#postgres/deliveries/pull/leases.ts";
 import { QueueGoneError, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
-import { wakePulls } from "#postgres/subscriptions/wakeups.ts";
+import { DELIVERIES_CHANNEL, PULL_PREFIX, wakePulls } from "#postgres/subscriptions/wakeups.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createPeriodicTask } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
@@ -49,11 +49,17 @@ export function createLostWaitsTask(database: Database, handovers: Handovers, lo
     const [, key, waitId] = /^(\d+) (-?\d+)$/.exec(payload) ?? [];
     if (waitId !== undefined) handovers.abandon(Number(key), BigInt(waitId));
   });
+  // Storing and pulling use the prefix. Any other notification can mean a pause, a cancellation or an erasure.
+  const changes = database.listener.on(DELIVERIES_CHANNEL, (payload) => {
+    if (!payload?.startsWith(PULL_PREFIX)) handovers.releaseKept(payload ? Number(payload) : undefined);
+  });
 
   async function run(signal: AbortSignal): Promise<void> {
     listener.open();
+    changes.open();
     await releasing.run(signal);
     listener.close();
+    changes.close();
   }
   return { name: "lost waits", ready: Promise.resolve(), run };
 }

@@ -1,3 +1,4 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { MAX_BACKOFF_MS } from "#core/deliveries/delivery.ts";
 import {
@@ -79,16 +80,10 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
     return { expiredAckIds: without(request.ackIds, current) };
   }
 
-  async function abandonWait(ref: SubscriptionRef, context: HandlerContext, waitId: bigint): Promise<void> {
-    // A tenant's wait leases nothing.
-    if (waitId !== 0n && ownerOf(ref.id) === undefined) await puller.abandon(ref, context, waitId);
-  }
-
   return {
     async pullDeliveries(request, context) {
       const ref = allowedRef(request.subscription, context);
-      const valid = readPull(request, context);
-      await abandonWait(ref, context, request.abandonedWaitId);
+      const valid = readPull(request, ref, context);
       const pulled = await puller.pull(ref, context, valid);
       const { acknowledged, leased, leaseMs, mayPrefetch, mayDelayAcks, mayHandOver, nextDueMs, waitedMs } =
         pulled;
@@ -97,7 +92,9 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
         mayPrefetch,
         mayDelayAcks,
         mayHandOver,
-        ...(waitedMs !== undefined && { waited: toDuration(waitedMs) }),
+        mayKeepWait: pulled.mayKeepWait,
+        waitKept: pulled.waitKept,
+        ...(waitedMs !== undefined && { waited: durationFromMs(waitedMs) }),
         acceptsAcks: true,
         acceptsBackoff: true,
         expiredAckIds: without(request.ackIds, acknowledged),
@@ -167,7 +164,8 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
       const consumer = readConsumer(request, context, fields);
       fields.throwIfInvalid();
       await puller.report(ref, context, consumer, request.stopped);
-      await abandonWait(ref, context, request.abandonedWaitId);
+      const waitId = readAbandonedWaitId(request, ref);
+      if (waitId !== 0n) await puller.abandon(ref, context, waitId);
       return {};
     },
 
@@ -188,7 +186,11 @@ export function createPullMethods(puller: Puller): Pick<ServiceImpl<typeof Deliv
   };
 }
 
-function readPull(request: PullDeliveriesRequest, context: HandlerContext): PullRequest {
+function readPull(
+  request: PullDeliveriesRequest,
+  ref: SubscriptionRef,
+  context: HandlerContext,
+): PullRequest {
   const { maxCount, prefetchCount, acceptsRuns, maxRunLength, waitOnly, waitId, consumerVersion } = request;
   const fields = createRequestFields();
   if (maxCount < 0) fields.check("max_count", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
@@ -209,9 +211,15 @@ function readPull(request: PullDeliveriesRequest, context: HandlerContext): Pull
   if (!isConsumerText(consumerVersion)) fields.check("consumer_version", `Must be ${CONSUMER_TEXT_RULE}.`);
   const { principal } = callerOf(context);
   const holder = formatLeaseholder({ consumer: consumer.name, consumerVersion, principal });
-  const handover = waitId === 0n ? undefined : { waitId, count: Math.min(count + prefetchCount, MAX_COUNT) };
+  const room = Math.min(count + prefetchCount, MAX_COUNT);
+  const ids = { waitId, nextWaitId: request.nextWaitId, abandonedWaitId: readAbandonedWaitId(request, ref) };
   fields.throwIfInvalid();
-  return { demand, acks, waitMs, consumer, holder, handover };
+  return { demand, acks, waitMs, consumer, holder, room, ...ids };
+}
+
+/** A tenant's wait leases nothing, so there is nothing to abandon. */
+function readAbandonedWaitId(request: { readonly abandonedWaitId: bigint }, ref: SubscriptionRef): bigint {
+  return ownerOf(ref.id) === undefined ? request.abandonedWaitId : 0n;
 }
 
 function readConsumer(

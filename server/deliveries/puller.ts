@@ -44,14 +44,22 @@ export interface PullRequest {
   readonly consumer: Consumer;
   /** What its leases keep of the caller, from `formatLeaseholder`. */
   readonly holder: string;
-  /** Lets storing answer the wait with up to `count` new deliveries. */
-  readonly handover: { readonly waitId: bigint; readonly count: number } | undefined;
+  /** How many deliveries the client can take, including those that it would prefetch. */
+  readonly room: number;
+  /** Lets storing answer the wait with new deliveries. Like the next two ids, it is 0 if it is absent. */
+  readonly waitId: bigint;
+  /** Lets the server keep a wait for the client's next call. */
+  readonly nextWaitId: bigint;
+  /** The wait to abandon first, unless this call resumes it. */
+  readonly abandonedWaitId: bigint;
 }
 
 /** The result of a call of PullDeliveries. */
 interface PullResult extends Pulled {
   readonly mayHandOver: boolean;
-  /** After a handover, how long the call had lasted before its leases began. */
+  readonly mayKeepWait: boolean;
+  readonly waitKept: boolean;
+  /** After a handover, how long the call had lasted before its leases began. Negative if they began before the call. */
   readonly waitedMs?: number;
 }
 
@@ -103,6 +111,21 @@ function explainTimeout(error: unknown): never {
   const message =
     "Timed out waiting for the subscription's queue, which is busy with other work. Retry later.";
   throw toConnectError({ code: Code.Unavailable, reason: "QUEUE_BUSY", message, retryAfterMs: 1_000 }, error);
+}
+
+/** Ends a wait, and adds what storing has leased to it. `started` is when its call began. */
+async function addHandover(
+  pulled: Pulled,
+  open: OpenWait | undefined,
+  started: number,
+): Promise<Pulled & Pick<PullResult, "waitedMs">> {
+  const wasOver = open?.isOver();
+  const handedOver = await open?.take();
+  // If storing has failed, its retry may already have made a delivery due.
+  if (handedOver === undefined) return wasOver ? { ...pulled, nextDueMs: 0 } : pulled;
+  const { leased, leaseMs, isMoreDue, reservedAt } = handedOver;
+  const nextDueMs = isMoreDue ? 0 : pulled.nextDueMs;
+  return { ...pulled, leased, leaseMs, nextDueMs, waitedMs: Math.floor(reservedAt - started) };
 }
 
 export function createPuller({
@@ -177,7 +200,7 @@ export function createPuller({
     context: HandlerContext,
     request: PullRequest,
   ): Promise<PullResult> {
-    const { demand, acks, waitMs, consumer, holder, handover } = request;
+    const { demand, acks, waitMs, consumer, holder, room, waitId, abandonedWaitId } = request;
     const started = performance.now();
     const limitMs = Math.min(
       (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS,
@@ -198,7 +221,8 @@ export function createPuller({
     using resources = new DisposableStack();
     let waiter: ReturnType<PullWaiters["join"]>;
     let open: OpenWait | undefined;
-    const first = await withQueue(ref, context, (queue) => {
+    let hasMissedKeptWait = false;
+    const first = await withQueue(ref, context, async (queue) => {
       consumers.note(queue.key, consumer);
       // A consumer that is killed during a wait was alive until then, so one that started meanwhile is not its successor.
       // Without an instance, a wait that breaks off after a stop would look like a restart.
@@ -206,15 +230,18 @@ export function createPuller({
         if (context.signal.aborted && consumer.instance !== "") consumers.note(queue.key, consumer);
       });
       if (waitMs > 0) waiter = resources.use(waiters.join(queue.key, demand.isWaitOnly === true));
-      if (waiter && handover)
-        open = resources.use(
-          handovers?.open({ queue, waitId: handover.waitId, holder }, handover.count, context.signal, waiter),
-        );
-      return getCachedOrPull(queue, acks);
+      const wait = { queue, waitId, holder };
+      const resumes = waiter && abandonedWaitId === waitId && handovers?.isKept(wait);
+      if (abandonedWaitId !== 0n && !resumes) {
+        hasMissedKeptWait = abandonedWaitId === waitId;
+        await abandonWait(database, { queue, waitId: abandonedWaitId });
+      }
+      if (waiter && waitId !== 0n) open = resources.use(handovers?.open(wait, room, context.signal, waiter));
+      return { queue, pulled: await getCachedOrPull(queue, acks) };
     });
 
     let ended: AbortSignal | undefined;
-    let pulled = first;
+    let { pulled } = first;
     while (!isDone(pulled)) {
       if (pulled.nextDueMs > 0) {
         if (waiter === undefined) throw pullCapacityReached();
@@ -227,14 +254,27 @@ export function createPuller({
       pulled = await withQueue(ref, context, (queue) => getCachedOrPull(queue, []));
     }
     const mayHandOver = handovers !== undefined && pulled.handover !== undefined;
-    const result = { ...pulled, acknowledged: first.acknowledged, mayHandOver };
-    // If storing has failed, its retry may already have made a delivery due.
-    if (open?.isOver()) result.nextDueMs = 0;
-    const handedOver = await open?.take();
-    if (handedOver === undefined) return result;
-    const { leased, leaseMs, isMoreDue, reservedAt } = handedOver;
-    const nextDueMs = isMoreDue ? 0 : pulled.nextDueMs;
-    return { ...result, leased, leaseMs, nextDueMs, waitedMs: Math.floor(reservedAt - started) };
+    const mayKeepWait = mayHandOver && !hasMissedKeptWait;
+    const result = await addHandover({ ...pulled, acknowledged: first.pulled.acknowledged }, open, started);
+    const waitKept = mayKeepWait && !context.signal.aborted && keepWait(first.queue, request, result);
+    return { ...result, mayHandOver, mayKeepWait, waitKept };
+  }
+
+  /** Begins the client's next wait if it is about to make that call and has room left. Returns whether it did. */
+  function keepWait(
+    queue: PullQueue,
+    { waitId, nextWaitId, holder, room }: PullRequest,
+    pulled: Pulled,
+  ): boolean {
+    const { leased, acknowledged, nextDueMs, mayDelayAcks } = pulled;
+    const hasTraffic = leased.length + acknowledged.length > 0;
+    const willWait = nextDueMs > 0 && mayDelayAcks && leased.length < room;
+    if (nextWaitId === 0n || !hasTraffic || !willWait || stopping.aborted) return false;
+    // If an event was stored during a pull, another pull gets it sooner than a wait.
+    const terms = waitId === 0n ? emptyQueues.handoverTerms(queue.key) : pulled.handover;
+    if (terms === undefined) return false;
+    handovers?.keep({ queue, waitId: nextWaitId, holder }, room - leased.length, terms);
+    return true;
   }
 
   return {

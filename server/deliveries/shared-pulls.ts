@@ -15,9 +15,6 @@ export function createSharedPulls(): SharedPulls {
     emptyQueues,
     handovers,
     noteDue: (key) => emptyQueues.noteDue(key),
-    reserve(key) {
-      const terms = emptyQueues.handoverTerms(key);
-      return terms && handovers.reserve(key, terms);
-    },
+    reserve: (key) => handovers.reserve(key, emptyQueues.handoverTerms(key)),
   };
 }

@@ -1,6 +1,10 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { fromBinary } from "@bufbuild/protobuf";
+
+import { PullDeliveriesResponseSchema } from "#gen/weir/v1/delivery_pb.ts";
+
 import { billing } from "../../examples/shop/billing.ts";
 import { mailWith, type SendMail } from "../../examples/shop/mail.ts";
 import { ORDER_PLACED, placeOrder } from "../../examples/shop/orders.ts";
@@ -22,8 +26,22 @@ const weir = createWeirClient({
   token: process.env["WEIR_TOKEN"]!,
   schemas,
   strict: true,
+  // Only mail counts, so that billing has the default transport.
+  ...(service === "mail" && { fetch: countKeptHandovers }),
 });
 const send: SendMail = ({ email }) => (email === UNKNOWN_ADDRESS ? 550 : 250);
+
+/** A `fetch` that counts the responses whose leases began before their calls. */
+async function countKeptHandovers(...args: Parameters<typeof fetch>): Promise<Response> {
+  const response = await fetch(...args);
+  if (!response.ok || !response.url.endsWith("/PullDeliveries")) return response;
+  const { waited } = fromBinary(
+    PullDeliveriesResponseSchema,
+    new Uint8Array(await response.clone().arrayBuffer()),
+  );
+  if (waited && waited.nanos < 0) pool.query("update run set kept = kept + 1").catch(() => {});
+  return response;
+}
 
 /**
  * Places orders until there are as many as the run has admitted. The mail of the first one fails. Only orders of the first

@@ -19,6 +19,8 @@ type Service = (typeof SERVICES)[number];
 export interface ShopOptions extends KillOptions<Part>, Pick<PlatformOptions, "eventLog" | "serve"> {
   /** The number of orders. */
   readonly events: number;
+  /** With `serve`, the most orders a second. Default 25. */
+  readonly rate?: number;
 }
 
 export interface ShopResult {
@@ -32,6 +34,8 @@ export interface ShopResult {
   readonly lostInRestore: number | undefined;
   /** How many deliveries storing handed to a waiting service during the kills. It needs `serve`. */
   readonly handovers: number;
+  /** How many responses had deliveries that were handed over while the mail service was between two calls. */
+  readonly keptHandovers: number;
   /** How many of billing's handlers hung in their transactions, and were abandoned. */
   readonly hangs: number;
   /** How many orders have each shape of chain. */
@@ -48,13 +52,13 @@ const READERS = 4;
  * Weir are killed, and Weir is restored.
  */
 export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
-  const { events: orders, eventLog, serve = false } = options;
+  const { events: orders, eventLog, serve = false, rate = 25 } = options;
   const hasRestore = eventLog === "postgres" && findPgDump() !== undefined;
   const duringKills = hasRestore ? Math.ceil(orders * 0.8) : orders;
   await using platform = await startPlatform({ eventLog, serve, outbox: true });
   await using pool = openPool(platform.applicationUrl, 2);
   await createTables(pool);
-  await pool.query(`create table run as select ${orders} as total, 0 as admitted, 0 as hangs`);
+  await pool.query(`create table run as select ${orders} as total, 0 as admitted, 0 as hangs, 0 as kept`);
   const weir = createWeirClient({ baseUrl: platform.baseUrl, token: platform.token });
   await subscribe(weir);
   await using services = await startServices(platform);
@@ -72,7 +76,7 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
     for (let admitted = 0; admitted < duringKills;) {
       admitted = Math.min(duringKills, admitted + (serve ? 1 : 10));
       // Only a service without a backlog waits for a handover.
-      if (serve) await pause(failed.signal, 40);
+      if (serve) await pause(failed.signal, 1_000 / rate);
       await killer.admit(admitted / duringKills);
       await query(`update run set admitted = ${admitted}`);
     }
@@ -96,9 +100,9 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
   await untilRelayed(platform);
 
   const { rows } =
-    await query(`select (select hangs from run), (select count(*)::int from shop.orders) as orders,
+    await query(`select (select hangs from run), (select kept from run), (select count(*)::int from shop.orders) as orders,
     count(*)::int as invoices, count(distinct order_id)::int as "billedOrders" from shop.invoices`);
-  const { hangs, ...rowCounts } = rows[0];
+  const { hangs, kept: keptHandovers, ...rowCounts } = rows[0];
   const counts = {
     ...rowCounts,
     invoiceEvents: (await namesOf(platform, "invoice.created")).length,
@@ -109,7 +113,7 @@ export async function tortureShop(options: ShopOptions): Promise<ShopResult> {
     Object.values(counts).every((count) => count === orders) &&
     chains[WHOLE] === orders - 1 &&
     chains[STOPPED] === 1;
-  return { isWell, killed, counts, lostInRestore, handovers, hangs, chains };
+  return { isWell, killed, counts, lostInRestore, handovers, keptHandovers, hangs, chains };
 }
 
 function isService(part: string): part is Service {

@@ -1,4 +1,5 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
+import { durationMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
@@ -14,6 +15,7 @@ import {
   startDeliveryFixture,
   type TestSubscription,
 } from "../support/deliveries/fixture.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { type Clients, createClients } from "../support/server/clients.ts";
 import { startWeir } from "../support/weir.ts";
 
@@ -43,10 +45,8 @@ function startConsumer(
   const reportConsumer = vi.fn<typeof other.reportConsumer>(other.reportConsumer);
   const pullDeliveries: typeof deliveries.pullDeliveries = async (request, callOptions) => {
     requests.push(request);
-    const response = await (request.abandonedWaitId ? other : deliveries).pullDeliveries(
-      request,
-      callOptions,
-    );
+    const abandons = request.abandonedWaitId && request.abandonedWaitId !== request.waitId;
+    const response = await (abandons ? other : deliveries).pullDeliveries(request, callOptions);
     if (request.waitOnly && response.deliveries.length > 0) {
       handovers.push(response);
       await onHandover?.(callOptions!.signal!);
@@ -103,6 +103,12 @@ test("a delivery whose response is cut off comes again before its lease ends, as
   const consumer = startConsumer(queue, () => Promise.reject(new ConnectError("cut", Code.Unavailable)));
   const id = await consumer.publishUntilHandover();
   await expect.poll(() => consumer.handled).toContain(`${id} attempt 1`);
+  // The server may have kept the next wait too, and then crashed.
+  const { nextWaitId } =
+    consumer.requests[consumer.requests.findIndex((each) => each.abandonedWaitId && !each.waitId) - 1]!;
+  await expect
+    .poll(() => consumer.requests.flatMap((each) => each.abandonedWaitId || []))
+    .toContain(nextWaitId);
 });
 
 test("a stop gives back what was on its way, even if it first meets a dead connection", async () => {
@@ -155,4 +161,137 @@ test("only a wait can have an id", async () => {
     .pullDeliveries({ subscription: "subscriptions/any", waitId: 1n })
     .catch(weirErrorOf);
   expect(error).toMatchObject({ violations: [{ field: "wait_id" }] });
+});
+
+/** Starts a consumer, and holds it up between two calls while its kept wait has the delivery of the event `id`. */
+async function startBetweenCalls(deliveries = fixture.clients.deliveries) {
+  const queue = await fixture.pull({ lease: millis(60_000) });
+  const held = Promise.withResolvers<{ id: string; waitId: bigint }>();
+  const nextServer = Promise.withResolvers<typeof other>();
+  const responses: PullDeliveriesResponse[] = [];
+  const handled: string[] = [];
+  let [server, count, isHeld] = [deliveries, 0, false];
+
+  const pullDeliveries: typeof other.pullDeliveries = async (request, callOptions) => {
+    if (request.waitOnly && !isHeld) await queue.publish(`e${++count}`);
+    const response = await server.pullDeliveries(request, callOptions);
+    const { nextWaitId } = request;
+    if (isHeld) responses.push(response);
+    if (isHeld || !response.waitKept) return response;
+    await queue.publish(`e${++count}`);
+    const leased = `select from delivery.delivery where wait_id = ${nextWaitId}`;
+    isHeld = (await queryOnce(fixture.weir.databaseUrl, leased)).length > 0;
+    if (isHeld) {
+      held.resolve({ id: `e${count}`, waitId: nextWaitId! });
+      server = await nextServer.promise;
+    }
+    return response;
+  };
+  const reportConsumer = vi.fn<typeof other.reportConsumer>(other.reportConsumer);
+  const stopping = new AbortController();
+  const handler: ConsumeHandler = ({ id }, { attempt }) => void handled.push(`${id} attempt ${attempt}`);
+  const ended = consume(
+    { ...fixture.clients.deliveries, pullDeliveries, reportConsumer },
+    {},
+    queue.name,
+    toSingleHandler(handler),
+    readConsumeOptions({ signal: stopping.signal }),
+  ).catch(weirErrorOf);
+  const resume = (next = deliveries): void => nextServer.resolve(next);
+  async function stop(): Promise<void> {
+    stopping.abort();
+    resume();
+    await ended;
+  }
+  onTestFinished(stop);
+  const { id, waitId } = await held.promise;
+
+  /** Expects that another consumer gets the delivery as attempt 1, long before its lease would expire. */
+  async function expectReleased(): Promise<void> {
+    const pulled = await other.pullDeliveries({ subscription: queue.name, wait: millis(25_000) });
+    expect(pulled.deliveries.at(-1)).toMatchObject({ attempt: 1, event: { cloudEvent: { id } } });
+    expect(handled).not.toContain(`${id} attempt 1`);
+  }
+  return { queue, id, waitId, responses, handled, ended, reportConsumer, resume, stop, expectReleased };
+}
+
+test("an event that is stored between two calls comes with the second call, once", async () => {
+  // On a busy machine, the kept wait can expire first.
+  await vi.waitFor(async () => {
+    const { queue, id, responses, handled, resume } = await startBetweenCalls();
+    resume();
+    await queue.until(id, "DELIVERED");
+    expect(responses[0]!.deliveries).toMatchObject([{ event: { cloudEvent: { id } } }]);
+    expect(durationMs(responses[0]!.waited!)).toBeLessThan(0);
+    expect(handled).toEqual([...new Set(handled)]);
+  }, 30_000);
+});
+
+test("a consumer that never makes its next call holds nothing up", async () => {
+  await (await startBetweenCalls()).expectReleased();
+});
+
+test("a consumer that stops between two calls gives its kept wait back", async () => {
+  const { waitId, reportConsumer, stop, expectReleased } = await startBetweenCalls();
+  await stop();
+  expect(reportConsumer.mock.lastCall![0]).toMatchObject({ stopped: true, abandonedWaitId: waitId });
+  await expectReleased();
+});
+
+test("a key that is revoked between two calls gets nothing more", async () => {
+  const { apiKeys } = fixture.clients;
+  const { secret } = await apiKeys.createApiKey({
+    apiKeyId: "kept",
+    apiKey: { scopes: ["deliveries.pull"] },
+  });
+  const consumer = await startBetweenCalls(createClients(fixture.weir.baseUrl, secret).deliveries);
+  await apiKeys.deleteApiKey({ name: "apiKeys/kept" });
+  consumer.resume();
+  expect(await consumer.ended).toMatchObject({ code: Code.Unauthenticated });
+  await consumer.expectReleased();
+});
+
+test("a pause between two calls takes the delivery back", async () => {
+  const { queue, id, handled, resume } = await startBetweenCalls();
+  await fixture.clients.subscriptions.pauseSubscription({ name: queue.name });
+  resume();
+  await expect.poll(() => queue.delivery(id)).toMatchObject({ leased: false });
+  expect(handled).not.toContain(`${id} attempt 1`);
+  await fixture.clients.subscriptions.resumeSubscription({ name: queue.name });
+  expect(await queue.until(id, "DELIVERED")).toMatchObject({ attemptCount: 1 });
+});
+
+test("a delivery that is cancelled between two calls reaches no handler", async () => {
+  const { queue, id, handled, resume } = await startBetweenCalls();
+  await fixture.clients.deliveries.cancelDelivery({ name: (await queue.delivery(id)).name });
+  resume();
+  await queue.publish("later");
+  await queue.until("later", "DELIVERED");
+  expect(handled).not.toContain(`${id} attempt 1`);
+  await queue.until(id, "CANCELLED");
+});
+
+test("a consumer whose next call reaches another server gets the delivery there, once", async () => {
+  const { queue, id, handled, resume } = await startBetweenCalls();
+  resume(other);
+  expect(await queue.until(id, "DELIVERED")).toMatchObject({ attemptCount: 1 });
+  expect(handled).toEqual([...new Set(handled)]);
+});
+
+test("a server that cannot resume a wait, as after a crash, releases its deliveries", async () => {
+  const queue = await fixture.pull({ lease: millis(60_000) });
+  const consumer = startConsumer(queue, untilCancelled);
+  await consumer.publishUntilHandover();
+  const waitId = consumer.requests.at(-1)!.waitId!;
+  const request = {
+    subscription: queue.name,
+    waitOnly: true,
+    wait: millis(5_000),
+    waitId,
+    abandonedWaitId: waitId,
+  };
+  expect(await fixture.clients.deliveries.pullDeliveries(request)).toMatchObject({
+    moreDue: true,
+    mayKeepWait: false,
+  });
 });

@@ -51,7 +51,7 @@ const readSubscription = prepared("queues.subscription", (db) =>
   db.select().from(subscriptions).where(eq(subscriptions.key, KEY)),
 );
 
-/** Takes the queue lock until `tx` ends. Returns undefined if the subscription's rows have been removed. */
+/** Takes the queue lock and blocks handovers until `tx` ends. Returns undefined if the subscription's rows have been removed. */
 export async function lockQueue(tx: Tx, key: number): Promise<LockedQueue | undefined> {
   return withSubscription(tx, await lockByKey(tx, { key }));
 }
@@ -72,7 +72,16 @@ async function withSubscription(
   if (queue === undefined) return undefined;
   // A separate statement, because a join would return the subscription as it was before the wait for the lock.
   const [subscription] = await readSubscription(tx, { key: queue.id });
+  if (subscription?.destination.kind === "pull") await blockHandovers(tx, queue.id);
   return subscription && { tx, subscription, queue };
+}
+
+/** SQL: the first key of the advisory lock that handovers share. The second is the subscription's key. */
+export const HANDOVER_LOCK = "hashtext('weir.handovers')";
+
+/** Waits for a queue's running handovers, and prevents further handovers until `tx` ends. */
+export async function blockHandovers(tx: Tx, key: number): Promise<void> {
+  await tx.query({ text: `select pg_advisory_xact_lock(${HANDOVER_LOCK}, $1)`, values: [key] });
 }
 
 /** Runs `work` in a transaction with the queue lock. Returns undefined if the subscription's rows have been removed. */

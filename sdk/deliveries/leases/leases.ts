@@ -65,6 +65,8 @@ export interface LeaseOptions extends Omit<ResultQueueOptions, "send">, Pick<Eve
 export interface CallTimes {
   readonly sentAt: number;
   readonly blockedMs: number;
+  /** How long a kept wait had the leases before the call arrived. */
+  readonly keptMs: number;
 }
 
 /** The leases of one pull. The callbacks get an index into `ackIds`. */
@@ -338,7 +340,7 @@ export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
     // of a lease for the response to arrive, plus any time that the event loop was blocked. The time of a slow
     // call may instead have gone into its response, so only an extension shows whether those leases still hold.
     const durationMs = performance.now() - pull.sentAt;
-    const elapsedMs = Math.min(durationMs, pull.blockedMs + leaseMs / 10);
+    const elapsedMs = Math.min(durationMs, pull.keptMs + pull.blockedMs + leaseMs / 10);
     beginTerm({
       sentAt: pull.sentAt,
       endsAt: performance.now() - elapsedMs + leaseMs,

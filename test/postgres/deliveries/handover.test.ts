@@ -7,6 +7,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { fanOut } from "#postgres/deliveries/fan-out.ts";
 import { pull } from "#postgres/deliveries/pull/pull.ts";
+import { withPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { readAttempts } from "#postgres/deliveries/read.ts";
 import { commitBatches, commitNewEvents } from "#postgres/persist/commit.ts";
 import { lockRecipients, readRecipients } from "#postgres/subscriptions/recipients.ts";
@@ -155,16 +156,20 @@ it("storing does not wait for a busy queue", async () => {
   expect([await queue.taken(), await queue.drain()]).toEqual([[], ["a"]]);
 });
 
-it("a pause returns only after a handover in progress has committed", async () => {
+it.each<[string, (queue: Waiting) => Promise<unknown>, number]>([
+  ["a pause", (queue) => queue.locked(pauseSubscription), 1],
+  ["the start of a cancellation", (queue) => queue.cancel(), 1],
+  ["abandoning the wait", (queue) => abandonWait(db, queue.ref), 0],
+])("%s returns only after a handover in progress has committed", async (_, change, leaseCount) => {
   const queue = await startWaiting();
   const blocked =
     "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
-  let leasesAtPause: Promise<unknown> | undefined;
+  let leasesAfterwards: Promise<unknown> | undefined;
   await queue.fanOut(() => {
-    leasesAtPause = queue.locked(pauseSubscription).then(queue.leaseCount);
+    leasesAfterwards = change(queue).then(queue.leaseCount);
     return vi.waitUntil(async () => (await db.pool.query(blocked)).rowCount, 20_000);
   });
-  expect(await leasesAtPause).toBe(1);
+  expect(await leasesAfterwards).toBe(leaseCount);
 });
 
 it("a wait whose transaction is rolled back ends without deliveries", async () => {
@@ -226,4 +231,76 @@ it.each([1, 2])("a handover says whether it is the last of %i attempts", async (
   const queue = await startWaiting({ maxAttempts });
   await queue.commit();
   expect((await queue.wait.take())?.leased).toMatchObject([{ isLastAttempt: maxAttempts === 1 }]);
+});
+
+/** An empty queue, with a consumer that is between two calls and has room for three deliveries. Its kept wait never expires. */
+async function startKeeping() {
+  const queue = await startWaiting();
+  await queue.wait.take();
+  const kept = { ...queue.ref, waitId: 9n };
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  pulls.handovers.keep(kept, 3, pulls.emptyQueues.handoverTerms(queue.key)!);
+  vi.useRealTimers();
+  async function resume(count = 3, holder = kept.holder): Promise<string[]> {
+    const wait = pulls.handovers.open({ ...kept, holder }, count, queue.call.signal, { notify() {} });
+    return (await wait.take())?.leased.map(({ eventId }) => eventId) ?? [];
+  }
+  return { ...queue, resume };
+}
+
+it("a kept wait collects from several transactions what its consumer has room for, and only for that consumer", async () => {
+  const queue = await startKeeping();
+  await queue.commit([queue.event("a"), queue.event("b")]);
+  await queue.commit([queue.event("c"), queue.event("d")]);
+  expect(await queue.resume(3, "billing-1\tv2\tbob")).toEqual([]);
+  expect([await queue.resume(), await queue.drain()]).toEqual([["a", "b", "c"], ["d"]]);
+});
+
+it("a kept wait with a large payload collects no more", async () => {
+  const queue = await startKeeping();
+  const large = queue.event("large");
+  const data = { bytes: new Uint8Array(1024 * 1024), protoType: undefined };
+  await queue.commit([{ ...large, event: { ...large.event, data } }]);
+  await queue.commit();
+  expect(await queue.resume()).toEqual(["large"]);
+});
+
+it("an open wait goes before an older kept wait", async () => {
+  const queue = await startKeeping();
+  const open = queue.open();
+  await queue.commit();
+  expect((await open.take())?.leased).toHaveLength(1);
+});
+
+it("a kept wait releases its deliveries if its call has too little room", async () => {
+  const queue = await startKeeping();
+  await queue.commit([queue.event("a"), queue.event("b")]);
+  expect(await queue.resume(1)).toEqual([]);
+  await expect.poll(queue.leaseCount).toBe(0);
+});
+
+it("a kept wait passes on nothing that a slow transaction would then release", async () => {
+  const queue = await startKeeping();
+  await queue.commit([queue.event("earlier")]);
+  const storing = await queue.fanOut();
+  expect([await queue.leaseCount(), await queue.resume()]).toEqual([2, []]);
+  storing.committed();
+  await expect.poll(queue.leaseCount).toBe(0);
+});
+
+it.each<[string, (queue: Waiting) => Promise<unknown>]>([
+  ["a pause", (queue) => queue.locked(pauseSubscription)],
+  ["the start of a cancellation", (queue) => queue.cancel()],
+])("a kept wait gets nothing after %s", async (_, change) => {
+  const queue = await startKeeping();
+  await change(queue);
+  await queue.fanOut();
+  expect(await queue.leaseCount()).toBe(0);
+});
+
+it("neither the poll nor the transaction of a pull client interrupts handovers to a kept wait", async () => {
+  const queue = await startKeeping();
+  pulls.emptyQueues.invalidate();
+  await withPullQueue(db, queue.pullQueue, [], () => queue.commit());
+  expect(await queue.resume()).toEqual(["a"]);
 });

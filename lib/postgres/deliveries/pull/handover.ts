@@ -9,6 +9,7 @@ import { IS_HELD } from "../../restores/hold.ts";
 import { isDeliveryOf } from "../../schema/delivery-lookups.ts";
 import { CHANGE, IS_DUE, unindexed } from "../../schema/delivery-states.ts";
 import { eventHash } from "../../schema/keys.ts";
+import { HANDOVER_LOCK } from "../../subscriptions/queue.ts";
 import { COMMIT_MARGIN_MICROS, MAX_READ_BYTES } from "../due.ts";
 import { admit, GATE_COLUMNS, type GateRow, selectRules } from "../gate.ts";
 import { type HandoverTerms, type LeasedDelivery } from "./pull.ts";
@@ -31,13 +32,11 @@ export interface ReservedWait extends HandoverTerms {
   failed(): void;
 }
 
-// Storing never waits for a queue. The keys of those that it gets reach the next statement in a setting. That has to be a
-// separate statement, to see a pause or a cancellation that committed just before the lock.
+// Storing never waits for a queue: it skips those whose handovers are blocked. The keys of the others reach the next statement in a
+// setting. That has to be a separate statement, to see a pause or a cancellation that committed just before the lock.
 const LOCK = `
 select set_config('weir.locked_queues', array(
-    select locked.subscription from unnest((select $1::int4[])) as key, lateral (
-      select subscription from delivery.queue where subscription = key for no key update skip locked
-    ) as locked)::text, true),
+    select key from unnest((select $1::int4[])) as key where pg_try_advisory_xact_lock_shared(${HANDOVER_LOCK}, key))::text, true),
   ${Object.entries(PULL_SETTINGS)
     .map(([name, value]) => `set_config('${name}', '${value}', true)`)
     .join(", ")}`;

@@ -15,7 +15,7 @@ import { type Orm, prepared } from "../../db/orm.ts";
 import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED, LEASEHOLDER } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { skipsOldLeases } from "../../schema/delivery-lookups.ts";
-import { type QueueLock } from "../../subscriptions/queue.ts";
+import { blockHandovers, type QueueLock } from "../../subscriptions/queue.ts";
 import { type EventSource } from "../due.ts";
 import { expire } from "../expiry.ts";
 import { markUserEvents } from "../failures.ts";
@@ -78,6 +78,8 @@ export async function release(
 
 /** Like {@link release}, for what storing has leased to a wait. */
 export async function releaseWait(locked: QueueLock, waitId: bigint): Promise<void> {
+  // A transaction whose connection was lost may still be committing.
+  await blockHandovers(locked.tx, locked.subscription.key);
   const leased = await readHandedOver(locked.tx, { key: locked.subscription.key, waitId });
   await giveBack(locked, leased, CHANGE.release(IDS));
 }

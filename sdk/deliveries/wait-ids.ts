@@ -1,0 +1,68 @@
+import { type PullDeliveriesRequest, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
+import { type ServerSupport } from "./server-support.ts";
+
+/** A consumer that was blocked for this long between the starts of two waits asks for no handover for a while. */
+const LONG_BLOCK_MS = 2_000;
+const NO_HANDOVER_MS = 3_600_000;
+/**
+ * How long a consumer asks for no kept wait after it could not resume one. It is too slow, or a load balancer spreads its calls,
+ * and kept waits would only delay deliveries.
+ */
+const NO_KEPT_WAIT_MS = 5_000;
+
+type CallIds = Pick<PullDeliveriesRequest, "waitId" | "nextWaitId" | "abandonedWaitId">;
+
+/** Asks for handovers, and makes sure that every wait that may have deliveries is answered or abandoned. */
+export interface WaitIds {
+  /** Returns the ids for a new call. They count as unanswered until `noteResponse`. */
+  beginCall(isWait: boolean): CallIds;
+  noteResponse(sent: CallIds, response: PullDeliveriesResponse): void;
+  /** Whether the server has kept a wait, which the next call should resume. */
+  hasKeptWait(): boolean;
+  /** The oldest wait that was kept or cut off, or 0. */
+  firstUnanswered(): bigint;
+}
+
+export function createWaitIds(server: ServerSupport, prefetches: boolean, blockedMs: () => number): WaitIds {
+  /** It has at most two ids, because a call that abandons a wait begins no other. */
+  const unanswered = new Set<bigint>();
+  const firstUnanswered = (): bigint => unanswered.values().next().value ?? 0n;
+  let hasKeptWait = false;
+  let [seenBlockedMs, noHandoverUntil, noKeptWaitUntil] = [0, 0, 0];
+
+  function newId(): bigint {
+    const id = crypto.getRandomValues(new BigInt64Array(1))[0]!;
+    unanswered.add(id);
+    return id;
+  }
+
+  /** Deliveries that are handed to a blocked process wait for it, although other consumers may be idle. */
+  function wantsHandover(isWait: boolean): boolean {
+    const totalMs = blockedMs();
+    if (totalMs - seenBlockedMs >= LONG_BLOCK_MS) noHandoverUntil = performance.now() + NO_HANDOVER_MS;
+    if (isWait) seenBlockedMs = totalMs;
+    return server.handsOver && prefetches && performance.now() >= noHandoverUntil;
+  }
+
+  return {
+    firstUnanswered,
+    hasKeptWait: () => hasKeptWait,
+    beginCall(isWait) {
+      const ids = { waitId: 0n, nextWaitId: 0n, abandonedWaitId: firstUnanswered() };
+      const resumes = isWait && hasKeptWait;
+      hasKeptWait = false;
+      if (!wantsHandover(isWait) || (unanswered.size > 0 && !resumes)) return ids;
+      // With the same id in both fields, a server of any version that does not have the kept wait abandons it.
+      if (isWait) ids.waitId = resumes ? ids.abandonedWaitId : newId();
+      if (server.keepsWaits && performance.now() >= noKeptWaitUntil) ids.nextWaitId = newId();
+      return ids;
+    },
+    noteResponse({ waitId, nextWaitId, abandonedWaitId }, { waitKept, mayKeepWait }) {
+      unanswered.delete(waitId);
+      unanswered.delete(abandonedWaitId);
+      if (!waitKept) unanswered.delete(nextWaitId);
+      hasKeptWait = waitKept;
+      if (nextWaitId !== 0n && !mayKeepWait) noKeptWaitUntil = performance.now() + NO_KEPT_WAIT_MS;
+    },
+  };
+}
