@@ -1,5 +1,6 @@
 import { type Client, Code, ConnectError } from "@connectrpc/connect";
 import { type ExportEventsResponse, type SearchService, Summary } from "../gen/weir/v1/search_pb.ts";
+import { startCall } from "../rpc/call.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
@@ -52,13 +53,10 @@ export function createPageReader(
   return {
     exportEvents: (filter) =>
       resuming(async function* (pageToken) {
-        // Leaving the loop early does not end a stream, and the server allows only a few exports.
-        const done = new AbortController();
-        const end = (): void => done.abort();
         signal?.throwIfAborted();
-        signal?.addEventListener("abort", end);
+        const call = startCall(signal, 0);
         const request = { filter, orderBy: "time desc", pageToken, allowPartial: true };
-        const callOptions = { signal: done.signal, timeoutMs: 0 };
+        const callOptions = { signal: call.signal, timeoutMs: 0 };
         try {
           yield* search.exportEvents({ ...request, waitForStoring: true }, callOptions);
         } catch (error) {
@@ -67,8 +65,8 @@ export function createPageReader(
           if (code !== Code.InvalidArgument || !/wait_?for_?storing/i.test(rawMessage)) throw error;
           yield* search.exportEvents(request, callOptions);
         } finally {
-          signal?.removeEventListener("abort", end);
-          end();
+          // Leaving the loop early does not end a stream, and the server allows only a few exports.
+          call.cancel();
         }
       }),
     searchEvents: (filter, orderBy, pageSize) =>
