@@ -1,6 +1,6 @@
 import { brand } from "../brand.ts";
 
-/** Ends `stats` if its query has to be changed. */
+/** The error with which `stats` rejects if you have to change the query. */
 export class StatsError extends Error {
   static {
     brand(this, "StatsError");
