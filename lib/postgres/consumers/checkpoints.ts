@@ -1,5 +1,6 @@
 import { type EventWriter } from "#core/store/writer.ts";
 
+import { bulkRows } from "../db/bulk-rows.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
 import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "./claims.ts";
 import { type Database } from "../db/pool.ts";
@@ -94,13 +95,24 @@ export interface CheckpointMove {
   readonly topicId: string | undefined;
 }
 
+const WRITES = bulkRows<CheckpointWrite>(
+  {
+    topic: ["text", (row) => row.topic],
+    partition: ["int4", (row) => row.partition],
+    next_offset: ["int8", (row) => row.nextOffset],
+    high_water: ["int8", (row) => row.highWater],
+    log_id: ["text", (row) => row.logId],
+    is_new: ["bool", (row) => row.isNewLog],
+  },
+  { firstParameter: 3 },
+);
+
 // Writes all of the group's checkpoints, so that the owners of partitions that do not move are fenced too.
 const UPSERT = `
 insert into consumer.checkpoint as known
   (group_id, topic, partition, next_offset, high_water, log_id, log_since, generation, epoch, owner)
 select $1, topic, partition, next_offset, high_water, log_id, case when is_new then clock_timestamp() else '-infinity' end, $2, 1, ''
-from unnest($3::text[], $4::int4[], $5::int8[], $6::int8[], $7::text[], $8::bool[])
-  as moved (topic, partition, next_offset, high_water, log_id, is_new)
+from ${WRITES.unnest} as moved (${WRITES.names})
 on conflict (group_id, topic, partition) do update
 set next_offset = excluded.next_offset, high_water = excluded.high_water, log_id = excluded.log_id, generation = excluded.generation,
   epoch = known.epoch + 1, log_since = greatest(known.log_since, excluded.log_since), updated_at = now()
@@ -201,19 +213,9 @@ async function upsertCheckpoints(
   generation: bigint,
   writes: readonly CheckpointWrite[],
 ): Promise<ReadonlyMap<string, string>> {
-  const list = <T>(valueOf: (write: CheckpointWrite) => T): T[] => writes.map(valueOf);
   const { rows } = await tx.query<{ topic: string; partition: number; log_since: string }>({
     text: UPSERT,
-    values: [
-      group,
-      generation,
-      list(({ topic }) => topic),
-      list(({ partition }) => partition),
-      list(({ nextOffset }) => nextOffset),
-      list(({ highWater }) => highWater),
-      list(({ logId }) => logId),
-      list(({ isNewLog }) => isNewLog),
-    ],
+    values: [group, generation, ...WRITES.values(writes)],
   });
   return new Map(rows.map((row) => [keyOf(row), row.log_since]));
 }

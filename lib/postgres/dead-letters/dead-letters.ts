@@ -5,12 +5,8 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
-import {
-  type ElementType,
-  type ElementValue,
-  encodeArray,
-  encodeTimestamptz,
-} from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
+import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { createParameters } from "../db/encoding/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -269,6 +265,18 @@ export interface ReplayCause {
   readonly cause: string;
 }
 
+// NAMED reads the first four columns too.
+const REPLAYS = bulkRows<ReplayedDeadLetter>({
+  group_id: ["text", (row) => row.deadLetter.group],
+  topic: ["text", (row) => row.deadLetter.topic],
+  partition: ["int4", (row) => row.deadLetter.partition],
+  offset: ["int8", (row) => row.deadLetter.offset],
+  attempt: ["int4", (row) => row.attempt],
+  to_topic: ["text", (row) => row.position.topic],
+  to_partition: ["int4", (row) => row.position.partition],
+  to_offset: ["int8", (row) => row.position.offset],
+});
+
 // A position can only repeat if the topic was recreated. It is then a different record, so the row is overwritten.
 // The dead letter does not get now(), because the transaction began before it waited for the lock and published.
 const MARK_REPLAYED = `
@@ -276,9 +284,8 @@ with marked as (
   update consumer.dead_letter set replays = replays + 1, replayed_at = clock_timestamp() from ${NAMED}
   where group_id = g and topic = t and partition = p and "offset" = o
 )
-insert into consumer.replay
-  (group_id, topic, partition, "offset", attempt, to_topic, to_partition, to_offset, principal, cause)
-select *, $9, $10 from unnest($1::text[], $2::text[], $3::int[], $4::bigint[], $5::int[], $6::text[], $7::int[], $8::bigint[])
+insert into consumer.replay (${REPLAYS.names}, principal, cause)
+select *, $9, $10 from ${REPLAYS.unnest}
 on conflict (to_topic, to_partition, to_offset) do update
 set replayed_at = now(), group_id = excluded.group_id, topic = excluded.topic, partition = excluded.partition,
   "offset" = excluded."offset", attempt = excluded.attempt, principal = excluded.principal, cause = excluded.cause`;
@@ -288,22 +295,10 @@ export function markReplayedStatement(
   replayed: readonly ReplayedDeadLetter[],
   { principal, cause }: ReplayCause,
 ): pg.QueryConfig {
-  const list = <T extends ElementType>(
-    type: T,
-    valueOf: (replay: ReplayedDeadLetter) => ElementValue<T>,
-  ): Buffer => encodeArray(type, replayed.map(valueOf));
   return {
     name: "dead-letters.mark-replayed",
     text: MARK_REPLAYED,
-    values: [
-      ...namesAsArrays(replayed.map(({ deadLetter }) => deadLetter)),
-      list("int4", ({ attempt }) => attempt),
-      list("text", ({ position }) => position.topic),
-      list("int4", ({ position }) => position.partition),
-      list("int8", ({ position }) => position.offset),
-      principal,
-      cause,
-    ],
+    values: [...REPLAYS.values(replayed), principal, cause],
   };
 }
 

@@ -1,10 +1,10 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 
-import { encodeArray } from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type DeadLetterState, type IndexedDeadLetter } from "./dead-letters.ts";
-import { namesAsArrays } from "./names.ts";
+import { NAME_COLUMNS } from "./names.ts";
 
 /** A dead letter with its replay count and state at the time the replay was planned. */
 export interface PlannedDeadLetter extends DeadLetterIdentity {
@@ -15,9 +15,14 @@ export interface PlannedDeadLetter extends DeadLetterIdentity {
 /** How long to wait for another replay's locks, and how long publishing may take under the locks. */
 const [LOCK_TIMEOUT, PUBLISH_TIMEOUT] = ["15s", "60s"];
 
+const PLANNED = bulkRows<PlannedDeadLetter>({
+  ...NAME_COLUMNS,
+  r: ["int4", (row) => row.replays],
+  state: ["text", (row) => row.state],
+});
+
 const LOCK = `
-select planned.n from unnest($1::text[], $2::text[], $3::int[], $4::bigint[], $5::int[], $6::text[])
-  with ordinality as planned (g, t, p, o, r, state, n)
+select planned.n from ${PLANNED.unnest} with ordinality as planned (${PLANNED.names}, n)
 join consumer.dead_letter as d
   on d.group_id = g and d.topic = t and d.partition = p and d."offset" = o and d.replays = r and d.erased_at is null
   and (d.resolved_at is null or state <> 'UNRESOLVED')
@@ -38,17 +43,7 @@ export async function lockUnreplayed<T extends PlannedDeadLetter>(
   const { rows } = await tx.query<{ n: string }>({
     name: "dead-letters.lock",
     text: LOCK,
-    values: [
-      ...namesAsArrays(deadLetters),
-      encodeArray(
-        "int4",
-        deadLetters.map(({ replays }) => replays),
-      ),
-      encodeArray(
-        "text",
-        deadLetters.map(({ state }) => state),
-      ),
-    ],
+    values: PLANNED.values(deadLetters),
   });
   return new Set(rows.map(({ n }) => deadLetters[Number(n) - 1]!));
 }

@@ -1,20 +1,20 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 
-import { type ElementType, type ElementValue, encodeArray } from "../db/encoding/binary-format.ts";
+import { type BulkColumn, bulkRows } from "../db/bulk-rows.ts";
+
+/** The columns that identify a dead letter. Their short names cannot be confused with the table's columns. */
+export const NAME_COLUMNS: Readonly<Record<string, BulkColumn<DeadLetterIdentity>>> = {
+  g: ["text", (row) => row.group],
+  t: ["text", (row) => row.topic],
+  p: ["int4", (row) => row.partition],
+  o: ["int8", (row) => row.offset],
+};
+const NAMES = bulkRows(NAME_COLUMNS);
 
 /** A table of dead-letter identities. Its parameters, $1 to $4, come from {@link namesAsArrays}. */
-export const NAMED = `unnest($1::text[], $2::text[], $3::int[], $4::bigint[]) as named (g, t, p, o)`;
+export const NAMED = `${NAMES.unnest} as named (${NAMES.names})`;
 
 /** Encodes the groups, topics, partitions and offsets of dead letters as four array parameters. */
 export function namesAsArrays(names: readonly DeadLetterIdentity[]): Buffer[] {
-  const list = <T extends ElementType>(
-    type: T,
-    valueOf: (name: DeadLetterIdentity) => ElementValue<T>,
-  ): Buffer => encodeArray(type, names.map(valueOf));
-  return [
-    list("text", ({ group }) => group),
-    list("text", ({ topic }) => topic),
-    list("int4", ({ partition }) => partition),
-    list("int8", ({ offset }) => offset),
-  ];
+  return NAMES.values(names);
 }

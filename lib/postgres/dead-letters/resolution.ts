@@ -1,9 +1,9 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 
-import { encodeArray } from "../db/encoding/binary-format.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { NAMED, namesAsArrays } from "./names.ts";
+import { NAME_COLUMNS, NAMED, namesAsArrays } from "./names.ts";
 
 // Each failed replay of a record adds a dead letter. They all share the position of the first, and at most one of them
 // is unresolved.
@@ -56,6 +56,12 @@ const SUPERSEDE_BY_FAILURE = supersede(`${order("other")} < ${order("latest")}`)
 // The transaction began before the record was published, so this spares the dead letter of the replay itself.
 const SUPERSEDE_BY_REPLAY = supersede("other.recorded_at < now()");
 
+const FAILED_REPLAYS = bulkRows<FailedReplay>({
+  ...NAME_COLUMNS,
+  from_partition: ["int4", (row) => row.replayOf.partition],
+  from_offset: ["int8", (row) => row.replayOf.offset],
+});
+
 const LINK = `
 update consumer.dead_letter as failed
 set (first_partition, first_offset) = (
@@ -63,7 +69,7 @@ set (first_partition, first_offset) = (
   from consumer.dead_letter
   where group_id = g and topic = t and partition = replay.from_partition and "offset" = replay.from_offset
 )
-from unnest($1::text[], $2::text[], $3::int[], $4::bigint[], $5::int[], $6::bigint[]) as replay (g, t, p, o, from_partition, from_offset)
+from ${FAILED_REPLAYS.unnest} as replay (${FAILED_REPLAYS.names})
 where failed.group_id = g and failed.topic = t and failed.partition = p and failed."offset" = o and failed.first_offset is null`;
 
 /** The dead letter of a record that was replayed from another dead letter of the same group and topic. */
@@ -74,14 +80,8 @@ export interface FailedReplay extends DeadLetterIdentity {
 /** Links new dead letters to the earlier ones of their records, and resolves those. */
 export async function linkFailedReplays(tx: Tx, failed: readonly FailedReplay[]): Promise<void> {
   if (failed.length === 0) return;
-  const names = namesAsArrays(failed);
-  const partitions = failed.map(({ replayOf }) => replayOf.partition);
-  const offsets = failed.map(({ replayOf }) => replayOf.offset);
-  await tx.query({
-    text: LINK,
-    values: [...names, encodeArray("int4", partitions), encodeArray("int8", offsets)],
-  });
-  await tx.query({ text: SUPERSEDE_BY_FAILURE, values: names });
+  await tx.query({ text: LINK, values: FAILED_REPLAYS.values(failed) });
+  await tx.query({ text: SUPERSEDE_BY_FAILURE, values: namesAsArrays(failed) });
 }
 
 /** Resolves the other dead letters of a record that this transaction has replayed. */

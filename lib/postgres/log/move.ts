@@ -1,8 +1,8 @@
 import { type LogPosition } from "#core/event.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 
+import { bulkRows } from "../db/bulk-rows.ts";
 import { type Tx } from "../db/tx.ts";
-import { encodePositions } from "./positions.ts";
 
 // An append checks the choice after it has locked its partitions, so it commits before this or finds the outcome.
 const LOCK = `
@@ -32,21 +32,25 @@ export interface CopiedDeadLetter {
   readonly copy: LogPosition;
 }
 
+const COPIES = bulkRows<CopiedDeadLetter>({
+  g: ["text", (row) => row.group],
+  t: ["text", (row) => row.position.topic],
+  p: ["int4", (row) => row.position.partition],
+  o: ["int8", (row) => row.position.offset],
+  to_topic: ["text", (row) => row.copy.topic],
+  to_partition: ["int4", (row) => row.copy.partition],
+  to_offset: ["int8", (row) => row.copy.offset],
+});
+
 const POINT_AT_COPIES = `
 update consumer.dead_letter
 set (letter_topic, letter_partition, letter_offset, rewritten_at) = (to_topic, to_partition, to_offset, now())
-from unnest($1::text[], $2::text[], $3::int4[], $4::int8[], $5::text[], $6::int4[], $7::int8[])
-  as copied (g, t, p, o, to_topic, to_partition, to_offset)
+from ${COPIES.unnest} as copied (${COPIES.names})
 where (group_id, topic, partition, "offset") = (g, t, p, o)`;
 
 /** Points the index rows of dead letters at their copies. */
 export async function pointAtCopies(tx: Tx, copied: readonly CopiedDeadLetter[]): Promise<void> {
-  const values = [
-    copied.map(({ group }) => group),
-    ...encodePositions(copied.map(({ position }) => position)),
-    ...encodePositions(copied.map(({ copy }) => copy)),
-  ];
-  await tx.query({ text: POINT_AT_COPIES, values });
+  await tx.query({ text: POINT_AT_COPIES, values: COPIES.values(copied) });
 }
 
 // The checkpoints stay: summaries, tails and retention find the events of this log through them. Truncating the

@@ -1,6 +1,7 @@
 import { BASE_INTERVAL_MS, type BinCount, binOf, type StatsRange } from "#core/deliveries/attempt-stats.ts";
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 
+import { bulkRows } from "../db/bulk-rows.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
@@ -12,14 +13,25 @@ export const ALL_SUBSCRIPTIONS = 0;
 const RETENTION = "31 days";
 const DELETE_BATCH = 10_000;
 
+type Sum = Record<keyof BinCount | "lastMs", number> & { id: string };
+
+const SUMS = bulkRows<Sum>({
+  id: ["text", (row) => row.id],
+  time_ms: ["float8", (row) => row.timeMs],
+  bin: ["int2", (row) => row.bin],
+  succeeded: ["int4", (row) => row.succeeded],
+  failed: ["int4", (row) => row.failed],
+  total_ms: ["float8", (row) => row.totalMs],
+  last_ms: ["float8", (row) => row.lastMs],
+});
+
 // A change names its subscription by id, and a deleted subscription's id can be used again. The check of
 // `created_at` keeps the old one's attempts from counting for the new one.
 // The totals are stored too, under ALL_SUBSCRIPTIONS, so that reading them does not cost more with more
 // subscriptions. One worker counts at a time, so there is no contention for those rows.
 const ADD = `
 with new as (
-  select * from unnest($1::text[], $2::float8[], $3::int2[], $4::int4[], $5::int4[], $6::float8[], $7::float8[])
-    as new (id, time_ms, bin, succeeded, failed, total_ms, last_ms)
+  select * from ${SUMS.unnest} as new (${SUMS.names})
 )
 insert into delivery.attempt_count as stored (subscription, time, duration_bin, succeeded, failed, total_ms)
 select key, to_timestamp(time_ms / 1000), bin, succeeded, failed, total_ms
@@ -53,7 +65,7 @@ export async function countAttempts(
   tx: Tx,
   notices: readonly { readonly timeMs: number; readonly body: unknown }[],
 ): Promise<void> {
-  const sums = new Map<string, Record<keyof BinCount | "lastMs", number> & { id: string }>();
+  const sums = new Map<string, Sum>();
   for (const notice of notices) {
     for (const { subscription: id, attempt } of notice.body as readonly DeliveryChange[]) {
       if (attempt === undefined) continue;
@@ -67,9 +79,7 @@ export async function countAttempts(
     }
   }
   if (sums.size === 0) return;
-  const columns = ["id", "timeMs", "bin", "succeeded", "failed", "totalMs", "lastMs"] as const;
-  const values = columns.map((column) => Array.from(sums.values(), (sum) => sum[column]));
-  await tx.query({ name: "deliveries.count-attempts", text: ADD, values });
+  await tx.query({ name: "deliveries.count-attempts", text: ADD, values: SUMS.values([...sums.values()]) });
 }
 
 /** Returns a subscription's counts for each interval of the range and each bin that has attempts. */

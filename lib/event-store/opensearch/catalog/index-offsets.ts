@@ -1,5 +1,6 @@
 import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange } from "#core/store/log.ts";
+import { bulkRows } from "#postgres/db/bulk-rows.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { commitOffsets, type PartitionLog } from "./committed-offsets.ts";
@@ -13,11 +14,19 @@ export interface Located extends PartitionLog, LogPosition {
   readonly index: string;
 }
 
+const RANGES = bulkRows<Located & Record<"first" | "last", bigint>>({
+  index_name: ["text", (row) => row.index],
+  topic: ["text", (row) => row.topic],
+  partition: ["int4", (row) => row.partition],
+  log: ["int8", (row) => row.log],
+  first: ["int8", (row) => row.first],
+  last: ["int8", (row) => row.last],
+});
+
 const RECORD = `
 insert into events.opensearch_offsets as known (index_name, topic, partition, log, offsets, committed_at)
 select index_name, topic, partition, log, int8range(first, last, '[]'), clock_timestamp()
-from unnest($1::text[], $2::text[], $3::int4[], $4::int8[], $5::int8[], $6::int8[])
-  as batch (index_name, topic, partition, log, first, last)
+from ${RANGES.unnest} as batch (${RANGES.names})
 on conflict (index_name, topic, partition, log) do update
 set offsets = range_merge(known.offsets, excluded.offsets), committed_at = excluded.committed_at`;
 
@@ -36,9 +45,7 @@ export async function commitLocated(
     const first = offsets.reduce((a, b) => (a < b ? a : b));
     return { ...group[0]!, first, last: offsets.reduce((a, b) => (a > b ? a : b)) };
   });
-  const fields = ["index", "topic", "partition", "log", "first", "last"] as const;
-  const values = fields.map((field) => rows.map((row) => row[field]));
-  await tx.query({ name: "opensearch.locate", text: RECORD, values });
+  await tx.query({ name: "opensearch.locate", text: RECORD, values: RANGES.values(rows) });
 }
 
 const WITH_OFFSETS = `
