@@ -168,7 +168,7 @@ describe("the API reference", () => {
       .first()
       .click();
     await page.getByRole("button", { name: /^webhook Webhook/ }).click();
-    await expectText(page, "The most requests in flight across all workers");
+    await expectText(page, "The maximum number of requests in flight across all workers");
     await review(page, "api-reference-method");
   });
 

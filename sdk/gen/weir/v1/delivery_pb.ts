@@ -38,17 +38,18 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   event: string;
 
   /**
-   * How far the delivery has come.
+   * The delivery's state.
    *
    * @generated from field: weir.v1.DeliveryState state = 3;
    */
   state: DeliveryState;
 
   /**
-   * Why it failed or was cancelled: REJECTED (a 4xx status, or RejectDeliveries), RETRIES_EXHAUSTED, EXPIRED (older than
-   * retry.max_age, ordered and with no retry before that age, or in the backlog for 30 days), EVENT_REMOVED, EVENT_ERASED, CANCELLED,
-   * SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the event).
-   * A leased delivery has CANCELLED if CancelDeliveries selected it: it is cancelled unless the client acknowledges it.
+   * Why the delivery failed or was cancelled: REJECTED (a 4xx status, or RejectDeliveries), RETRIES_EXHAUSTED, EXPIRED
+   * (older than retry.max_age, ordered and with no retry before that age, or in the backlog for 30 days),
+   * EVENT_REMOVED, EVENT_ERASED, CANCELLED, SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the
+   * event). A leased delivery has CANCELLED if CancelDeliveries selected it: it is cancelled unless the client
+   * acknowledges it.
    *
    * @generated from field: string failure_reason = 4;
    */
@@ -70,8 +71,8 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   nextAttemptTime?: Timestamp | undefined;
 
   /**
-   * The latest 100 attempts, oldest first. Older ones are removed, except the first of a tenant's delivery, which is
-   * always among the 100. Empty in lists.
+   * The latest 100 attempts, oldest first. Older attempts are removed, except the first attempt of a tenant's delivery,
+   * which is always among the 100. Empty in lists.
    *
    * @generated from field: repeated weir.v1.Attempt attempts = 7;
    */
@@ -92,21 +93,21 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   createTime?: Timestamp | undefined;
 
   /**
-   * When it finished.
+   * When the delivery finished.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 10;
    */
   endTime?: Timestamp | undefined;
 
   /**
-   * The webhook-id header of its requests. It is the same for every retry and recovery.
+   * The webhook-id header of the delivery's requests. It is the same for every retry and recovery.
    *
    * @generated from field: string webhook_id = 11;
    */
   webhookId: string;
 
   /**
-   * A pull client holds it now.
+   * True if a pull consumer holds a lease on the delivery now.
    *
    * @generated from field: bool leased = 12;
    */
@@ -127,60 +128,62 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   lastAttempt?: Attempt | undefined;
 
   /**
-   * Set while it is scheduled: the end of its delay or postponement, or of that of the first delivery with its key. Its state
-   * stays PENDING or RETRYING. Only RetryDelivery brings the time forward.
+   * Set while the delivery is scheduled: when its delay or postponement ends. If it waits behind a scheduled delivery
+   * with the same order key, this is the time of that key's first delivery. The state stays PENDING or RETRYING. Only
+   * RetryDelivery brings the time forward.
    *
    * @generated from field: google.protobuf.Timestamp schedule_time = 15;
    */
   scheduleTime?: Timestamp | undefined;
 
   /**
-   * Why it is unfinished, as sentences that may change. Empty once it has finished. Weir 0.7 and earlier set neither this
-   * field nor the next three.
+   * Why the delivery is unfinished, as human-readable text whose wording may change. Empty once it has finished. Weir
+   * 0.7 and earlier set neither this field nor can_retry, retry_effect or cancelled_schedule_time.
    *
    * @generated from field: string waiting_for = 16;
    */
   waitingFor: string;
 
   /**
-   * RetryDelivery would queue it again, or make it due sooner.
+   * True if RetryDelivery would queue the delivery again, or make it due sooner.
    *
    * @generated from field: bool can_retry = 17;
    */
   canRetry: boolean;
 
   /**
-   * What RetryDelivery would do, or why a finished delivery cannot be sent again, as sentences that may change.
+   * What RetryDelivery would do, or why a finished delivery cannot be sent again, as human-readable text whose wording
+   * may change.
    *
    * @generated from field: string retry_effect = 18;
    */
   retryEffect: string;
 
   /**
-   * Set if it was cancelled while scheduled, and its time is still to come. RetryDelivery would send it early, whereas
-   * RECOVERY_MODE_UNDO_CANCEL keeps this time.
+   * Set if the delivery was cancelled while scheduled, and its time is still to come. RetryDelivery would send it
+   * early, whereas RECOVERY_MODE_UNDO_CANCEL keeps this time.
    *
    * @generated from field: google.protobuf.Timestamp cancelled_schedule_time = 19;
    */
   cancelledScheduleTime?: Timestamp | undefined;
 
   /**
-   * Set if its subscription has `expect`: the time by which a follow-up should have come. `next_attempt_time` is then when Weir
-   * next looks for one, and DELIVERED means that it found one.
+   * Set if the delivery's subscription has `expect`: the time by which a follow-up should have come.
+   * `next_attempt_time` is then when Weir next looks for a follow-up, and DELIVERED means that Weir found a follow-up.
    *
    * @generated from field: google.protobuf.Timestamp deadline_time = 20;
    */
   deadlineTime?: Timestamp | undefined;
 
   /**
-   * Weir has found no follow-up since the deadline. `waiting_for` says if the event lacks the field to match.
+   * True if Weir has found no follow-up since the deadline. `waiting_for` says if the event lacks the field to match.
    *
    * @generated from field: bool overdue = 21;
    */
   overdue: boolean;
 
   /**
-   * How often a consumer has postponed it.
+   * How often a consumer has postponed the delivery.
    *
    * @generated from field: int32 postpone_count = 22;
    */
@@ -203,27 +206,27 @@ export const DeliverySchema: GenMessage<Delivery> = /*@__PURE__*/
   messageDesc(file_weir_v1_delivery, 0);
 
 /**
- * One webhook request, or one lease of a pull client. It is recorded after it happened.
+ * One webhook request, or one lease of a pull consumer. It is recorded after it happened.
  *
  * @generated from message weir.v1.Attempt
  */
 export type Attempt = Message<"weir.v1.Attempt"> & {
   /**
-   * When it began.
+   * When the attempt began.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
   time?: Timestamp | undefined;
 
   /**
-   * How long it took.
+   * How long the attempt took.
    *
    * @generated from field: google.protobuf.Duration duration = 2;
    */
   duration?: Duration | undefined;
 
   /**
-   * How it ended.
+   * How the attempt ended.
    *
    * @generated from field: weir.v1.AttemptOutcome outcome = 3;
    */
@@ -245,15 +248,15 @@ export type Attempt = Message<"weir.v1.Attempt"> & {
   responsePreview: string;
 
   /**
-   * The network error, what an error of SQS means, or the error that a pull client reported. The last is shown only with
-   * the scope events.read.
+   * The network error, an explanation of an SQS error, or the error that a pull consumer reported. A pull consumer's
+   * error is shown only with the scope events.read.
    *
    * @generated from field: string error = 6;
    */
   error: string;
 
   /**
-   * It was a probe of an open circuit.
+   * True if the attempt was a probe, sent while the circuit breaker was open.
    *
    * @generated from field: bool probe = 7;
    */
@@ -267,38 +270,38 @@ export type Attempt = Message<"weir.v1.Attempt"> & {
   location: string;
 
   /**
-   * It had a response_preview, error or location, which was removed. Of a tenant's delivery, only the first attempt and
-   * the latest five keep theirs.
+   * True if the attempt had a response_preview, error or location, which was removed. For a tenant's delivery, only the
+   * first attempt and the latest five attempts keep these fields.
    *
    * @generated from field: bool text_removed = 9;
    */
   textRemoved: boolean;
 
   /**
-   * The name of the consumer that pulled the delivery. This field and the next two need the scope subscriptions.read. They are
-   * empty for a webhook, and if a server of Weir 0.8 began or ended the lease.
+   * The name of the consumer that pulled the delivery. This field, consumer_version and principal need the scope
+   * subscriptions.read. They are empty for a webhook, and if a server of Weir 0.8 began or ended the lease.
    *
    * @generated from field: string consumer = 10;
    */
   consumer: string;
 
   /**
-   * That consumer's version.
+   * The version of the consumer that made the attempt.
    *
    * @generated from field: string consumer_version = 11;
    */
   consumerVersion: string;
 
   /**
-   * The subject of the token with which it pulled. Empty for a tenant token.
+   * The subject of the token with which the consumer pulled. Empty for a tenant token.
    *
    * @generated from field: string principal = 12;
    */
   principal: string;
 
   /**
-   * The attempt succeeded without running a handler, because the consumer's inbox had already handled the event. False if the
-   * consumer did not report that, or if a server of Weir 0.9 or earlier recorded the attempt.
+   * True if the attempt succeeded without running a handler, because the consumer's inbox had already handled the
+   * event. False if the consumer did not report that, or if a server of Weir 0.9 or earlier recorded the attempt.
    *
    * @generated from field: bool skipped = 13;
    */
@@ -313,28 +316,31 @@ export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
   messageDesc(file_weir_v1_delivery, 1);
 
 /**
- * Selects deliveries by what happened to them. A delivery must meet every condition that is set, and a pending one is never selected.
+ * Selects deliveries by what happened to them. A delivery must meet every condition that is set, and a pending delivery
+ * is never selected.
  *
  * @generated from message weir.v1.DeliverySelection
  */
 export type DeliverySelection = Message<"weir.v1.DeliverySelection"> & {
   /**
-   * The key of a group in a summary by error: the retrying and failed deliveries whose latest attempt had that error.
+   * The key of an error group from SummarizeDeliveries. Selects the retrying and failed deliveries whose latest attempt
+   * had that error.
    *
    * @generated from field: string error = 1;
    */
   error: string;
 
   /**
-   * The consumer of the latest attempt. A name that ends in "*" selects all that begin with the rest. If that attempt was skipped
-   * as a duplicate, the delivery is selected for each earlier consumer that may have done the work instead, if Weir knows any.
+   * The consumer of the latest attempt. A name that ends in "*" is a prefix match. If that attempt was skipped as a
+   * duplicate, the delivery is selected for each earlier consumer that may have done the work instead, if Weir knows
+   * any.
    *
    * @generated from field: string consumer = 2;
    */
   consumer: string;
 
   /**
-   * That consumer's version.
+   * The consumer version of the latest attempt.
    *
    * @generated from field: string consumer_version = 3;
    */
@@ -486,7 +492,7 @@ export type ListDeliveriesResponse = Message<"weir.v1.ListDeliveriesResponse"> &
   keptSince?: Timestamp | undefined;
 
   /**
-   * The request had a selection, and this page has only its deliveries.
+   * True if the request had a selection, and the server applied it to this page.
    *
    * @generated from field: bool selection_applied = 4;
    */
@@ -550,7 +556,7 @@ export type SummarizeDeliveriesRequest = Message<"weir.v1.SummarizeDeliveriesReq
   since?: Timestamp | undefined;
 
   /**
-   * Only deliveries created before this time. Set it to reach older ones than a partial summary has.
+   * Only deliveries created before this time. If a summary is partial, set this field to summarise older deliveries.
    *
    * @generated from field: google.protobuf.Timestamp until = 5;
    */
@@ -578,15 +584,15 @@ export type SummarizeDeliveriesResponse = Message<"weir.v1.SummarizeDeliveriesRe
   groups: DeliveryGroup[];
 
   /**
-   * There were too many deliveries to read all, so the counts can be too low and groups can be missing. It read the retrying
-   * ones first, then the failed, and then the delivered, each from the newest.
+   * True if there were too many deliveries to read them all, so the counts can be too low and groups can be missing.
+   * Weir reads retrying deliveries first, then failed deliveries, and then successful deliveries, each newest first.
    *
    * @generated from field: bool partial = 2;
    */
   partial: boolean;
 
   /**
-   * How many deliveries are in further groups.
+   * How many deliveries are in groups that are not listed.
    *
    * @generated from field: int32 other_count = 3;
    */
@@ -607,57 +613,58 @@ export const SummarizeDeliveriesResponseSchema: GenMessage<SummarizeDeliveriesRe
  */
 export type DeliveryGroup = Message<"weir.v1.DeliveryGroup"> & {
   /**
-   * What selects the group in a DeliverySelection: an opaque text for an error, or else the consumer's name or version. It is
-   * empty for the attempts that have none.
+   * The value that selects the group in a DeliverySelection: an opaque text for an error, or else the consumer's name
+   * or version. It is empty for the attempts that have none.
    *
    * @generated from field: string key = 1;
    */
   key: string;
 
   /**
-   * How many deliveries it has.
+   * How many deliveries the group has.
    *
    * @generated from field: int32 count = 2;
    */
   count: number;
 
   /**
-   * How many of them are retrying.
+   * How many of the group's deliveries are retrying.
    *
    * @generated from field: int32 retrying = 3;
    */
   retrying: number;
 
   /**
-   * How many have failed.
+   * How many of the group's deliveries have failed.
    *
    * @generated from field: int32 failed = 4;
    */
   failed: number;
 
   /**
-   * How many were delivered.
+   * How many of the group's deliveries were delivered.
    *
    * @generated from field: int32 delivered = 5;
    */
   delivered: number;
 
   /**
-   * When the earliest of their latest attempts began. A delivery that finished without one counts with its end.
+   * The earliest start time among the latest attempts of the group's deliveries. For a delivery that finished without
+   * an attempt, its finish time is used.
    *
    * @generated from field: google.protobuf.Timestamp first_time = 6;
    */
   firstTime?: Timestamp | undefined;
 
   /**
-   * When the last of those began.
+   * The latest start time among the same attempts as in first_time.
    *
    * @generated from field: google.protobuf.Timestamp last_time = 7;
    */
   lastTime?: Timestamp | undefined;
 
   /**
-   * The newest of the deliveries, as in a list.
+   * The group's newest delivery, as ListDeliveries would return it.
    *
    * @generated from field: weir.v1.Delivery sample = 8;
    */
@@ -741,7 +748,7 @@ export type ExplainDeliveryRequest = Message<"weir.v1.ExplainDeliveryRequest"> &
   event: string;
 
   /**
-   * The event's time, if several share the name. Default: the one that was accepted first.
+   * The event's time, if several share the name. Default: the event that was accepted first.
    *
    * @generated from field: google.protobuf.Timestamp time = 3;
    */
@@ -826,7 +833,8 @@ export type RetryDeliveryResponse = Message<"weir.v1.RetryDeliveryResponse"> & {
   delivery?: Delivery | undefined;
 
   /**
-   * Says if it can arrive out of order, or if deliveries of its key will expire behind a scheduled one. The wording may change.
+   * Warns if the delivery can arrive out of order, or if deliveries with its order key will expire behind a scheduled
+   * delivery. The wording may change.
    *
    * @generated from field: repeated string warnings = 2;
    */
@@ -875,14 +883,15 @@ export type RetryWaitingDeliveriesResponse = Message<"weir.v1.RetryWaitingDelive
   count: number;
 
   /**
-   * The call reached its limit. Call again for the remaining retries.
+   * True if the call reached its limit. Call again for the remaining retries.
    *
    * @generated from field: bool truncated = 2;
    */
   truncated: boolean;
 
   /**
-   * Why retries are not sent at once, as sentences that may change. Empty if nothing holds them back.
+   * Why retries are not sent at once, as human-readable text whose wording may change. Empty if nothing holds them
+   * back.
    *
    * @generated from field: string waiting_for = 3;
    */
@@ -910,7 +919,7 @@ export type RetrySelectedDeliveriesRequest = Message<"weir.v1.RetrySelectedDeliv
   subscription: string;
 
   /**
-   * Required. It cannot have a time of finishing.
+   * Required. The selection cannot have finished_since or finished_until.
    *
    * @generated from field: weir.v1.DeliverySelection selection = 2;
    */
@@ -938,7 +947,7 @@ export type RetrySelectedDeliveriesResponse = Message<"weir.v1.RetrySelectedDeli
   count: number;
 
   /**
-   * The call reached its limit. Call again for the remaining retries.
+   * True if the call reached its limit. Call again for the remaining retries.
    *
    * @generated from field: bool truncated = 2;
    */
@@ -994,7 +1003,7 @@ export type CancelDeliveryResponse = Message<"weir.v1.CancelDeliveryResponse"> &
   delivery?: Delivery | undefined;
 
   /**
-   * Says if retention may remove its event, so that it could not be sent again. The wording may change.
+   * Warns if retention may remove the event, so that the delivery could not be sent again. The wording may change.
    *
    * @generated from field: repeated string warnings = 2;
    */
@@ -1029,14 +1038,15 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   subscription: string;
 
   /**
-   * How far the recovery has come.
+   * The recovery's state.
    *
    * @generated from field: weir.v1.RecoveryState state = 3;
    */
   state: RecoveryState;
 
   /**
-   * What it does. A server of Weir 0.4 leaves it unspecified if it does not know the mode, or if there is a filter.
+   * What the recovery does. A server of Weir 0.4 leaves it unspecified if it does not know the mode, or if there is a
+   * filter.
    *
    * @generated from field: weir.v1.RecoveryMode mode = 4;
    */
@@ -1057,49 +1067,49 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   until?: Timestamp | undefined;
 
   /**
-   * It only counted.
+   * True if this was a dry run, which only counts.
    *
    * @generated from field: bool dry_run = 7;
    */
   dryRun: boolean;
 
   /**
-   * What it has done so far, or for a dry run, what it would do.
+   * What the recovery has done so far, or for a dry run, what it would do.
    *
    * @generated from field: weir.v1.RecoveryCounts counts = 8;
    */
   counts?: RecoveryCounts | undefined;
 
   /**
-   * The subject of the token that started it. Empty for a tenant token.
+   * The subject of the token that started the recovery. Empty for a tenant token.
    *
    * @generated from field: string started_by = 9;
    */
   startedBy: string;
 
   /**
-   * When it started.
+   * When the recovery started.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 10;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When it last made progress.
+   * When the recovery last made progress.
    *
    * @generated from field: google.protobuf.Timestamp update_time = 11;
    */
   updateTime?: Timestamp | undefined;
 
   /**
-   * When it completed or was cancelled.
+   * When the recovery completed or was cancelled.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 12;
    */
   endTime?: Timestamp | undefined;
 
   /**
-   * Why its last step failed. The step is retried automatically.
+   * Why the recovery's last step failed. The step is retried automatically.
    *
    * @generated from field: string error = 13;
    */
@@ -1113,44 +1123,46 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   failedSince?: Timestamp | undefined;
 
   /**
-   * Why it has made no progress lately, as a sentence. Empty if it has, or if error says why.
+   * Why the recovery has made no progress recently. Empty if it is making progress, or if `error` gives the reason.
    *
    * @generated from field: string waiting_for = 15;
    */
   waitingFor: string;
 
   /**
-   * The filter that narrows it. Empty if there is none.
+   * The filter that narrows the recovery. Empty if there is none.
    *
    * @generated from field: string filter = 16;
    */
   filter: string;
 
   /**
-   * What to know before starting it, as sentences that may change. A dry run has all, and the call that starts it has some.
-   * A catch-up that was stopped also warns of the gap that it leaves.
+   * Warnings to read before you start the recovery, as human-readable text whose wording may change. A dry run returns
+   * all warnings, and the call that starts the recovery returns only some. A catch-up that was stopped also warns of
+   * the gap that it leaves.
    *
    * @generated from field: repeated string warnings = 17;
    */
   warnings: string[];
 
   /**
-   * Some events were accepted before this cancellation and are not stored yet. Those that match will be cancelled too, so the
-   * count can grow, also from zero.
+   * True if some events were accepted before this cancellation and are not stored yet. The deliveries of the matching
+   * events will be cancelled too, so the count can grow, even from zero.
    *
    * @generated from field: bool has_unstored_events = 18;
    */
   hasUnstoredEvents: boolean;
 
   /**
-   * It was created with its subscription, for the start time.
+   * True if the recovery was created with its subscription, to queue the past events from the subscription's start
+   * time.
    *
    * @generated from field: bool catch_up = 19;
    */
   catchUp: boolean;
 
   /**
-   * Set if RecoverSelectedDeliveries started it.
+   * Set if RecoverSelectedDeliveries started the recovery.
    *
    * @generated from field: weir.v1.DeliverySelection selection = 20;
    */
@@ -1165,14 +1177,15 @@ export const RecoverySchema: GenMessage<Recovery> = /*@__PURE__*/
   messageDesc(file_weir_v1_delivery, 20);
 
 /**
- * The deliveries that a recovery queued or cancelled. Each queued one is in exactly one of the first three counts.
+ * The deliveries that a recovery queued or cancelled. Each queued delivery is counted in exactly one of retried,
+ * created and may_repeat.
  *
  * @generated from message weir.v1.RecoveryCounts
  */
 export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
   /**
-   * Failed or cancelled deliveries that were queued again, and with RECOVERY_MODE_ALL, delivered ones. With a selection, it
-   * includes retrying ones.
+   * Failed or cancelled deliveries that were queued again, and with RECOVERY_MODE_ALL, successful deliveries too. With
+   * a selection, the count includes retrying deliveries.
    *
    * @generated from field: int64 retried = 1;
    */
@@ -1194,14 +1207,16 @@ export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
   mayRepeat: bigint;
 
   /**
-   * How many of those in retried had been delivered. The receiver gets them again, under the same webhook-id.
+   * How many of the deliveries in `retried` had already been delivered. The receiver gets them again, under the same
+   * webhook-id.
    *
    * @generated from field: int64 replayed = 4;
    */
   replayed: bigint;
 
   /**
-   * Deliveries that RECOVERY_MODE_CANCEL cancelled. It includes those that were in flight or leased, which may still succeed.
+   * Deliveries that RECOVERY_MODE_CANCEL cancelled. The count includes deliveries that were in flight or leased, which
+   * may still succeed.
    *
    * @generated from field: int64 cancelled = 5;
    */
@@ -1250,7 +1265,7 @@ export type RecoverDeliveriesRequest = Message<"weir.v1.RecoverDeliveriesRequest
   mode: RecoveryMode;
 
   /**
-   * Count and start nothing. Default true.
+   * Only count the deliveries, without changing anything. Default true.
    *
    * @generated from field: optional bool dry_run = 5;
    */
@@ -1294,7 +1309,7 @@ export type RecoverDeliveriesResponse = Message<"weir.v1.RecoverDeliveriesRespon
   recovery?: Recovery | undefined;
 
   /**
-   * The dry run reached its time limit, so the real counts are higher.
+   * True if the dry run reached its time limit, so the real counts are higher.
    *
    * @generated from field: bool truncated = 2;
    */
@@ -1329,15 +1344,16 @@ export type RecoverSelectedDeliveriesRequest = Message<"weir.v1.RecoverSelectedD
   selection?: DeliverySelection | undefined;
 
   /**
-   * Required. RECOVERY_MODE_FAILED sends the selected deliveries that are retrying or have failed, RECOVERY_MODE_ALL also the
-   * delivered ones, and RECOVERY_MODE_UNDO_CANCEL the cancelled ones.
+   * Required. RECOVERY_MODE_FAILED sends the selected deliveries that are retrying or have failed. RECOVERY_MODE_ALL
+   * also sends the selected deliveries that were delivered. RECOVERY_MODE_UNDO_CANCEL sends the selected deliveries
+   * that were cancelled.
    *
    * @generated from field: weir.v1.RecoveryMode mode = 3;
    */
   mode: RecoveryMode;
 
   /**
-   * Count and start nothing. Default true.
+   * Only count the deliveries, without changing anything. Default true.
    *
    * @generated from field: optional bool dry_run = 4;
    */
@@ -1386,7 +1402,7 @@ export type RecoverSelectedDeliveriesResponse = Message<"weir.v1.RecoverSelected
   recovery?: Recovery | undefined;
 
   /**
-   * The dry run reached its time limit, so the real counts are higher.
+   * True if the dry run reached its time limit, so the real counts are higher.
    *
    * @generated from field: bool truncated = 2;
    */
@@ -1414,8 +1430,8 @@ export type CancelDeliveriesRequest = Message<"weir.v1.CancelDeliveriesRequest">
   subscription: string;
 
   /**
-   * Only deliveries of events that match this filter, whether or not the subscription's own still does. Otherwise as in
-   * RecoverDeliveriesRequest.
+   * Only deliveries of events that match this filter, whether or not the subscription's own filter still matches them.
+   * Otherwise as in RecoverDeliveriesRequest.
    *
    * @generated from field: string filter = 2;
    */
@@ -1436,7 +1452,7 @@ export type CancelDeliveriesRequest = Message<"weir.v1.CancelDeliveriesRequest">
   all: boolean;
 
   /**
-   * Count and start nothing. Default true.
+   * Only count the deliveries, without changing anything. Default true.
    *
    * @generated from field: optional bool dry_run = 5;
    */
@@ -1471,7 +1487,7 @@ export type CancelDeliveriesResponse = Message<"weir.v1.CancelDeliveriesResponse
   recovery?: Recovery | undefined;
 
   /**
-   * The dry run reached its time limit, so the real count is higher.
+   * True if the dry run reached its time limit, so the real count is higher.
    *
    * @generated from field: bool truncated = 2;
    */
@@ -1520,7 +1536,7 @@ export type StartRecoveryRequest = Message<"weir.v1.StartRecoveryRequest"> & {
   mode: RecoveryMode;
 
   /**
-   * Count and start nothing. Default true.
+   * Only count the deliveries, without changing anything. Default true.
    *
    * @generated from field: optional bool dry_run = 5;
    */
@@ -1556,7 +1572,7 @@ export type StartRecoveryResponse = Message<"weir.v1.StartRecoveryResponse"> & {
   recovery?: Recovery | undefined;
 
   /**
-   * The dry run reached its time limit, so the real counts are higher.
+   * True if the dry run reached its time limit, so the real counts are higher.
    *
    * @generated from field: bool truncated = 2;
    */
@@ -1731,14 +1747,15 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
   subscription: string;
 
   /**
-   * The most deliveries to return, at most 500. Default 10. A response holds about 4 MiB of payload at most.
+   * The maximum number of deliveries to return, at most 500. Default 10. A response holds about 4 MiB of payload at
+   * most.
    *
    * @generated from field: int32 max_count = 2;
    */
   maxCount: number;
 
   /**
-   * How long to wait if nothing is due, at most 30 s. Default: return at once.
+   * Makes the call a long poll: how long to wait if nothing is due, at most 30 s. Default: return at once.
    *
    * @generated from field: google.protobuf.Duration wait = 3;
    */
@@ -1753,71 +1770,76 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
   prefetchCount: number;
 
   /**
-   * Up to 500 leases to acknowledge first, as AckDeliveries does. They are committed before any wait, and even if Weir then
-   * refuses to lease more. Pass them to AckDeliveries if the call fails, or if its response lacks accepts_acks.
+   * Up to 500 leases to acknowledge first, as AckDeliveries does. They are committed before a long poll begins, and
+   * even if Weir then refuses to lease more. Pass them to AckDeliveries if the call fails, or if its response lacks
+   * accepts_acks.
    *
    * @generated from field: repeated string ack_ids = 5;
    */
   ackIds: string[];
 
   /**
-   * The client can handle runs: consecutive deliveries of one order key in one response. See PulledDelivery.continues_run. An
-   * ordered subscription hands them out if it may prefetch.
+   * Set this if the client can handle runs: consecutive deliveries of one order key in one response. See
+   * PulledDelivery.continues_run. An ordered subscription hands out runs only if it allows prefetching.
    *
    * @generated from field: bool accepts_runs = 6;
    */
   acceptsRuns: boolean;
 
   /**
-   * The most deliveries in one run. Default: as many as fit into the response.
+   * The maximum number of deliveries in one run. Default: as many as fit into the response.
    *
    * @generated from field: int32 max_run_length = 7;
    */
   maxRunLength: number;
 
   /**
-   * Lease nothing, and respond with more_due as soon as a delivery is due. A client can cancel such a call at any time.
-   * Cancelling any other pull can leave deliveries leased to nobody, which delays them and costs each an attempt.
+   * Makes the call a long poll that leases nothing, and responds with more_due as soon as a delivery is due. A client
+   * can cancel such a call at any time. Cancelling any other pull can leave deliveries leased to nobody, which delays
+   * them and costs each an attempt.
    *
    * @generated from field: bool wait_only = 8;
    */
   waitOnly: boolean;
 
   /**
-   * This consumer's name in SubscriptionHealth.consumers: at most 100 characters, without control characters. A consumer with a
-   * name must pull or call ReportConsumer every 30 seconds, and report when it stops. Otherwise Weir takes it to have crashed.
-   * If several share a name, each should send the header Weir-Consumer-Instance in both calls, with a new random id at each start.
+   * This consumer's name in SubscriptionHealth.consumers: at most 100 characters, without control characters. A
+   * consumer with a name must pull or call ReportConsumer every 30 seconds, and report when it stops. Otherwise Weir
+   * assumes that the consumer has crashed. If several consumers share a name, each should send the header
+   * Weir-Consumer-Instance in both calls, with a new random id at each start.
    *
    * @generated from field: string consumer = 9;
    */
   consumer: string;
 
   /**
-   * The consumer's library and its version, with the same limits.
+   * The consumer's library and its version, with the same limits as `consumer`.
    *
    * @generated from field: string client = 10;
    */
   client: string;
 
   /**
-   * With wait_only, lets Weir answer with new deliveries as it stores their events, which saves a pull. Use a new random number
-   * for each call, and only after a response with may_hand_over. If such a lease expires, it uses no attempt.
+   * With wait_only, enables handover: Weir answers the long poll with new deliveries as it stores their events, which
+   * saves a pull. Use a new random number for each call, and only after a response with may_hand_over. If such a lease
+   * expires, it uses no attempt.
    *
    * @generated from field: int64 wait_id = 11;
    */
   waitId: bigint;
 
   /**
-   * The wait_id of a call that failed or was cancelled. Weir ends that call on any server, and releases what it has leased.
-   * Send it until a call succeeds. If it equals wait_id, and this server has kept that wait, the call resumes the wait instead.
+   * The wait_id of a call that failed or was cancelled. Weir ends that call on any server, and releases the deliveries
+   * that the call has leased. Send this id until a call succeeds. If it equals wait_id, and this server has kept that
+   * long poll open, the call resumes the long poll instead.
    *
    * @generated from field: int64 abandoned_wait_id = 12;
    */
   abandonedWaitId: bigint;
 
   /**
-   * The version of the consumer's own code, such as a commit, with the limits of its name. Each attempt keeps both. Weir 0.8 and
-   * earlier reject it in JSON, and ignore it in binary requests.
+   * The version of the consumer's own code, such as a commit, with the same limits as `consumer`. Each attempt records
+   * the name and the version. Weir 0.8 and earlier reject it in JSON, and ignore it in binary requests.
    *
    * @generated from field: string consumer_version = 13;
    */
@@ -1831,8 +1853,8 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
   skippedAckIds: string[];
 
   /**
-   * Lets Weir begin the client's next wait as it responds, so that handovers continue between two calls. Use a new random number
-   * for each call, and only after a response with may_keep_wait. If the call fails, abandon this id too.
+   * Lets Weir begin the client's next long poll as it responds, so that handovers continue between two calls. Use a new
+   * random number for each call, and only after a response with may_keep_wait. If the call fails, abandon this id too.
    *
    * @generated from field: int64 next_wait_id = 15;
    */
@@ -1867,8 +1889,8 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   lease?: Duration | undefined;
 
   /**
-   * The client may hold deliveries that it cannot begin at once, and should release those that wait for half a second. False
-   * if the subscription has a maximum age, a limit or coalescing.
+   * True if the client may hold deliveries that it cannot begin at once, and should release any delivery that has
+   * waited for half a second. False if the subscription has a maximum age, a limit or coalescing.
    *
    * @generated from field: bool may_prefetch = 3;
    */
@@ -1883,44 +1905,46 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   acceptsAcks: boolean;
 
   /**
-   * The request's ack ids whose leases had already ended. They changed nothing.
+   * The request's ack ids whose leases had already ended. The call had no effect on these deliveries.
    *
    * @generated from field: repeated string expired_ack_ids = 5;
    */
   expiredAckIds: string[];
 
   /**
-   * More deliveries may be due, so the next pull need not wait.
+   * True if more deliveries may be due, so the next pull need not wait.
    *
    * @generated from field: bool more_due = 6;
    */
   moreDue: boolean;
 
   /**
-   * No other delivery waits for these to be acknowledged, so the client may keep their acknowledgements for 100 ms, to send
-   * several in one call. False without may_prefetch, for an ordered subscription, and for an isolated delivery.
+   * True if no other delivery waits for these deliveries to be acknowledged, so the client may keep their
+   * acknowledgements for 100 ms, to send several in one call. False without may_prefetch, for an ordered subscription,
+   * and for an isolated delivery.
    *
    * @generated from field: bool may_delay_acks = 7;
    */
   mayDelayAcks: boolean;
 
   /**
-   * The next wait may have a wait_id. Servers of Weir 0.7 and earlier never set it.
+   * True if the next long poll may have a wait_id. Servers of Weir 0.7 and earlier never set it.
    *
    * @generated from field: bool may_hand_over = 8;
    */
   mayHandOver: boolean;
 
   /**
-   * If a call with a wait_id has deliveries, their leases began at least this long after it was sent. It is negative if a kept
-   * wait got deliveries before the call arrived.
+   * If a call with a wait_id has deliveries, their leases began at least this long after the call was sent. The value
+   * is negative if a long poll that Weir kept open got deliveries before the call arrived.
    *
    * @generated from field: google.protobuf.Duration waited = 9;
    */
   waited?: Duration | undefined;
 
   /**
-   * More deliveries may be due, but wait for the subscription's max_per_second. A pull that waits gets them.
+   * True if more deliveries may be due, but are held back by the subscription's max_per_second. A long poll will get
+   * them.
    *
    * @generated from field: bool rate_limited = 10;
    */
@@ -1934,15 +1958,17 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   acceptsBackoff: boolean;
 
   /**
-   * The next call may have a next_wait_id. False if this call could not resume a kept wait. Weir 0.9 and earlier never set it.
+   * True if the next call may have a next_wait_id. False if this call could not resume a long poll that Weir had kept
+   * open. Weir 0.9 and earlier never set it.
    *
    * @generated from field: bool may_keep_wait = 12;
    */
   mayKeepWait: boolean;
 
   /**
-   * Weir keeps a wait with the request's next_wait_id for 250 ms. To resume it, make a wait_only call with that id as both
-   * wait_id and abandoned_wait_id. If that call reaches another server, the kept wait's deliveries are released at once.
+   * True if Weir keeps a long poll open under the request's next_wait_id for 250 ms. To resume the long poll, make a
+   * wait_only call with that id as both wait_id and abandoned_wait_id. If that call reaches another server, the long
+   * poll's deliveries are released at once.
    *
    * @generated from field: bool wait_kept = 13;
    */
@@ -1957,7 +1983,7 @@ export const PullDeliveriesResponseSchema: GenMessage<PullDeliveriesResponse> = 
   messageDesc(file_weir_v1_delivery, 37);
 
 /**
- * A delivery that a pull client holds.
+ * A delivery that a pull consumer holds.
  *
  * @generated from message weir.v1.PulledDelivery
  */
@@ -1991,8 +2017,9 @@ export type PulledDelivery = Message<"weir.v1.PulledDelivery"> & {
   attempt: number;
 
   /**
-   * Its earlier leases expired in a way that suggests that it crashes clients. It is the only delivery in its response, and
-   * a subscription hands out such deliveries one at a time. If you can, process nothing else meanwhile.
+   * True if the delivery's earlier leases expired in a way that suggests that it is a poison message, which crashes
+   * consumers. It is the only delivery in its response, and a subscription hands out such deliveries one at a time. If
+   * you can, process nothing else meanwhile.
    *
    * @generated from field: bool isolated = 5;
    */
@@ -2013,25 +2040,26 @@ export type PulledDelivery = Message<"weir.v1.PulledDelivery"> & {
   traceState: string;
 
   /**
-   * It has the order key of the delivery before it in the response. Begin it only after that one has succeeded, and do not
-   * acknowledge it earlier than that one. After a failure, release the rest of the run. If a lease in a run expires, all that is
-   * left of the run goes back without using an attempt, and is then leased one delivery at a time.
+   * True if this delivery has the same order key as the previous delivery in the response. Start this delivery only
+   * after the previous delivery has succeeded, and do not acknowledge it first. After a failure, release the rest of
+   * the run. If a lease in a run expires, the rest of the run returns to the queue without using an attempt, and is
+   * then leased one delivery at a time.
    *
    * @generated from field: bool continues_run = 8;
    */
   continuesRun: boolean;
 
   /**
-   * Set if the subscription has fair_by. It is an opaque text that is the same for all deliveries of one group. The events that
-   * lack the field are a group too. Weir 0.8 and earlier never set it.
+   * Set if the subscription has fair_by. It is an opaque text that is the same for all deliveries of one fairness
+   * group. The events that lack the field are a group too. Weir 0.8 and earlier never set it.
    *
    * @generated from field: string group = 9;
    */
   group: string;
 
   /**
-   * The retry schedule has no retry after this attempt, so a nack fails the delivery permanently. A delivery without this flag can
-   * still expire before its next attempt. Weir 0.9 and earlier never set it.
+   * True if the retry schedule has no retry after this attempt, so a nack fails the delivery permanently. A delivery
+   * without this flag can still expire before its next attempt. Weir 0.9 and earlier never set it.
    *
    * @generated from field: bool last_attempt = 10;
    */
@@ -2088,7 +2116,7 @@ export const AckDeliveriesRequestSchema: GenMessage<AckDeliveriesRequest> = /*@_
  */
 export type AckDeliveriesResponse = Message<"weir.v1.AckDeliveriesResponse"> & {
   /**
-   * The ack ids whose leases had already ended. They changed nothing.
+   * The ack ids whose leases had already ended. The call had no effect on these deliveries.
    *
    * @generated from field: repeated string expired_ack_ids = 1;
    */
@@ -2130,7 +2158,7 @@ export type NackDeliveriesRequest = Message<"weir.v1.NackDeliveriesRequest"> & {
   error: string;
 
   /**
-   * Retry after this delay, at most 24 h, instead of the schedule's. It still uses an attempt.
+   * Retry after this delay, at most 24 h, instead of the retry schedule's delay. The nack still uses an attempt.
    *
    * @generated from field: google.protobuf.Duration delay = 4;
    */
@@ -2151,7 +2179,7 @@ export const NackDeliveriesRequestSchema: GenMessage<NackDeliveriesRequest> = /*
  */
 export type NackDeliveriesResponse = Message<"weir.v1.NackDeliveriesResponse"> & {
   /**
-   * The ack ids whose leases had already ended. They changed nothing.
+   * The ack ids whose leases had already ended. The call had no effect on these deliveries.
    *
    * @generated from field: repeated string expired_ack_ids = 1;
    */
@@ -2186,7 +2214,7 @@ export type RejectDeliveriesRequest = Message<"weir.v1.RejectDeliveriesRequest">
   ackIds: string[];
 
   /**
-   * Why they cannot be processed. It is kept like the error of NackDeliveries.
+   * Why the deliveries cannot be processed. It is kept like the error of NackDeliveries.
    *
    * @generated from field: string error = 3;
    */
@@ -2207,7 +2235,7 @@ export const RejectDeliveriesRequestSchema: GenMessage<RejectDeliveriesRequest> 
  */
 export type RejectDeliveriesResponse = Message<"weir.v1.RejectDeliveriesResponse"> & {
   /**
-   * The ack ids whose leases had already ended. They changed nothing.
+   * The ack ids whose leases had already ended. The call had no effect on these deliveries.
    *
    * @generated from field: repeated string expired_ack_ids = 1;
    */
@@ -2242,27 +2270,30 @@ export type ReleaseDeliveriesRequest = Message<"weir.v1.ReleaseDeliveriesRequest
   ackIds: string[];
 
   /**
-   * Postpones the deliveries until this time, at most 90 days from now, and by at least a second. Later deliveries of an ordered
-   * key wait. One that would be past its maximum age by then fails as EXPIRED at once. A tenant's deliveries cannot be postponed.
-   * A server of Weir 0.6 ignores it, so set it only if the pull's response had accepts_acks.
+   * Postpones the deliveries until this time, at most 90 days from now, and by at least a second. Later deliveries of
+   * an ordered key wait. A delivery that would be past its maximum age by then fails as EXPIRED at once. A tenant's
+   * deliveries cannot be postponed. A server of Weir 0.6 ignores it, so set it only if the pull's response had
+   * accepts_acks.
    *
    * @generated from field: google.protobuf.Timestamp due_time = 3;
    */
   dueTime?: Timestamp | undefined;
 
   /**
-   * Postpones the deliveries like due_time, but for this long, so that the caller's clock does not matter. From 0 to 90 days.
-   * It takes precedence over due_time. Weir 0.7 rejects it in JSON. In binary requests it ignores it, so set both there.
+   * Postpones the deliveries like due_time, but for this long, so that the caller's clock does not matter. From 0 to 90
+   * days. This field takes precedence over due_time. Weir 0.7 rejects it in JSON. It ignores the field in binary
+   * requests, so set due_time as well in a binary request.
    *
    * @generated from field: google.protobuf.Duration delay = 4;
    */
   delay?: Duration | undefined;
 
   /**
-   * Keeps the deliveries from being handed out for this long, at most 5 minutes, for a client that cannot begin them now.
-   * Others go first meanwhile, but later deliveries of an ordered key wait. Unlike postponed ones, they become late as usual,
-   * and may be a tenant's. One that would be past its maximum age by then fails as EXPIRED at once. It cannot be combined with
-   * due_time or delay. Weir 0.8 and earlier reject it in JSON, and ignore it in binary requests.
+   * Keeps the deliveries from being handed out for this long, at most 5 minutes, for a client that cannot begin them
+   * now. Other deliveries go first meanwhile, but later deliveries of an ordered key wait. Unlike postponed deliveries,
+   * these deliveries become late as usual, and may belong to a tenant. A delivery that would be past its maximum age by
+   * then fails as EXPIRED at once. This field cannot be combined with due_time or delay. Weir 0.8 and earlier reject it
+   * in JSON, and ignore it in binary requests.
    *
    * @generated from field: google.protobuf.Duration backoff = 5;
    */
@@ -2283,7 +2314,7 @@ export const ReleaseDeliveriesRequestSchema: GenMessage<ReleaseDeliveriesRequest
  */
 export type ReleaseDeliveriesResponse = Message<"weir.v1.ReleaseDeliveriesResponse"> & {
   /**
-   * The ack ids whose leases had already ended. They changed nothing.
+   * The ack ids whose leases had already ended. The call had no effect on these deliveries.
    *
    * @generated from field: repeated string expired_ack_ids = 1;
    */
@@ -2325,8 +2356,8 @@ export type ReportConsumerRequest = Message<"weir.v1.ReportConsumerRequest"> & {
   client: string;
 
   /**
-   * It will pull no more, so its silence is no reason for the condition NO_CONSUMER. Its leases are not affected.
-   * The stop is saved before the response. If the call fails, repeat it on any server.
+   * Set this if the consumer has stopped pulling, so that its silence does not cause the condition NO_CONSUMER. Its
+   * leases are not affected. The stop is saved before the response. If the call fails, repeat it on any server.
    *
    * @generated from field: bool stopped = 4;
    */
@@ -2404,22 +2435,24 @@ export const ExtendLeasesRequestSchema: GenMessage<ExtendLeasesRequest> = /*@__P
  */
 export type ExtendLeasesResponse = Message<"weir.v1.ExtendLeasesResponse"> & {
   /**
-   * The ack ids whose leases had already ended. They changed nothing.
+   * The ack ids whose leases had already ended. The call had no effect on these deliveries.
    *
    * @generated from field: repeated string expired_ack_ids = 1;
    */
   expiredAckIds: string[];
 
   /**
-   * The ack ids of deliveries that are being cancelled. Their leases were extended. Release those that you have not begun.
+   * The ack ids of deliveries that are being cancelled. Their leases were extended. Release the deliveries that you
+   * have not started to process.
    *
    * @generated from field: repeated string cancelling_ack_ids = 2;
    */
   cancellingAckIds: string[];
 
   /**
-   * The subscription hands out no deliveries now, because it is paused or disabled, or Weir is on hold after a restore. The
-   * leases were extended. Release those that you have not begun. Weir 0.8 and earlier never set it.
+   * True if the subscription hands out no deliveries now, because it is paused or disabled, or Weir is on hold after a
+   * restore. The leases were extended. Release the deliveries that you have not started to process. Weir 0.8 and
+   * earlier never set it.
    *
    * @generated from field: bool paused = 3;
    */
@@ -2434,7 +2467,7 @@ export const ExtendLeasesResponseSchema: GenMessage<ExtendLeasesResponse> = /*@_
   messageDesc(file_weir_v1_delivery, 50);
 
 /**
- * How far a delivery has come.
+ * The state of a delivery.
  *
  * @generated from enum weir.v1.DeliveryState
  */
@@ -2461,7 +2494,7 @@ export const DeliveryState = {
   RETRYING: 2,
 
   /**
-   * The endpoint returned 2xx, or a pull client acknowledged it.
+   * The endpoint returned 2xx, or a pull consumer acknowledged it.
    *
    * @generated from enum value: DELIVERY_STATE_DELIVERED = 3;
    */
@@ -2490,7 +2523,7 @@ export const DeliveryState = {
 } as const;
 
 /**
- * How far a delivery has come.
+ * The state of a delivery.
  *
  * @generated from enum weir.v1.DeliveryState
  */
@@ -2579,10 +2612,10 @@ export const DeliveryGrouping = {
   UNSPECIFIED: 0,
 
   /**
-   * The status and error of the latest attempt, for retrying and failed deliveries. Errors that differ only in ids, numbers,
-   * paths, URL parameters or an ORM's SQL, or only after about 300 characters, are one group. An HTTP status, a SQLSTATE or a Prisma
-   * code in the text keeps groups apart. A response's body is not compared. Without the scope events.read, all the errors that
-   * pull clients reported are one group.
+   * The status and error of the latest attempt, for retrying and failed deliveries. Errors that differ only in ids,
+   * numbers, paths, URL parameters or an ORM's SQL, or only after about 300 characters, are one group. An HTTP status,
+   * a SQLSTATE or a Prisma code in the text keeps groups apart. A response's body is not compared. Without the scope
+   * events.read, all the errors that pull consumers reported are one group.
    *
    * @generated from enum value: DELIVERY_GROUPING_ERROR = 1;
    */
@@ -2596,7 +2629,7 @@ export const DeliveryGrouping = {
   CONSUMER: 2,
 
   /**
-   * That consumer's version.
+   * The consumer version of the latest attempt.
    *
    * @generated from enum value: DELIVERY_GROUPING_VERSION = 3;
    */
@@ -2743,7 +2776,7 @@ export const RecoveryMode = {
   FAILED: 1,
 
   /**
-   * Create deliveries for stored events that match the filter and have none.
+   * Create deliveries for stored events that match the filter and have no delivery.
    *
    * @generated from enum value: RECOVERY_MODE_MISSING = 2;
    */
@@ -2758,9 +2791,9 @@ export const RecoveryMode = {
   ALL: 3,
 
   /**
-   * Queue cancelled deliveries again, under their usual webhook-id, if the subscription's filter matches their events. To
-   * undo one cancellation, set failed_since to its start_time. They keep their ages, and their places among the events of
-   * their partition keys. An ordered subscription sends nothing until the undo has ended.
+   * Queue cancelled deliveries again, under their usual webhook-id, if the subscription's filter matches their events.
+   * To undo one cancellation, set failed_since to its start_time. The deliveries keep their ages, and their places
+   * among the events of their partition keys. An ordered subscription sends nothing until the undo has ended.
    *
    * @generated from enum value: RECOVERY_MODE_UNDO_CANCEL = 4;
    */
@@ -2788,7 +2821,7 @@ export const RecoveryModeSchema: GenEnum<RecoveryMode> = /*@__PURE__*/
   enumDesc(file_weir_v1_delivery, 4);
 
 /**
- * How far a recovery has come.
+ * The state of a recovery.
  *
  * @generated from enum weir.v1.RecoveryState
  */
@@ -2801,7 +2834,7 @@ export const RecoveryState = {
   UNSPECIFIED: 0,
 
   /**
-   * It is running, or waiting for a worker.
+   * The recovery is running, or waiting for a worker.
    *
    * @generated from enum value: RECOVERY_STATE_RUNNING = 1;
    */
@@ -2823,7 +2856,7 @@ export const RecoveryState = {
 } as const;
 
 /**
- * How far a recovery has come.
+ * The state of a recovery.
  *
  * @generated from enum weir.v1.RecoveryState
  */
@@ -2838,8 +2871,8 @@ export const RecoveryStateSchema: GenEnum<RecoveryState> = /*@__PURE__*/
 /**
  * Inspects, repairs and pulls deliveries. A delivery is one event on its way to one subscription.
  *
- * The names of a tenant's subscriptions, deliveries and recoveries start with "tenants/{tenant}/", which a tenant token may
- * leave out. Such a token finds only its tenant's, and only the deliveries of types that are public.
+ * The names of a tenant's subscriptions, deliveries and recoveries start with "tenants/{tenant}/", which a tenant token
+ * may leave out. Such a token finds only its own tenant's resources, and only the deliveries of types that are public.
  *
  * Errors of every method: INVALID_ARGUMENT with a violation for each bad field; NOT_FOUND (SUBSCRIPTION_NOT_FOUND,
  * DELIVERY_NOT_FOUND, RECOVERY_NOT_FOUND); UNAVAILABLE (DATABASE_UNAVAILABLE) with RetryInfo.
@@ -2881,7 +2914,7 @@ export const DeliveryService: GenService<{
   },
   /**
    * Returns the delivery of an event to a subscription, or says why there is none. Weir keeps no history of filters and
-   * public types, so the reason is judged by today's settings. Also needs the scope events.read.
+   * public types, so the reason is judged by the current settings. Also needs the scope events.read.
    *
    * Errors: NOT_FOUND (EVENT_NOT_FOUND) if the event is not stored yet or has expired, and for a tenant token, if the
    * tenant may not see it.
@@ -2894,8 +2927,8 @@ export const DeliveryService: GenService<{
     output: typeof ExplainDeliveryResponseSchema;
   },
   /**
-   * Sends a delivery again. A finished one joins the end of the queue with a fresh retry schedule, and a retrying or
-   * scheduled one becomes due now, in its key's order. The webhook-id stays the same.
+   * Sends a delivery again. A finished delivery joins the end of the queue with a fresh retry schedule, and a retrying
+   * or scheduled delivery becomes due now, in its key's order. The webhook-id stays the same.
    *
    * Errors: FAILED_PRECONDITION (TYPE_NOT_PUBLIC) for a tenant's delivery whose type is no longer public, or
    * (EVENT_ERASED) if its event was erased.
@@ -2908,9 +2941,9 @@ export const DeliveryService: GenService<{
     output: typeof RetryDeliveryResponseSchema;
   },
   /**
-   * Makes a subscription's deliveries that wait for a retry due now, up to 50,000 in one call. Scheduled and failed deliveries
-   * stay as they are. It neither resumes the subscription nor closes its circuit. With `expect`, it makes Weir look for the follow-ups
-   * of overdue deliveries now. Weir 0.7 and earlier lack this method.
+   * Immediately retries a subscription's deliveries that are waiting for a retry, up to 50,000 in one call. Scheduled
+   * and failed deliveries stay as they are. The call neither resumes the subscription nor closes its circuit. With
+   * `expect`, it makes Weir look for the follow-ups of overdue deliveries now. Weir 0.7 and earlier lack this method.
    *
    * @generated from rpc weir.v1.DeliveryService.RetryWaitingDeliveries
    */
@@ -2920,7 +2953,8 @@ export const DeliveryService: GenService<{
     output: typeof RetryWaitingDeliveriesResponseSchema;
   },
   /**
-   * RetryWaitingDeliveries for the deliveries of a selection. Weir 0.8 and earlier lack this method.
+   * Like RetryWaitingDeliveries, but only for the deliveries that match a DeliverySelection. Weir 0.8 and earlier lack
+   * this method.
    *
    * @generated from rpc weir.v1.DeliveryService.RetrySelectedDeliveries
    */
@@ -2930,7 +2964,8 @@ export const DeliveryService: GenService<{
     output: typeof RetrySelectedDeliveriesResponseSchema;
   },
   /**
-   * Cancels an unfinished delivery. A request that is already in flight may still succeed, and then it is delivered.
+   * Cancels an unfinished delivery. A request that is already in flight may still succeed, and the delivery then counts
+   * as delivered.
    *
    * Errors: FAILED_PRECONDITION (DELIVERY_FINISHED) if it was delivered, failed or coalesced.
    *
@@ -2942,8 +2977,9 @@ export const DeliveryService: GenService<{
     output: typeof CancelDeliveryResponseSchema;
   },
   /**
-   * Retries the failed or cancelled deliveries of a time range, creates the missing ones, or sends everything again. It only
-   * counts unless dry_run is false. A recovery runs in a worker and survives its crash. Also needs the scope events.read.
+   * Starts a recovery, which retries the failed or cancelled deliveries of a time range, creates the missing
+   * deliveries, or sends everything again. By default this is a dry run, which only counts. Set dry_run to false to
+   * execute it. A recovery runs in a worker and survives a crash of that worker. Also needs the scope events.read.
    *
    * Use this method to start a recovery, unless you select deliveries by their error, consumer or finish time. For that, use
    * RecoverSelectedDeliveries.
@@ -2959,8 +2995,9 @@ export const DeliveryService: GenService<{
     output: typeof RecoverDeliveriesResponseSchema;
   },
   /**
-   * RecoverDeliveries for the deliveries of a selection. It creates no delivery. With RECOVERY_MODE_FAILED or RECOVERY_MODE_ALL,
-   * it also makes those due that wait for a retry. Weir 0.8 and earlier lack this method.
+   * Like RecoverDeliveries, but only for the deliveries that match a DeliverySelection. It creates no delivery. With
+   * RECOVERY_MODE_FAILED or RECOVERY_MODE_ALL, it also immediately retries the selected deliveries that are waiting for
+   * a retry. Weir 0.8 and earlier lack this method.
    *
    * Errors: as for RecoverDeliveries.
    *
@@ -2972,16 +3009,16 @@ export const DeliveryService: GenService<{
     output: typeof RecoverSelectedDeliveriesResponseSchema;
   },
   /**
-   * Cancels unfinished deliveries, also those of a paused or disabled subscription. It only counts unless dry_run is false.
-   * It runs as a recovery with RECOVERY_MODE_CANCEL, which GetRecovery follows and CancelRecovery stops. Also needs
-   * the scope events.read.
+   * Cancels unfinished deliveries, even in a paused or disabled subscription. By default this is a dry run, which only
+   * counts. Set dry_run to false to execute it. The cancellation runs as a recovery with RECOVERY_MODE_CANCEL, which
+   * GetRecovery follows and CancelRecovery stops. Also needs the scope events.read.
    *
-   * It covers the deliveries that are queued when it starts, and those of the events that are accepted by then but not yet
-   * stored, for which it waits. It does not cover events that are still in an outbox. From half a second after its start,
-   * nothing that it covers begins an attempt.
+   * The cancellation covers the deliveries that are queued when it starts. It also waits for events that were accepted
+   * by then but are not stored yet, and cancels their deliveries. It does not cover events that are still in an outbox.
+   * From half a second after its start, nothing that it covers begins an attempt.
    *
-   * A request that is in flight, or a lease that a pull client holds, is recorded as it ends. If it succeeds, the delivery
-   * is delivered. If it fails, the delivery is cancelled and not retried.
+   * A request that is in flight, or a lease that a pull consumer holds, is recorded as it ends. If it succeeds, the
+   * delivery is delivered. If it fails, the delivery is cancelled and not retried.
    *
    * Errors: as for RecoverDeliveries.
    *
@@ -2993,8 +3030,8 @@ export const DeliveryService: GenService<{
     output: typeof CancelDeliveriesResponseSchema;
   },
   /**
-   * RecoverDeliveries without a filter. Use RecoverDeliveries instead, unless the server runs Weir 0.4 or earlier, which has
-   * only this method.
+   * Like RecoverDeliveries, but without a filter. Use RecoverDeliveries instead, unless the server runs Weir 0.4 or
+   * earlier, which has only this method.
    *
    * @generated from rpc weir.v1.DeliveryService.StartRecovery
    */
@@ -3024,8 +3061,8 @@ export const DeliveryService: GenService<{
     output: typeof ListRecoveriesResponseSchema;
   },
   /**
-   * Stops a recovery. Deliveries that it has already queued or cancelled stay so. Those that a cancellation has not
-   * reached are sent as usual.
+   * Stops a recovery. Deliveries that it has already queued or cancelled stay queued or cancelled. Deliveries that a
+   * cancellation has not reached are sent as usual.
    *
    * Errors: FAILED_PRECONDITION (RECOVERY_ENDED) if it has completed.
    *
@@ -3037,17 +3074,20 @@ export const DeliveryService: GenService<{
     output: typeof CancelRecoveryResponseSchema;
   },
   /**
-   * Leases due deliveries of a pull subscription. Acknowledge each before its lease ends: an expired lease counts as a
-   * failed attempt. A paused subscription returns none.
+   * Leases due deliveries of a pull subscription. A lease is the exclusive right to a delivery for a limited time, like
+   * a visibility timeout. Acknowledge each delivery before its lease ends: an expired lease counts as a failed attempt.
+   * A paused subscription returns none.
    *
-   * Leases that expire together may have ended in a crash that only one of them caused. Those deliveries are due again at
-   * once, and get up to three extra attempts if they have none left. See also PulledDelivery.isolated.
+   * If several leases expire together, just one of their deliveries may have crashed the consumer. All of these
+   * deliveries are therefore due again at once, and get up to three extra attempts if they have none left. See also
+   * PulledDelivery.isolated.
    *
-   * For this method and the five that follow, the scope deliveries.pull:ID is enough for the operator's subscriptions/ID.
+   * To pull from the operator's subscriptions/ID, the scope deliveries.pull:ID is enough. That scope also allows
+   * ReportConsumer, and the methods that end or extend a lease.
    *
-   * Errors: FAILED_PRECONDITION (WRONG_DESTINATION) for a webhook; UNAVAILABLE (PULL_CAPACITY) if too many calls wait.
-   * This method and the five that follow fail with UNAVAILABLE (QUEUE_BUSY) and RetryInfo if they cannot get the
-   * subscription's queue in time.
+   * Errors: FAILED_PRECONDITION (WRONG_DESTINATION) for a webhook; UNAVAILABLE (PULL_CAPACITY) if too many long polls
+   * are open. This method and the methods that end or extend a lease fail with UNAVAILABLE (QUEUE_BUSY) and RetryInfo
+   * if they cannot get the subscription's queue in time.
    *
    * @generated from rpc weir.v1.DeliveryService.PullDeliveries
    */
@@ -3087,9 +3127,9 @@ export const DeliveryService: GenService<{
     output: typeof RejectDeliveriesResponseSchema;
   },
   /**
-   * Gives back leased deliveries that the client has not begun to process. They use no attempt, and keep their places in the
-   * queue. Those that CancelDeliveries selected meanwhile are cancelled. With due_time or delay, it postpones them. With
-   * backoff, it lets others go first. Servers of Weir 0.5 lack this method.
+   * Gives back leased deliveries that the client has not begun to process. They use no attempt, and keep their places
+   * in the queue. Deliveries that CancelDeliveries selected meanwhile are cancelled. With due_time or delay, the call
+   * postpones the deliveries. With backoff, it lets other deliveries go first. Servers of Weir 0.5 lack this method.
    *
    * @generated from rpc weir.v1.DeliveryService.ReleaseDeliveries
    */
@@ -3099,7 +3139,8 @@ export const DeliveryService: GenService<{
     output: typeof ReleaseDeliveriesResponseSchema;
   },
   /**
-   * Says that a consumer is alive although it is too busy to pull, or that it stops. Weir 0.6 and earlier lack this method.
+   * Sends a heartbeat for a pull consumer that is too busy to pull, or reports that the consumer is stopping. Weir 0.6
+   * and earlier lack this method.
    *
    * @generated from rpc weir.v1.DeliveryService.ReportConsumer
    */
@@ -3109,7 +3150,7 @@ export const DeliveryService: GenService<{
     output: typeof ReportConsumerResponseSchema;
   },
   /**
-   * Gives leased deliveries more time.
+   * Extends the leases of deliveries that need more time.
    *
    * @generated from rpc weir.v1.DeliveryService.ExtendLeases
    */

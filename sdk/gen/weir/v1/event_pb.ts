@@ -124,8 +124,8 @@ export type Event = Message<"weir.v1.Event"> & {
   timeText: string;
 
   /**
-   * Who sent it: the subject of the token, "outboxes/{id}" for a relayed event, or "weir:system" for Weir's own. Empty
-   * if the event was written directly to Kafka without one, and for a tenant.
+   * Who sent the event: the subject of the token, "outboxes/{id}" for a relayed event, or "weir:system" for Weir's own
+   * events. Empty if the event was written directly to Kafka without a principal, and for a tenant.
    *
    * @generated from field: string principal = 10;
    */
@@ -140,8 +140,8 @@ export type Event = Message<"weir.v1.Event"> & {
   dataTypeUrl: string;
 
   /**
-   * The first 256 bytes of the data, cut at a character, for display. Set only if with_preview was requested and they
-   * are text.
+   * The first 256 bytes of the data, cut at a character, for display. Set only if with_preview was requested and the
+   * bytes are text.
    *
    * @generated from field: optional string data_preview = 12;
    */
@@ -212,8 +212,8 @@ export type Receipt = Message<"weir.v1.Receipt"> & {
   deadLetter: string;
 
   /**
-   * Set if the call waited and the event repeats the idempotency key of a stored event that has another id or time. It is
-   * that event's time, to the microsecond, and selects it together with name.
+   * Set if the call waited and the event repeats the idempotency key of a stored event that has another id or time.
+   * This is the stored event's time, to the microsecond. Together with name, it identifies the stored event.
    *
    * @generated from field: google.protobuf.Timestamp first_event_time = 7;
    */
@@ -312,22 +312,22 @@ export const Stage = {
   UNSPECIFIED: 0,
 
   /**
-   * Durable in the event log: replicated by Kafka as the topic is configured, or committed in PostgreSQL. From here
-   * on the event is lost only if the log is.
+   * Durable in the event log: replicated by Kafka as the topic is configured, or committed in PostgreSQL. From here on
+   * the event is lost only if the event log itself is lost.
    *
    * @generated from enum value: STAGE_ACCEPTED = 1;
    */
   ACCEPTED: 1,
 
   /**
-   * Committed to PostgreSQL: SearchEvents and GetEvent find it.
+   * Committed to PostgreSQL: SearchEvents and GetEvent find the event.
    *
    * @generated from enum value: STAGE_STORED = 2;
    */
   STORED: 2,
 
   /**
-   * It could not be stored, and is kept as a dead letter.
+   * The event could not be stored, and is kept as a dead letter.
    *
    * @generated from enum value: STAGE_DEAD_LETTERED = 3;
    */

@@ -79,7 +79,7 @@ export type EventType = Message<"weir.v1.EventType"> & {
   etag: string;
 
   /**
-   * Output only. The stored events whose time is today or in the seven days before, in UTC. Always 0 for a
+   * Output only. The number of stored events whose time is today or in the seven days before, in UTC. Always 0 for a
    * tenant.
    *
    * @generated from field: int64 recent_count = 9;
@@ -220,7 +220,8 @@ export type UpdateEventTypeRequest = Message<"weir.v1.UpdateEventTypeRequest"> &
   eventType?: EventType | undefined;
 
   /**
-   * The fields to write: description, schema, example, public, deprecated, or * for all. Default: those that are set.
+   * The fields to write: description, schema, example, public, deprecated, or * for all. Default: the fields that are
+   * set.
    *
    * @generated from field: google.protobuf.FieldMask update_mask = 2;
    */
@@ -255,8 +256,8 @@ export type UpdateEventTypeResponse = Message<"weir.v1.UpdateEventTypeResponse">
   eventType?: EventType | undefined;
 
   /**
-   * The settings that lost their value because the request left them out, although the mask did not name them but only
-   * selected them with "*". Each is a path, such as "public".
+   * The fields that this update cleared implicitly: the request had no value for them, and the update mask selected
+   * them only through "*". Each is a path, such as "public".
    *
    * @generated from field: repeated string cleared_fields = 2;
    */
@@ -354,7 +355,7 @@ export type InferSchemaResponse = Message<"weir.v1.InferSchemaResponse"> & {
   schema: string;
 
   /**
-   * How many events it was inferred from.
+   * How many events the schema was inferred from.
    *
    * @generated from field: int32 sampled = 2;
    */
@@ -424,21 +425,21 @@ export type CheckEventsResponse = Message<"weir.v1.CheckEventsResponse"> & {
   checked: number;
 
   /**
-   * How many of them do not match.
+   * How many of the checked events do not match.
    *
    * @generated from field: int32 invalid = 2;
    */
   invalid: number;
 
   /**
-   * The newest 20 of those.
+   * The newest 20 events that do not match.
    *
    * @generated from field: repeated weir.v1.InvalidEvent examples = 3;
    */
   examples: InvalidEvent[];
 
   /**
-   * Older events may be left: a call stops after 10,000 events, or about 5 seconds.
+   * True if older events may remain unchecked. A call stops after 10,000 events, or about 5 seconds.
    *
    * @generated from field: bool truncated = 4;
    */
@@ -496,13 +497,13 @@ export const InvalidEventSchema: GenMessage<InvalidEvent> = /*@__PURE__*/
 
 /**
  * The catalogue of event types. It lists every type in the stored events, and holds what users say about a type: a
- * description, a JSON Schema and an example. A schema is not a gate: accepting and storing never depend on it.
- * For a tenant token, the catalogue has only the public types.
+ * description, a JSON Schema and an example. Schemas are not enforced: Weir accepts and stores events that do not
+ * match. For a tenant token, the catalogue has only the public types.
  *
  * Errors of every method: INVALID_ARGUMENT with a violation for each bad field; UNAVAILABLE (DATABASE_UNAVAILABLE) with
  * RetryInfo. Methods that run a schema: UNAVAILABLE (SCHEMA_CAPACITY) with RetryInfo if too many are running, or the
- * server is too busy; FAILED_PRECONDITION (SCHEMA_TOO_COMPLEX) if it needs more than 3 seconds of CPU time or 256 MB for
- * one payload. Every write is recorded in the audit log.
+ * server is too busy; FAILED_PRECONDITION (SCHEMA_TOO_COMPLEX) if validation needs more than 3 seconds of CPU time or
+ * 256 MB for one payload. Every write is recorded in the audit log.
  *
  * @generated from service weir.v1.EventTypeService
  */
@@ -530,8 +531,8 @@ export const EventTypeService: GenService<{
     output: typeof GetEventTypeResponseSchema;
   },
   /**
-   * Changes the description of a type, or creates it. The type need not have any events. Making it public also needs
-   * the scope events.read.
+   * Changes the description of a type, or creates it. The type need not have any events. Making a type public also
+   * needs the scope events.read.
    *
    * Errors: INVALID_ARGUMENT for a schema that cannot be used (INVALID_SCHEMA) or an example that does not match it
    * (SCHEMA_MISMATCH); ABORTED (ETAG_MISMATCH) if event_type.etag is set and out of date.
@@ -544,7 +545,8 @@ export const EventTypeService: GenService<{
     output: typeof UpdateEventTypeResponseSchema;
   },
   /**
-   * Removes the description, schema, example and flags of a type. Its events stay, and it is listed while there are any.
+   * Removes the description, schema, example and flags of a type. Its events stay, and the type is listed as long as it
+   * has stored events.
    *
    * Errors: as GetEventType; ABORTED (ETAG_MISMATCH) if etag is set and out of date.
    *
@@ -557,7 +559,7 @@ export const EventTypeService: GenService<{
   },
   /**
    * Proposes a schema from up to 1,000 stored events of a type, spread from the oldest to the newest. Every sampled
-   * event matches it. It has member names, but no values from the events. Nothing is saved.
+   * event matches the schema. The schema contains property names, but no values from the events. Nothing is saved.
    *
    * Errors: as GetEventType; FAILED_PRECONDITION (NO_JSON_EVENTS) if no event with JSON data was found.
    *
@@ -572,7 +574,7 @@ export const EventTypeService: GenService<{
    * Checks the stored events of a type against a schema, newest first. An event without JSON data does not match.
    * Erased events are skipped.
    *
-   * Errors: INVALID_ARGUMENT (INVALID_SCHEMA), also for a document that is no schema, such as OpenAPI;
+   * Errors: INVALID_ARGUMENT (INVALID_SCHEMA), also for a document that is not a schema, such as OpenAPI;
    * FAILED_PRECONDITION (SCHEMA_MISSING) if neither the request nor the type has a schema.
    *
    * @generated from rpc weir.v1.EventTypeService.CheckEvents

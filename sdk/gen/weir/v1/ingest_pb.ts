@@ -34,19 +34,19 @@ export type CreateEventRequest = Message<"weir.v1.CreateEventRequest"> & {
   event?: CloudEvent | undefined;
 
   /**
-   * The stage to wait for before responding: STAGE_ACCEPTED (the default), STAGE_STORED or STAGE_FANNED_OUT.
-   * Deliveries commit with the event, so the last two take equally long.
+   * The stage to wait for before responding: STAGE_ACCEPTED (the default), STAGE_STORED or STAGE_FANNED_OUT. Deliveries
+   * commit with the event, so the last two stages take equally long.
    *
-   * With either of those, the receipt's stage is one of:
+   * With STAGE_STORED or STAGE_FANNED_OUT, the receipt's stage is one of:
    * - The requested stage.
    * - STAGE_DEAD_LETTERED, with the name of the dead letter.
    * - STAGE_ACCEPTED, if the call's deadline came first (the response is sent up to 250 ms before it), PostgreSQL is
    *   unavailable, the server is shutting down, or too many events are being waited for (WEIR_PROGRESS_WAITS). This is
    *   not an error: the event is in the event log and will be stored.
    *
-   * A conflict, which differs from a stored event with its identity, becomes a dead letter. The exception is one that
-   * repeats an erased conflict. It is never stored and gets STAGE_ACCEPTED at once. GetEventJourney, given the receipt's
-   * name and position, shows it as a duplicate that differs.
+   * A conflict is an event with the identity of a stored event but different content. It becomes a dead letter, unless
+   * it repeats a conflict that was erased. Such a repeat is never stored and gets STAGE_ACCEPTED at once.
+   * GetEventJourney, given the receipt's name and position, shows it as a duplicate that differs.
    *
    * Any other stage fails with UNIMPLEMENTED (STAGE_UNSUPPORTED). If the event is invalid too, its violations decide
    * the code, and the stage is listed among them.
@@ -129,14 +129,15 @@ export const BatchCreateEventsRequestSchema: GenMessage<BatchCreateEventsRequest
  */
 export type TraceContext = Message<"weir.v1.TraceContext"> & {
   /**
-   * If it is empty or invalid, the event is accepted and belongs to no trace, unless its extension traceparent names one.
+   * The W3C traceparent. If it is empty or invalid, the event is still accepted. The event then belongs to no trace,
+   * unless its own extension traceparent names a trace.
    *
    * @generated from field: string traceparent = 1;
    */
   traceparent: string;
 
   /**
-   * It is dropped if it has more than 512 characters, or if there is no valid traceparent.
+   * The W3C tracestate. It is dropped if it has more than 512 characters, or if there is no valid traceparent.
    *
    * @generated from field: string tracestate = 2;
    */
@@ -164,8 +165,8 @@ export type BatchCreateEventsResponse = Message<"weir.v1.BatchCreateEventsRespon
   results: EventResult[];
 
   /**
-   * What the call asked for that has no effect: the header Idempotency-Key. Each event needs its own key, in the
-   * extension weiridempotencykey.
+   * Warnings about parts of the request that had no effect, namely the header Idempotency-Key. Each event needs its own
+   * key, in the extension weiridempotencykey.
    *
    * @generated from field: repeated string warnings = 2;
    */
@@ -260,7 +261,7 @@ export const StreamEventsRequestSchema: GenMessage<StreamEventsRequest> = /*@__P
  */
 export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
   /**
-   * The sequence of the event. It is 0 if the message is about no event, like the first one.
+   * The sequence of the event. It is 0 if the message only grants credit, as the first message does.
    *
    * @generated from field: int64 sequence = 1;
    */
@@ -297,7 +298,7 @@ export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
   credit: number;
 
   /**
-   * As in BatchCreateEventsResponse. Only the first message has any.
+   * As in BatchCreateEventsResponse. Only the first message has warnings.
    *
    * @generated from field: repeated string warnings = 5;
    */
@@ -353,8 +354,8 @@ export type ValidateEventResponse = Message<"weir.v1.ValidateEventResponse"> & {
   violations: Violation[];
 
   /**
-   * What may be wrong although it is accepted, mostly by the catalogue (EventTypeService). Warnings never affect `valid`.
-   * Their reasons:
+   * Possible problems that do not cause a rejection. Most come from the catalogue of event types (EventTypeService).
+   * Warnings never affect `valid`. Their reasons:
    * - SCHEMA_MISMATCH: the data does not match the schema of the type. At most 10 are listed. Their field is a
    *   path as in a filter, such as "data.items[0].price".
    * - EVENT_TYPE_DEPRECATED.
@@ -410,12 +411,13 @@ export const ViolationSchema: GenMessage<Violation> = /*@__PURE__*/
   messageDesc(file_weir_v1_ingest, 10);
 
 /**
- * Accepts events. It needs only the event log, so with Kafka it keeps working while PostgreSQL is unavailable.
+ * Accepts the events that you publish. This service needs only the event log, so with Kafka it keeps working while
+ * PostgreSQL is unavailable.
  *
- * Retries are safe: an event with the same source, id and time as an earlier one is acknowledged again and stored once.
- * Send an event again if you got no response, or PUBLISH_OUTCOME_UNKNOWN. Times are compared to the microsecond: events
- * with the same source and id whose times differ by less count as duplicates. Events without a time are duplicates if
- * they have the same source and id.
+ * Publishing is idempotent, so retries are safe: an event with the same source, id and time as an earlier event is
+ * acknowledged again and stored once. Send an event again if you got no response, or PUBLISH_OUTCOME_UNKNOWN. Times are
+ * compared to the microsecond: events with the same source and id whose times differ by less count as duplicates.
+ * Events without a time are duplicates if they have the same source and id.
  *
  * @generated from service weir.v1.IngestService
  */
@@ -423,8 +425,8 @@ export const IngestService: GenService<{
   /**
    * Accepts one event and responds once it is durable: replicated by Kafka (acks=all), or committed in PostgreSQL.
    *
-   * The header Idempotency-Key sets the extension weiridempotencykey, unless the event has it. Events with the same
-   * source, tenant and key are stored once, whatever their id and time.
+   * The header Idempotency-Key sets the extension weiridempotencykey, unless the event already has that extension.
+   * Events with the same source, tenant and key are stored once, whatever their id and time.
    *
    * Errors:
    * - INVALID_ARGUMENT (INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE), with every violation by field.
@@ -444,10 +446,10 @@ export const IngestService: GenService<{
     output: typeof CreateEventResponseSchema;
   },
   /**
-   * Accepts up to 256 events and responds once each has an outcome. It is not atomic: each index gets a receipt or an
-   * error, and a rejected event does not prevent others from being accepted. Events with the same key keep their order.
-   * If the producer cannot take one, later events with its key are rejected too, so that they can be sent again in
-   * order.
+   * Accepts up to 256 events and responds once each has an outcome. The batch is not atomic: each index gets a receipt
+   * or an error, and a rejected event does not prevent others from being accepted. Events with the same partition key
+   * keep their order. If the server's producer cannot queue an event, later events with its key are rejected too, so
+   * that they can be sent again in order.
    *
    * These errors fail the whole call, and nothing is published:
    * - INVALID_ARGUMENT if the batch is empty (INVALID_REQUEST), or has more than 256 events or 8 MiB (TOO_LARGE, with
@@ -465,17 +467,18 @@ export const IngestService: GenService<{
   },
   /**
    * Accepts a stream of events and responds to each when it has an outcome. Responses come in completion order, which
-   * may differ from the sending order. It is bidirectional, so it needs HTTP/2 and does not work in browsers.
+   * may differ from the sending order. The stream is bidirectional, so it needs HTTP/2 and does not work in browsers.
    *
-   * The server's first message grants credit: the number of events that the client may send. Every response adds
-   * credit. Sending without credit ends the stream with RESOURCE_EXHAUSTED (CREDIT_EXCEEDED). A sequence that is not
-   * positive and increasing ends it with INVALID_ARGUMENT (INVALID_SEQUENCE).
+   * The stream applies backpressure with credit-based flow control. The server's first message grants credit: the
+   * number of events that the client may send. Every response adds credit. Sending without credit ends the stream with
+   * RESOURCE_EXHAUSTED (CREDIT_EXCEEDED). A sequence that is not positive and increasing ends it with INVALID_ARGUMENT
+   * (INVALID_SEQUENCE).
    *
    * After its last event the client closes its side. The server then responds to every event and ends the stream with
    * OK. However a stream ends, an event whose receipt the client has read is never lost. An event without a response
    * has an unknown outcome: send it again, since a duplicate is stored once. A server that shuts down stops accepting
-   * events, responds to those it has, and ends the stream with UNAVAILABLE (SHUTTING_DOWN). The stream ends with
-   * DEADLINE_EXCEEDED when the token expires, or after WEIR_MAX_STREAM_DURATION (one hour by default).
+   * events, responds to the events that it has received, and ends the stream with UNAVAILABLE (SHUTTING_DOWN). The
+   * stream ends with DEADLINE_EXCEEDED when the token expires, or after WEIR_MAX_STREAM_DURATION (one hour by default).
    *
    * Events with the same key are published in sending order. While the producer's queue is full, the server waits and
    * grants no credit. If an event is still rejected (PRODUCER_UNAVAILABLE), later events with its key that were sent

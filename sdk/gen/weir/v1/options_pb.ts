@@ -21,21 +21,21 @@ export const file_weir_v1_options: GenFile = /*@__PURE__*/
  */
 export const TenantAccess = {
   /**
-   * None.
+   * No tenant token may call the method.
    *
    * @generated from enum value: TENANT_ACCESS_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * All of them.
+   * Every tenant token may call the method.
    *
    * @generated from enum value: TENANT_ACCESS_READ = 1;
    */
   READ: 1,
 
   /**
-   * Those that are not read-only.
+   * Tenant tokens that are not read-only may call the method.
    *
    * @generated from enum value: TENANT_ACCESS_WRITE = 2;
    */
@@ -56,35 +56,35 @@ export const TenantAccessSchema: GenEnum<TenantAccess> = /*@__PURE__*/
   enumDesc(file_weir_v1_options, 0);
 
 /**
- * How a field differs from one that can be read and changed, as in AIP-203.
+ * Restrictions on reading or changing a field, as in AIP-203.
  *
  * @generated from enum weir.v1.FieldBehavior
  */
 export const FieldBehavior = {
   /**
-   * It does not.
+   * The field can be read and changed.
    *
    * @generated from enum value: FIELD_BEHAVIOR_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * Weir sets it. An update mask must not name it.
+   * Weir sets the field. An update mask must not name it.
    *
    * @generated from enum value: FIELD_BEHAVIOR_OUTPUT_ONLY = 1;
    */
   OUTPUT_ONLY: 1,
 
   /**
-   * It is chosen at creation. An update may only repeat its value.
+   * The field is chosen at creation. An update may only repeat its value.
    *
    * @generated from enum value: FIELD_BEHAVIOR_IMMUTABLE = 2;
    */
   IMMUTABLE: 2,
 
   /**
-   * It is a secret, which responses leave empty. Of a map, they have the keys. In an update, an empty value keeps the
-   * stored one.
+   * The field is a secret, so responses leave it empty. If the field is a map, responses contain only its keys. In an
+   * update, an empty value keeps the stored value.
    *
    * @generated from enum value: FIELD_BEHAVIOR_INPUT_ONLY = 3;
    */
@@ -92,7 +92,7 @@ export const FieldBehavior = {
 } as const;
 
 /**
- * How a field differs from one that can be read and changed, as in AIP-203.
+ * Restrictions on reading or changing a field, as in AIP-203.
  *
  * @generated from enum weir.v1.FieldBehavior
  */
@@ -114,8 +114,8 @@ export const field_behavior: GenExtension<FieldOptions, FieldBehavior> = /*@__PU
   extDesc(file_weir_v1_options, 0);
 
 /**
- * For an input-only field that is optional: the field of the same message that is set whenever this one has a stored
- * value. Without it, the field has a stored value whenever its message is set.
+ * For an input-only field that is optional: the field of the same message that is set whenever the input-only field
+ * has a stored value. Without this option, the field has a stored value whenever its message is set.
  *
  * @generated from extension: string stored_with = 50804;
  */
@@ -132,7 +132,8 @@ export const scope: GenExtension<MethodOptions, string> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 2);
 
 /**
- * Opens the method to tenant tokens, which are denied otherwise. Its handler must keep them to their own tenant.
+ * Opens the method to tenant tokens, which are denied otherwise. The method's handler must restrict these tokens to
+ * their own tenant.
  *
  * @generated from extension: weir.v1.TenantAccess tenant_access = 50802;
  */
@@ -140,7 +141,8 @@ export const tenant_access: GenExtension<MethodOptions, TenantAccess> = /*@__PUR
   extDesc(file_weir_v1_options, 3);
 
 /**
- * Opens the method to every API key, whatever its scopes. Its handler must show a key nothing but itself.
+ * Opens the method to every API key, whatever its scopes. The method's handler must return only information about the
+ * calling key.
  *
  * @generated from extension: bool any_api_key = 50810;
  */
@@ -149,7 +151,7 @@ export const any_api_key: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
 
 /**
  * Opens the method to tokens with a narrow form of its scope, such as "events.write:/billing", which are denied
- * otherwise. Its handler must keep them to what that form allows.
+ * otherwise. The method's handler must restrict these tokens to what that form allows.
  *
  * @generated from extension: bool narrow_scope = 50811;
  */
@@ -157,7 +159,8 @@ export const narrow_scope: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 5);
 
 /**
- * Opens a method that has `tenant_access` to viewer tokens too. Its handler must keep them to their filter.
+ * Opens a method that has `tenant_access` to viewer tokens too. The method's handler must restrict these tokens to
+ * their filter.
  *
  * @generated from extension: bool viewer_access = 50812;
  */
@@ -165,7 +168,8 @@ export const viewer_access: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 6);
 
 /**
- * Scopes that open the method as well as `scope`. Its handler must show a token only what its scopes may read.
+ * Alternatives to `scope` that also allow a token to call the method. The method's handler must show a token only
+ * what its scopes may read.
  *
  * @generated from extension: repeated string other_scopes = 50813;
  */
@@ -173,8 +177,8 @@ export const other_scopes: GenExtension<MethodOptions, string[]> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 7);
 
 /**
- * While the API keys cannot be loaded, opens the method to those that were last loaded. Such a key may have been
- * deleted since, so the handler must tell it of nothing but the outage.
+ * While the API keys cannot be loaded, opens the method to the keys that were last loaded. Such a key may have been
+ * deleted since, so the handler must report only the outage.
  *
  * @generated from extension: bool outage_access = 50814;
  */

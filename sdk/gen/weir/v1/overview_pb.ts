@@ -144,7 +144,8 @@ export const GetOverviewResponseSchema: GenMessage<GetOverviewResponse> = /*@__P
   messageDesc(file_weir_v1_overview, 1);
 
 /**
- * Summarizes recent traffic from the hourly rollups kept by the workers' maintain role. Requires PostgreSQL.
+ * Summarizes recent traffic from the hourly rollups (precomputed event counts) kept by the workers' maintain role.
+ * Requires PostgreSQL.
  *
  * @generated from service weir.v1.OverviewService
  */

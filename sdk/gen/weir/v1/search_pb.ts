@@ -41,7 +41,8 @@ export type SearchEventsRequest = Message<"weir.v1.SearchEventsRequest"> & {
 
   /**
    * The maximum number of events to return. 0 means 50, values above 500 are treated as 500, and negative values are
-   * rejected. Events of different logs with the same time, partition and offset are on one page, even if it is too small.
+   * rejected. Events from different event logs that share a time, partition and offset are always on the same page,
+   * even if the page then exceeds page_size.
    *
    * @generated from field: int32 page_size = 3;
    */
@@ -345,7 +346,7 @@ export type Total = Message<"weir.v1.Total"> & {
 
   /**
    * The number of all matches, without a limit. It is set if the total is neither capped nor partial, or if the
-   * response has a complete histogram. So request SUMMARY_HISTOGRAM too, to count beyond 10,000.
+   * response has a complete histogram. To count beyond 10,000, also request SUMMARY_HISTOGRAM.
    *
    * @generated from field: optional int64 exact_count = 3;
    */
@@ -466,7 +467,7 @@ export type ExportEventsRequest = Message<"weir.v1.ExportEventsRequest"> & {
 
   /**
    * Waits up to five seconds until the events that were accepted before this call are stored, and otherwise reports
-   * storing_behind. It is ignored with a page_token, and unless the caller may read every event.
+   * storing_behind. This field is ignored if page_token is set, or if the caller may not read every event.
    *
    * @generated from field: bool wait_for_storing = 5;
    */
@@ -508,8 +509,8 @@ export type ExportEventsResponse = Message<"weir.v1.ExportEventsResponse"> & {
   searchedTo?: Timestamp | undefined;
 
   /**
-   * Events that were accepted before the export began were not yet stored, or Weir could not confirm that they were.
-   * Set only with wait_for_storing, in a first message that has no events.
+   * True if events that were accepted before the export began were not yet stored, or Weir could not confirm that they
+   * were. Set only with wait_for_storing, in a first message that has no events.
    *
    * @generated from field: bool storing_behind = 4;
    */
@@ -638,8 +639,8 @@ export type WaitForEventResponse = Message<"weir.v1.WaitForEventResponse"> & {
   stage: Stage;
 
   /**
-   * The names of the event's deliveries, at most 500. For an event that repeats an idempotency key, they are those of the
-   * stored event that has the key.
+   * The names of the event's deliveries, at most 500. For an event that repeats an idempotency key, these are the
+   * deliveries of the stored event that has the key.
    *
    * @generated from field: repeated string deliveries = 2;
    */
@@ -690,7 +691,7 @@ export type GetEventJourneyRequest = Message<"weir.v1.GetEventJourneyRequest"> &
 
   /**
    * Selects by event time, to the microsecond, if several events share a source and id. Defaults to the event at
-   * `position`, or else the one that was accepted first.
+   * `position`, or else the event that was accepted first.
    *
    * @generated from field: google.protobuf.Timestamp time = 2;
    */
@@ -778,8 +779,8 @@ export const GetEventJourneyResponseSchema: GenMessage<GetEventJourneyResponse> 
  */
 export type Station = Message<"weir.v1.Station"> & {
   /**
-   * When it happened. `accepted` uses the server's clock and `dead_lettered` the worker's. The others use the start
-   * time of the PostgreSQL transaction.
+   * When the step happened. `accepted` uses the server's clock and `dead_lettered` the worker's. The others use the
+   * start time of the PostgreSQL transaction.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
@@ -938,14 +939,14 @@ export type Station_Recorded = Message<"weir.v1.Station.Recorded"> & {
   state: string;
 
   /**
-   * How many times it was rejected.
+   * How many times the entry was rejected.
    *
    * @generated from field: int32 failures = 3;
    */
   failures: number;
 
   /**
-   * Why it was last rejected; empty if it never was.
+   * Why the entry was last rejected; empty if it never was.
    *
    * @generated from field: string last_error = 4;
    */
@@ -1002,22 +1003,22 @@ export const Station_StoredSchema: GenMessage<Station_Stored> = /*@__PURE__*/
  */
 export type Station_Duplicate = Message<"weir.v1.Station.Duplicate"> & {
   /**
-   * True for a conflict: the record is another event than the stored one, and no retry of it.
+   * True for a conflict: the record has different content from the stored event, so it is not a retry.
    *
    * @generated from field: bool differs = 1;
    */
   differs: boolean;
 
   /**
-   * The name of the stored event, if the journey is that of a record that repeated its idempotency key under another id
-   * or time.
+   * The name of the stored event, if this journey belongs to a record that repeated that event's idempotency key
+   * under another id or time.
    *
    * @generated from field: string first_event = 2;
    */
   firstEvent: string;
 
   /**
-   * The time of that event.
+   * The time of first_event.
    *
    * @generated from field: google.protobuf.Timestamp first_time = 3;
    */
@@ -1146,7 +1147,7 @@ export const Station_DismissedSchema: GenMessage<Station_Dismissed> = /*@__PURE_
   messageDesc(file_weir_v1_search, 18, 6);
 
 /**
- * The consumer moved past the position without reading a record.
+ * The consumer group moved past the position without reading a record.
  *
  * @generated from message weir.v1.Station.Skipped
  */
@@ -1156,7 +1157,7 @@ export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
    * - NO_RECORD: the event log had no record there.
    * - LOST: the event log deleted the record before it was read.
    * - ELSEWHERE: the consumer group started at a later offset.
-   * - RESTART: a consumer restart skipped it.
+   * - RESTART: an offset reset (RestartConsumer) skipped it.
    *
    * @generated from field: string kind = 1;
    */
@@ -1192,7 +1193,7 @@ export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
  */
 export type Station_Expired = Message<"weir.v1.Station.Expired"> & {
   /**
-   * A copy is kept for deliveries that are unfinished or have failed. Only they can read its data.
+   * True if a copy of the event is kept for unfinished or failed deliveries. Only those deliveries can read its data.
    *
    * @generated from field: bool held = 1;
    */
@@ -1229,9 +1230,10 @@ export const Station_FannedOutSchema: GenMessage<Station_FannedOut> = /*@__PURE_
   messageDesc(file_weir_v1_search, 18, 9);
 
 /**
- * A delivery did not succeed, and retention has since removed it with its attempts. The station's time is when it ended.
- * It is known for as long as the event is stored and the subscription exists, or until a recovery creates a new delivery.
- * Deliveries that were removed before the upgrade from Weir 0.5 have no such station.
+ * A delivery did not succeed, and retention has since removed it with its attempts. The station's time is when the
+ * delivery ended. The station is known for as long as the event is stored and the subscription exists, or until a
+ * recovery creates a new delivery. Deliveries that were removed before the upgrade from Weir 0.5 have no such
+ * station.
  *
  * @generated from message weir.v1.Station.UnsuccessfulDelivery
  */
@@ -1400,14 +1402,16 @@ export type ChainEvent = Message<"weir.v1.ChainEvent"> & {
   event?: Event | undefined;
 
   /**
-   * The name of its cause, which is listed before it. Empty if it has none, or that is not listed before it.
+   * The name of the event's cause, which appears earlier in the list. Empty if the event has no cause, or if the cause
+   * does not appear earlier.
    *
    * @generated from field: string cause = 2;
    */
   cause: string;
 
   /**
-   * Up to 20 of the deliveries in its journey, with the delivered ones last. Each has only its latest attempt.
+   * Up to 20 of the deliveries in the event's journey, with successful deliveries last. Each has only its latest
+   * attempt.
    *
    * @generated from field: repeated weir.v1.Delivery deliveries = 3;
    */
@@ -1435,7 +1439,8 @@ export type ChainEvent = Message<"weir.v1.ChainEvent"> & {
   requested: boolean;
 
   /**
-   * True if only a correlationid connects it with the requested event, because a link is missing, erased or ambiguous.
+   * True if only a correlationid connects this event with the requested event, because a link is missing, erased or
+   * ambiguous.
    *
    * @generated from field: bool unattached = 7;
    */
@@ -1549,13 +1554,13 @@ export const SearchService: GenService<{
     output: typeof GetEventResponseSchema;
   },
   /**
-   * Returns where an event is and every known step (station) that led there, in order. It also finds events that are
-   * not stored: an outbox entry or a dead letter by the event's name, and an unconsumed record by the position from its
-   * receipt. The event log is queried only if needed, for at most 5 s. If it is unavailable, the response has the stations
-   * that PostgreSQL knows, and `unknown` explains what is missing.
+   * Returns an event's journey: where the event is now, and every known step that led there, in order. A step is called
+   * a station. It also finds events that are not stored: an outbox entry or a dead letter by the event's name, and an
+   * unconsumed record by the position from its receipt. The event log is queried only if needed, for at most 5 s. If it
+   * is unavailable, the response has the stations that PostgreSQL knows, and `unknown` explains what is missing.
    *
-   * A tenant gets only a stored event's acceptance, its storing and the tenant's own deliveries, without positions or
-   * principals, and cannot pass a position.
+   * A tenant gets only a stored event's acceptance, its `stored` station and the tenant's own deliveries, without
+   * positions or principals, and cannot pass a position.
    *
    * Errors:
    * - INVALID_ARGUMENT if the name is not of the form "events/{source}:{id}", the time or position is out of range, or
@@ -1574,10 +1579,10 @@ export const SearchService: GenService<{
     output: typeof GetEventJourneyResponseSchema;
   },
   /**
-   * Returns the events that led to a stored event and all that followed from it, each with its deliveries. An event names
-   * its cause in the extensions causationid and weircausationsource; see docs/guides/chains.md. The call examines up to
-   * 50 causes, 100 effects, and 150 events with the same correlationid. If half of the time until its deadline is not
-   * enough, it returns the part that it has found, as truncated.
+   * Returns the events that led to a stored event and all the events that followed from it, each with its deliveries.
+   * An event names its cause in the extensions causationid and weircausationsource; see docs/guides/chains.md. The call
+   * examines up to 50 causes, 100 effects, and 150 events with the same correlationid. If half of the time until its
+   * deadline is not enough, the call returns the part that it has found, and sets `truncated`.
    *
    * A tenant gets only its own deliveries, and an event that it cannot see is a missing link.
    *

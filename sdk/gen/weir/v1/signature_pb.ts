@@ -33,9 +33,9 @@ export type SignatureScheme = Message<"weir.v1.SignatureScheme"> & {
   header: string;
 
   /**
-   * What the HMAC covers: text that has ${body} once. It may have ${timestamp} in seconds since 1970 or ${timestamp_ms} in
-   * milliseconds, ${method}, ${url} with its query, and ${header.NAME}, which is empty if the request lacks that header.
-   * A source's URL begins with WEIR_PUBLIC_URL. Default: "${body}".
+   * A template for the text that the HMAC covers. It must contain ${body} once. It may also contain ${timestamp} in
+   * seconds since 1970 or ${timestamp_ms} in milliseconds, ${method}, ${url} with its query, and ${header.NAME}, which
+   * is empty if the request lacks that header. A source's URL begins with WEIR_PUBLIC_URL. Default: "${body}".
    *
    * @generated from field: string signed_text = 3;
    */
@@ -56,10 +56,11 @@ export type SignatureScheme = Message<"weir.v1.SignatureScheme"> & {
   encoding: SignatureEncoding;
 
   /**
-   * The header's value: text that has ${signature} once, and may have the timestamp, such as "t=${timestamp},v1=${signature}".
-   * A source accepts several signatures, separated by commas, semicolons or spaces. A subscription sends one for each of its
-   * secrets if the text ends with that separator and three dots, as in "t=${timestamp},v1=${signature},...".
-   * For PROVIDER_TOKEN, ${signature} stands for the token, as in "Bearer ${signature}". Default: "${signature}".
+   * A template for the header's value. It must contain ${signature} once, and may contain the timestamp, such as
+   * "t=${timestamp},v1=${signature}". A webhook source accepts several signatures, separated by commas, semicolons or
+   * spaces. A subscription sends a signature for each of its secrets if the text ends with that separator and three
+   * dots, as in "t=${timestamp},v1=${signature},...". For PROVIDER_TOKEN, ${signature} stands for the token, as in
+   * "Bearer ${signature}". Default: "${signature}".
    *
    * @generated from field: string value = 6;
    */
@@ -81,7 +82,7 @@ export const SignatureSchemeSchema: GenMessage<SignatureScheme> = /*@__PURE__*/
   messageDesc(file_weir_v1_signature, 0);
 
 /**
- * Whose way of signing webhooks a scheme follows.
+ * The provider whose webhook signature format a scheme follows.
  *
  * @generated from enum weir.v1.Provider
  */
@@ -101,7 +102,7 @@ export const Provider = {
   STANDARD: 1,
 
   /**
-   * The same in the headers svix-id, svix-timestamp and svix-signature.
+   * The Standard Webhooks signature, in the headers svix-id, svix-timestamp and svix-signature.
    *
    * @generated from enum value: PROVIDER_SVIX = 2;
    */
@@ -150,7 +151,7 @@ export const Provider = {
   CUSTOM: 8,
 
   /**
-   * No signature: a header holds the secret itself. Only for sources.
+   * No signature: a header holds the secret itself. Only for webhook sources.
    *
    * @generated from enum value: PROVIDER_TOKEN = 9;
    */
@@ -201,7 +202,7 @@ export const Provider = {
 
   /**
    * The header X-Gitlab-Token holds the secret itself, or the secret is a signing token, used as in Standard Webhooks.
-   * Only for sources.
+   * Only for webhook sources.
    *
    * @generated from enum value: PROVIDER_GITLAB = 16;
    */
@@ -223,7 +224,7 @@ export const Provider = {
 } as const;
 
 /**
- * Whose way of signing webhooks a scheme follows.
+ * The provider whose webhook signature format a scheme follows.
  *
  * @generated from enum weir.v1.Provider
  */

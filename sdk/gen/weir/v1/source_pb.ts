@@ -52,15 +52,16 @@ export type Source = Message<"weir.v1.Source"> & {
   tenant: string;
 
   /**
-   * Where a request has the event's id, type and subject. Every provider takes the subject, those without ids of their own
-   * also the id, and PROVIDER_CUSTOM and PROVIDER_TOKEN all three.
+   * Where Weir finds the event's id, type and subject in a request. You can set the subject's location for every
+   * provider, and the id's location for providers that have no ids of their own. With PROVIDER_CUSTOM and
+   * PROVIDER_TOKEN, you can set all three.
    *
    * @generated from field: weir.v1.AttributeLocations locations = 5;
    */
   locations?: AttributeLocations | undefined;
 
   /**
-   * Changes with every update and rotation. If an update sets it, it must be the current one.
+   * Changes with every update and rotation. If an update sets it, it must be the current etag.
    *
    * @generated from field: string etag = 6;
    */
@@ -74,28 +75,29 @@ export type Source = Message<"weir.v1.Source"> & {
   url: string;
 
   /**
-   * Output only. Why `url` may be wrong or unencrypted, as behind a proxy without WEIR_PUBLIC_URL. Usually empty.
+   * Output only. Why `url` may be wrong or unencrypted, for example behind a proxy without WEIR_PUBLIC_URL. Usually
+   * empty.
    *
    * @generated from field: string url_warning = 16;
    */
   urlWarning: string;
 
   /**
-   * Output only. What it has received.
+   * Output only. What the source has received.
    *
    * @generated from field: weir.v1.SourceHealth health = 8;
    */
   health?: SourceHealth | undefined;
 
   /**
-   * Output only. When it was created.
+   * Output only. When the source was created.
    *
    * @generated from field: google.protobuf.Timestamp create_time = 9;
    */
   createTime?: Timestamp | undefined;
 
   /**
-   * Output only. When it was last changed.
+   * Output only. When the source was last changed.
    *
    * @generated from field: google.protobuf.Timestamp update_time = 10;
    */
@@ -109,31 +111,33 @@ export type Source = Message<"weir.v1.Source"> & {
   oldSecretExpireTime?: Timestamp | undefined;
 
   /**
-   * Up to 10 headers to keep on each event, besides those that Weir keeps for the provider. Webhooks in the binary format
-   * send them on. Signatures, credentials and headers that route a request are not allowed. A value is kept if it is
-   * printable ASCII of at most 512 bytes.
+   * Up to 10 headers to keep on each event, in addition to the headers that Weir keeps for the provider. Webhooks in
+   * the binary format forward these headers. Signatures, credentials and headers that route a request are not allowed.
+   * A value is kept if it is printable ASCII of at most 512 bytes.
    *
    * @generated from field: repeated string kept_headers = 12;
    */
   keptHeaders: string[];
 
   /**
-   * Up to 10 query parameters to keep and send on, likewise, unless the webhook's URL has them. If the provider signs the
-   * URL, the whole query is kept. A request is rejected if more than 2,048 bytes of its query would be kept.
+   * Up to 10 query parameters to keep on each event. Like kept_headers, they are forwarded, unless the webhook's URL
+   * already has them. If the provider signs the URL, the whole query is kept. A request is rejected if more than 2,048
+   * bytes of its query would be kept.
    *
    * @generated from field: repeated string kept_query_parameters = 13;
    */
   keptQueryParameters: string[];
 
   /**
-   * Output only. It has no secret yet, and rejects every event until RotateSourceSecret gives it one.
+   * Output only. True if the source has no secret yet. It rejects every event until RotateSourceSecret sets a secret.
    *
    * @generated from field: bool lacks_secret = 14;
    */
   lacksSecret: boolean;
 
   /**
-   * Output only. For PROVIDER_META, the verify token to give Meta with the URL. It passes the handshake, and signs nothing.
+   * Output only. For PROVIDER_META, the verify token to give Meta with the URL. It is used only for the handshake, not
+   * for signatures.
    *
    * @generated from field: string verify_token = 15;
    */
@@ -148,16 +152,17 @@ export const SourceSchema: GenMessage<Source> = /*@__PURE__*/
   messageDesc(file_weir_v1_source, 0);
 
 /**
- * Where a request has an event's attributes. Each is "header:NAME", such as "header:X-Event-Id", or "body:PATH" with the
- * names of JSON members or form fields and the indexes of arrays, such as "body:data.id" or "body:entry.0.id".
+ * Where Weir finds an event's attributes in a request. Each location is "header:NAME", such as "header:X-Event-Id", or
+ * "body:PATH" with the names of JSON members or form fields and the indexes of arrays, such as "body:data.id" or
+ * "body:entry.0.id".
  *
  * @generated from message weir.v1.AttributeLocations
  */
 export type AttributeLocations = Message<"weir.v1.AttributeLocations"> & {
   /**
-   * The id, which must be the same when the provider sends the event again, and differ between events. If this is empty, or
-   * a request lacks the id, it is a hash of the body, so equal bodies are one event. With "none", each request is an event
-   * of its own, also a redelivery.
+   * The id, which must be the same when the provider sends the event again, and differ between events. If this is
+   * empty, or a request lacks the id, the id is a hash of the body, so equal bodies are one event. With "none", each
+   * request is a separate event, even a redelivery.
    *
    * The hash also covers the query if a release after 0.5.0 created the source with a scheme that signs the URL.
    *
@@ -166,7 +171,8 @@ export type AttributeLocations = Message<"weir.v1.AttributeLocations"> & {
   id: string;
 
   /**
-   * The type, which Weir puts behind the source's id, as in "{id}.order.paid". Without one, it is "{id}.unknown".
+   * The type, which Weir appends to the source's id, as in "{id}.order.paid". If there is no type, Weir uses
+   * "{id}.unknown".
    *
    * @generated from field: string type = 2;
    */
@@ -202,7 +208,7 @@ export type SourceHealth = Message<"weir.v1.SourceHealth"> & {
   acceptedCount: bigint;
 
   /**
-   * When the latest of them arrived. Unset if there was none.
+   * When the latest accepted request arrived. Unset if there was none.
    *
    * @generated from field: google.protobuf.Timestamp last_accept_time = 2;
    */
@@ -216,14 +222,15 @@ export type SourceHealth = Message<"weir.v1.SourceHealth"> & {
   rejectedCount: bigint;
 
   /**
-   * The same by reason. See Rejection.reason.
+   * The number of rejected requests for each reason. See Rejection.reason.
    *
    * @generated from field: map<string, int64> rejected_counts = 4;
    */
   rejectedCounts: { [key: string]: bigint };
 
   /**
-   * The latest rejection. One for METHOD_NOT_ALLOWED is shown only if there is no other. Unset if there was none.
+   * The latest rejection. A rejection for METHOD_NOT_ALLOWED is shown only if there is no other. Unset if there was
+   * none.
    *
    * @generated from field: weir.v1.Rejection last_rejection = 5;
    */
@@ -237,7 +244,8 @@ export type SourceHealth = Message<"weir.v1.SourceHealth"> & {
   lastHandshakeTime?: Timestamp | undefined;
 
   /**
-   * Accepted requests that repeated a stored event, and so were not delivered. Workers count them as they store.
+   * Accepted requests that repeated a stored event, and so were not delivered. The persist workers count these requests
+   * when they store events.
    *
    * @generated from field: int64 duplicate_count = 7;
    */
@@ -267,7 +275,7 @@ export type SourceHealth = Message<"weir.v1.SourceHealth"> & {
   missingTypeCount: bigint;
 
   /**
-   * Whether it has lately rejected requests and accepted none, as it does with a wrong secret.
+   * True if the source has recently rejected requests and accepted none, which happens if its secret is wrong.
    *
    * @generated from field: bool only_rejects = 11;
    */
@@ -288,7 +296,7 @@ export const SourceHealthSchema: GenMessage<SourceHealth> = /*@__PURE__*/
  */
 export type Rejection = Message<"weir.v1.Rejection"> & {
   /**
-   * When it was rejected.
+   * When the request was rejected.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
@@ -304,8 +312,9 @@ export type Rejection = Message<"weir.v1.Rejection"> & {
   reason: string;
 
   /**
-   * The provider's id for the request, with which you can have it sent again. At most 128 printable ASCII characters. Empty
-   * if it had none, or if the id is in a body that was not verified. Unless `verified`, anyone may have written it.
+   * The provider's id for the request, with which you can ask the provider to send it again. At most 128 printable
+   * ASCII characters. Empty if the request had no id, or if the id is in a body that was not verified. Unless
+   * `verified`, the id may be forged.
    *
    * @generated from field: string delivery_id = 3;
    */
@@ -319,8 +328,9 @@ export type Rejection = Message<"weir.v1.Rejection"> & {
   likelyCause: string;
 
   /**
-   * Whether it is known to come from the provider. False if its signature was wrong or not checked, and also if that was
-   * correct but anyone could have replayed it: its timestamp was too far off, or an earlier rejection had the same signature.
+   * Whether the request is known to come from the provider. False if its signature was wrong or not checked, and also
+   * if the signature was correct but anyone could have replayed the request: its timestamp was too far off, or an
+   * earlier rejection had the same signature.
    *
    * @generated from field: bool verified = 5;
    */
@@ -348,7 +358,7 @@ export type CreateSourceRequest = Message<"weir.v1.CreateSourceRequest"> & {
   sourceId: string;
 
   /**
-   * Required. Its scheme, and optionally its other settings.
+   * Required. The source's scheme, and optionally its other settings.
    *
    * @generated from field: weir.v1.Source source = 2;
    */
@@ -363,7 +373,7 @@ export type CreateSourceRequest = Message<"weir.v1.CreateSourceRequest"> & {
   secret: string;
 
   /**
-   * Create it without a secret, for a provider that shows its secret only once it has the URL.
+   * Create the source without a secret, for a provider that shows its secret only once it has the URL.
    *
    * @generated from field: bool without_secret = 4;
    */
@@ -391,7 +401,7 @@ export type CreateSourceResponse = Message<"weir.v1.CreateSourceResponse"> & {
   source?: Source | undefined;
 
   /**
-   * What to know about the secret, such as that a subscription that forwards the source would reject it.
+   * Warnings about the secret, such as that a subscription that forwards the source would reject it.
    *
    * @generated from field: repeated string warnings = 2;
    */
@@ -454,7 +464,7 @@ export const GetSourceResponseSchema: GenMessage<GetSourceResponse> = /*@__PURE_
  */
 export type ListSourcesRequest = Message<"weir.v1.ListSourcesRequest"> & {
   /**
-   * The most sources to return. Default: 50. At most 200.
+   * The maximum number of sources to return. Default: 50. At most 200.
    *
    * @generated from field: int32 page_size = 1;
    */
@@ -518,7 +528,7 @@ export type UpdateSourceRequest = Message<"weir.v1.UpdateSourceRequest"> & {
 
   /**
    * The fields to replace: "description", "scheme", "tenant", "locations", "kept_headers" or "kept_query_parameters";
-   * "*" replaces all. Default: those that are set.
+   * "*" replaces all. Default: the fields that are set.
    *
    * @generated from field: google.protobuf.FieldMask update_mask = 2;
    */
@@ -546,8 +556,8 @@ export type UpdateSourceResponse = Message<"weir.v1.UpdateSourceResponse"> & {
   source?: Source | undefined;
 
   /**
-   * The settings that lost their value because the request left them out, although the mask did not name them but only
-   * selected them with "*" or their parent. Each is a path, such as "locations.id".
+   * The fields that this update cleared implicitly: the request had no value for them, and the update mask selected
+   * them only through "*" or their parent. Each is a path, such as "locations.id".
    *
    * @generated from field: repeated string cleared_fields = 2;
    */
@@ -659,7 +669,7 @@ export type RotateSourceSecretResponse = Message<"weir.v1.RotateSourceSecretResp
   source?: Source | undefined;
 
   /**
-   * What to know about the secret, such as that a subscription that forwards the source would reject it.
+   * Warnings about the secret, such as that a subscription that forwards the source would reject it.
    *
    * @generated from field: repeated string warnings = 2;
    */
@@ -687,7 +697,7 @@ export type ListRejectionsRequest = Message<"weir.v1.ListRejectionsRequest"> & {
   parent: string;
 
   /**
-   * The most rejections to return. Default: 50. At most 200.
+   * The maximum number of rejections to return. Default: 50. At most 200.
    *
    * @generated from field: int32 page_size = 2;
    */
@@ -737,9 +747,10 @@ export const ListRejectionsResponseSchema: GenMessage<ListRejectionsResponse> = 
   messageDesc(file_weir_v1_source, 17);
 
 /**
- * A source receives the webhooks of a provider, such as Stripe or GitHub, at /v1/inbound/{id}. Each request with a valid
- * signature becomes an event with the source "/sources/{id}" and the principal "sources/{id}". Its payload is the
- * request's body, and it has no time, so a redelivery is never a second event.
+ * Manages webhook sources. A webhook source receives the webhooks of a provider, such as Stripe or GitHub, at
+ * /v1/inbound/{id}. Each request with a valid signature becomes an event with the source "/sources/{id}" and the
+ * principal "sources/{id}". The event's payload is the request's body. The event has no time, so Weir deduplicates a
+ * redelivery by its id alone.
  *
  * A change reaches every server within ten seconds. While a server cannot reach PostgreSQL, the sources that it last
  * loaded keep receiving, for at most a day.
@@ -808,8 +819,8 @@ export const SourceService: GenService<{
     output: typeof DeleteSourceResponseSchema;
   },
   /**
-   * Replaces a source's secret. During the overlap, the previous secret is valid too, and any older one is not. Also needs
-   * the scope events.write.
+   * Replaces a source's secret. During the overlap, the previous secret is valid too, and older secrets are not. Also
+   * needs the scope events.write.
    *
    * Errors: NOT_FOUND (SOURCE_NOT_FOUND); FAILED_PRECONDITION (SECRET_KEY_MISSING).
    *

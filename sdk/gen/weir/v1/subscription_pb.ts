@@ -20,7 +20,7 @@ export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
   fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKqBgoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5EigKBWRlbGF5GBYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi0KCmxhdGVfYWZ0ZXIYFyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLwoMZXhwZWN0X2V2ZXJ5GBggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiQKBmV4cGVjdBgZIAEoCzIULndlaXIudjEuRXhwZWN0YXRpb24SFgoOZmFpbHVyZV9ldmVudHMYGiABKAgSLwoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlQgSY5xgBEh0KD2Rpc2FibGVkX3JlYXNvbhgJIAEoCUIEmOcYARI2CgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEjEKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoQgSY5xgBEjUKC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARI1Cgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESDAoEZXRhZxgOIAEoCRI3Cgljb25kaXRpb24YFSABKAsyHi53ZWlyLnYxLlN1YnNjcmlwdGlvbkNvbmRpdGlvbkIEmOcYAUINCgtkZXN0aW5hdGlvbiJXCgtFeHBlY3RhdGlvbhIOCgZmaWx0ZXIYASABKAkSKQoGd2l0aGluGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg0KBW1hdGNoGAMgASgJInIKFVN1YnNjcmlwdGlvbkNvbmRpdGlvbhIMCgRjb2RlGAEgASgJEiwKCHNldmVyaXR5GAIgASgOMhoud2Vpci52MS5Db25kaXRpb25TZXZlcml0eRINCgV0aXRsZRgDIAEoCRIOCgZkZXRhaWwYBCABKAkiyAUKB1dlYmhvb2sSEAoDdXJsGAEgASgJQgOAAQESNwoHaGVhZGVycxgCIAMoCzIdLndlaXIudjEuV2ViaG9vay5IZWFkZXJzRW50cnlCB4ABAZjnGAMSJgoGZm9ybWF0GAMgASgOMhYud2Vpci52MS5XZWJob29rRm9ybWF0EisKCXNpZ25hdHVyZRgEIAEoDjISLndlaXIudjEuU2lnbmF0dXJlQgSY5xgCEhgKCnB1YmxpY19rZXkYBSABKAlCBJjnGAESKgoHdGltZW91dBgGIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAcgASgFEhYKDm1heF9wZXJfc2Vjb25kGAggASgFEhEKCWhhbmRzaGFrZRgJIAEoCBIQCgh0ZW1wbGF0ZRgKIAEoCRISCgpzZWNyZXRfdXJsGAsgASgIEiQKBW9hdXRoGAwgASgLMhUud2Vpci52MS5XZWJob29rT0F1dGgSIAoDdGxzGA0gASgLMhMud2Vpci52MS5XZWJob29rVGxzEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYDiADKAlCBJjnGAESMAoPZXh0cmFfc2lnbmF0dXJlGA8gASgLMhcud2Vpci52MS5FeHRyYVNpZ25hdHVyZRI5Cg1ldmVudF9oZWFkZXJzGBAgAygLMiIud2Vpci52MS5XZWJob29rLkV2ZW50SGVhZGVyc0VudHJ5EhIKCnVzZXJfYWdlbnQYESABKAkSHgoQZGVmYXVsdGVkX2ZpZWxkcxgSIAMoCUIEmOcYARouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARozChFFdmVudEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInsKDkV4dHJhU2lnbmF0dXJlEigKBnNjaGVtZRgBIAEoCzIYLndlaXIudjEuU2lnbmF0dXJlU2NoZW1lEiUKBnNlY3JldBgCIAEoCUIVgAEBmOcYA6LnGApoYXNfc2VjcmV0EhgKCmhhc19zZWNyZXQYAyABKAhCBJjnGAEijAEKDFdlYmhvb2tPQXV0aBIWCgl0b2tlbl91cmwYASABKAlCA4ABARIRCgljbGllbnRfaWQYAiABKAkSHgoNY2xpZW50X3NlY3JldBgDIAEoCUIHgAEBmOcYAxINCgVzY29wZRgEIAEoCRIQCghhdWRpZW5jZRgFIAEoCRIQCghyZXNvdXJjZRgGIAEoCSJxCgpXZWJob29rVGxzEg8KAmNhGAEgASgJQgOAAQESHwoSY2xpZW50X2NlcnRpZmljYXRlGAIgASgJQgOAAQESMQoKY2xpZW50X2tleRgDIAEoCUIdgAEBmOcYA6LnGBJjbGllbnRfY2VydGlmaWNhdGUi8AEKCFNxc1F1ZXVlEhYKCXF1ZXVlX3VybBgBIAEoCUIDgAEBEg4KBnJlZ2lvbhgCIAEoCRIaCg1hY2Nlc3Nfa2V5X2lkGAMgASgJQgOAAQESIgoRc2VjcmV0X2FjY2Vzc19rZXkYBCABKAlCB4ABAZjnGAMSKgoHdGltZW91dBgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAYgASgFEhYKDm1heF9wZXJfc2Vjb25kGAcgASgFEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYCCADKAlCBJjnGAEiqQEKBFB1bGwSKAoFbGVhc2UYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoIY29hbGVzY2UYAiABKAhCBJjnGAISFgoObWF4X3Blcl9zZWNvbmQYAyABKAUSFQoNbWF4X2luX2ZsaWdodBgEIAEoBRIPCgdmYWlyX2J5GAUgASgJEh8KF21heF9pbl9mbGlnaHRfcGVyX2dyb3VwGAYgASgFIq4BCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIEioKB21heF9hZ2UYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMbWF4X2F0dGVtcHRzGAUgASgFIoEHChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzY2hlZHVsZWQYDyABKAMSGAoQc2NoZWR1bGVkX2NhcHBlZBgQIAEoCBIiCghjYXRjaF91cBgRIAEoCzIQLndlaXIudjEuQ2F0Y2hVcBIoCgljb25zdW1lcnMYEiADKAsyFS53ZWlyLnYxLkxpdmVDb25zdW1lchIZChFibG9ja2luZ19kZWxpdmVyeRgTIAEoCRIMCgRsYXRlGBQgASgDEhMKC2xhdGVfY2FwcGVkGBUgASgIEjMKD2xhc3RfbWF0Y2hfdGltZRgWIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc2lsZW50GBcgASgIEg8KB292ZXJkdWUYGCABKAMSFgoOb3ZlcmR1ZV9jYXBwZWQYGSABKAgSHwoXb2xkZXN0X292ZXJkdWVfZGVsaXZlcnkYGiABKAkSLAoNYmFja2xvZ190cmVuZBgbIAEoCzIVLndlaXIudjEuQmFja2xvZ1RyZW5kIo4BCgxCYWNrbG9nVHJlbmQSGAoQYWRkZWRfcGVyX3NlY29uZBgBIAEoARIbChNmaW5pc2hlZF9wZXJfc2Vjb25kGAIgASgBEhkKEWdyb3d0aF9wZXJfc2Vjb25kGAMgASgBEiwKCXRpbWVfbGVmdBgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJgCgxMaXZlQ29uc3VtZXISDAoEbmFtZRgBIAEoCRIOCgZjbGllbnQYAiABKAkSMgoObGFzdF9zZWVuX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIloKB0NhdGNoVXASEAoIcmVjb3ZlcnkYASABKAkSLQoJcmVhZF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZxdWV1ZWQYAyABKAMi5gEKGUNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhUKDXZhbGlkYXRlX29ubHkYAyABKAgSEwoGc2VjcmV0GAQgASgJQgOAAQESDgoGcGFyZW50GAUgASgJEhcKD2Rpc2FibGVkX3JlYXNvbhgGIAEoCRIuCgpzdGFydF90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJrChpDcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIOCgZzZWNyZXQYAiABKAkSEAoId2FybmluZ3MYAyADKAkiJgoWR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkYKF0dldFN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIroBChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSDQoFcXVlcnkYAyABKAkSKQoFc3RhdGUYBCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEg8KB2ZhaWxpbmcYBSABKAgSDgoGcGFyZW50GAYgASgJEhwKFGluY2x1ZGVfZXhwZWN0YXRpb25zGAcgASgIInYKGUxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2USLAoNc3Vic2NyaXB0aW9ucxgBIAMoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRISCgp0b3RhbF9zaXplGAMgASgFIoEBChtHZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInIKHEdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2USJQoHYnVja2V0cxgBIAMoCzIULndlaXIudjEuU3RhdHNCdWNrZXQSKwoIaW50ZXJ2YWwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iwQEKC1N0YXRzQnVja2V0EigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXN1Y2NlZWRlZBgCIAEoAxIOCgZmYWlsZWQYAyABKAMSMwoQdHlwaWNhbF9kdXJhdGlvbhgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIwCg1zbG93X2R1cmF0aW9uGAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uInkKGVVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrInMKGlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhAKCHdhcm5pbmdzGAIgAygJEhYKDmNsZWFyZWRfZmllbGRzGAMgAygJIoEBCiFWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlcXVlc3QSKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrInsKIlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SEAoId2FybmluZ3MYAiADKAkSFgoOY2xlYXJlZF9maWVsZHMYAyADKAkiTgoZRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEhUKDXZhbGlkYXRlX29ubHkYAiABKAgSDAoEZXRhZxgDIAEoCSJJChpEZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIoChhQYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJIChlQYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIikKGVJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJJChpSZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJ/ChNSb3RhdGVTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKgoHb3ZlcmxhcBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhITCgZzZWNyZXQYAyABKAlCA4ABARIZCgxleHRyYV9zZWNyZXQYBCABKAlCA4ABASKMAQoUUm90YXRlU2VjcmV0UmVzcG9uc2USDgoGc2VjcmV0GAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEjcKE29sZF9rZXlfZXhwaXJlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkoKF1Rlc3RTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCSI9ChhUZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2USIQoHYXR0ZW1wdBgBIAEoCzIQLndlaXIudjEuQXR0ZW1wdCKEAQoVUHJldmlld1dlYmhvb2tSZXF1ZXN0EiEKB3dlYmhvb2sYASABKAsyEC53ZWlyLnYxLldlYmhvb2sSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCRIOCgZwYXJlbnQYBCABKAkSFQoNc2tpcF9kZWZhdWx0cxgFIAEoCCK4AQoWUHJldmlld1dlYmhvb2tSZXNwb25zZRI9CgdoZWFkZXJzGAEgAygLMiwud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlLkhlYWRlcnNFbnRyeRIMCgRib2R5GAIgASgJEiEKB3dlYmhvb2sYAyABKAsyEC53ZWlyLnYxLldlYmhvb2saLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEqrwEKEUNvbmRpdGlvblNldmVyaXR5EiIKHkNPTkRJVElPTl9TRVZFUklUWV9VTlNQRUNJRklFRBAAEhkKFUNPTkRJVElPTl9TRVZFUklUWV9PSxABEhsKF0NPTkRJVElPTl9TRVZFUklUWV9OT1RFEAISHgoaQ09ORElUSU9OX1NFVkVSSVRZX1dBUk5JTkcQAxIeChpDT05ESVRJT05fU0VWRVJJVFlfUFJPQkxFTRAEKpYBChFTdWJzY3JpcHRpb25TdGF0ZRIiCh5TVUJTQ1JJUFRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIdChlTVUJTQ1JJUFRJT05fU1RBVEVfQUNUSVZFEAESHQoZU1VCU0NSSVBUSU9OX1NUQVRFX1BBVVNFRBACEh8KG1NVQlNDUklQVElPTl9TVEFURV9ESVNBQkxFRBADKnwKDENpcmN1aXRTdGF0ZRIdChlDSVJDVUlUX1NUQVRFX1VOU1BFQ0lGSUVEEAASGAoUQ0lSQ1VJVF9TVEFURV9DTE9TRUQQARIWChJDSVJDVUlUX1NUQVRFX09QRU4QAhIbChdDSVJDVUlUX1NUQVRFX0hBTEZfT1BFThADKjoKBExhbmUSFAoQTEFORV9VTlNQRUNJRklFRBAAEg0KCUxBTkVfRkFTVBABEg0KCUxBTkVfU0xPVxACKrgBCg1XZWJob29rRm9ybWF0Eh4KGldFQkhPT0tfRk9STUFUX1VOU1BFQ0lGSUVEEAASHQoZV0VCSE9PS19GT1JNQVRfU1RSVUNUVVJFRBABEhkKFVdFQkhPT0tfRk9STUFUX0JJTkFSWRACEhcKE1dFQkhPT0tfRk9STUFUX1RISU4QAxIXChNXRUJIT09LX0ZPUk1BVF9KU09OEAQSGwoXV0VCSE9PS19GT1JNQVRfVEVNUExBVEUQBSpRCglTaWduYXR1cmUSGQoVU0lHTkFUVVJFX1VOU1BFQ0lGSUVEEAASEgoOU0lHTkFUVVJFX0hNQUMQARIVChFTSUdOQVRVUkVfRUQyNTUxORACMt0LChNTdWJzY3JpcHRpb25TZXJ2aWNlEnoKEkNyZWF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJzCg9HZXRTdWJzY3JpcHRpb24SHy53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlcXVlc3QaIC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJ5ChFMaXN0U3Vic2NyaXB0aW9ucxIhLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0GiIud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARKCAQoUR2V0U3Vic2NyaXB0aW9uU3RhdHMSJC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBolLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESegoSVXBkYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEpUBChpWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZRIqLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0Gisud2Vpci52MS5WYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlIh6QAgGK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSRGVsZXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEncKEVBhdXNlU3Vic2NyaXB0aW9uEiEud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QaIi53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ6ChJSZXN1bWVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISaAoMUm90YXRlU2VjcmV0Ehwud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXF1ZXN0Gh0ud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnQKEFRlc3RTdWJzY3JpcHRpb24SIC53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXF1ZXN0GiEud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJwCg5QcmV2aWV3V2ViaG9vaxIeLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXF1ZXN0Gh8ud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
 
 /**
- * A standing request for the events that match a filter.
+ * A filter with a queue: Weir delivers, or watches for, the events that match the filter.
  *
  * @generated from message weir.v1.Subscription
  */
@@ -92,27 +92,28 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   retry?: RetryPolicy | undefined;
 
   /**
-   * Each delivery is due this long after its event was accepted, or recorded in an outbox. At most 90 days. A change affects only
-   * new deliveries. It cannot be combined with coalescing, and a tenant's subscription cannot have one. A server of Weir 0.6
-   * ignores it, and leaves it out of its response.
+   * Each delivery is due this long after its event was accepted, or recorded in an outbox. At most 90 days. A change
+   * affects only new deliveries. A delay cannot be combined with coalescing, and a tenant's subscription cannot have a
+   * delay. A server of Weir 0.6 ignores this field, and leaves it out of its response.
    *
    * @generated from field: google.protobuf.Duration delay = 22;
    */
   delay?: Duration | undefined;
 
   /**
-   * A delivery that stays unfinished for this long is late, which the subscription's condition reports. It does not change how
-   * events are delivered. From 1 minute to 30 days; unset means 15 minutes. A server of Weir 0.7 ignores it, and leaves it out of
-   * its response.
+   * A delivery that stays unfinished for this long is late, which the subscription's condition reports. This setting
+   * does not change how events are delivered. From 1 minute to 30 days; unset means 15 minutes. A server of Weir 0.7
+   * ignores this field, and leaves it out of its response.
    *
    * @generated from field: google.protobuf.Duration late_after = 23;
    */
   lateAfter?: Duration | undefined;
 
   /**
-   * A matching event should come at least this often. Otherwise the subscription is silent, which is a warning. The time counts from
-   * when the last one was accepted, or from when this field or the filter was changed or a pause ended, whichever is later. Weir's own
-   * events and recoveries do not count. From 1 minute to 62 days. Not for a tenant's subscription.
+   * A matching event should arrive at least this often. Otherwise the subscription is silent, which is a warning. The
+   * time counts from when the last matching event was accepted, or from when this field or the filter was changed or a
+   * pause ended, whichever is later. Weir's own events and recoveries do not count. From 1 minute to 62 days. A
+   * tenant's subscription cannot set this field.
    *
    * With neither a destination nor `expect`, the subscription has no deliveries. A server of Weir 0.8 ignores this field, and leaves
    * it out of its response.
@@ -122,8 +123,8 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   expectEvery?: Duration | undefined;
 
   /**
-   * Each matching event should be followed by another. Such a subscription has no destination, and cannot have `ordered`, `retry`,
-   * `delay` or `late_after`. Not for a tenant's subscription.
+   * Each matching event should be followed by another event before a deadline. Such a subscription has no destination,
+   * and cannot have `ordered`, `retry`, `delay` or `late_after`. A tenant's subscription cannot set this field.
    *
    * @generated from field: weir.v1.Expectation expect = 25;
    */
@@ -188,7 +189,8 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   etag: string;
 
   /**
-   * Output only. The server's judgement of its state and health. Weir 0.5.0 and earlier send none.
+   * Output only. The server's judgement of the subscription's state and health. Weir 0.5.0 and earlier do not set this
+   * field.
    *
    * @generated from field: weir.v1.SubscriptionCondition condition = 21;
    */
@@ -203,9 +205,10 @@ export const SubscriptionSchema: GenMessage<Subscription> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 0);
 
 /**
- * The event that should follow each of a subscription's events. Every such event, except Weir's own, gets a delivery that is
- * scheduled for its deadline. Weir then looks for a follow-up, and the delivery is DELIVERED once there is one. Until then it is overdue:
- * it stays PENDING, has no attempts and never expires. To dismiss it, cancel it.
+ * Describes the follow-up event that should come after each event that matches a subscription. Each matching event,
+ * except Weir's own events, gets a delivery that is scheduled for its deadline. At the deadline, Weir looks for a
+ * follow-up, and the delivery becomes DELIVERED once Weir finds one. Until then the delivery is overdue: it stays
+ * PENDING, has no attempts and never expires. To dismiss an overdue delivery, cancel it.
  *
  * @generated from message weir.v1.Expectation
  */
@@ -218,19 +221,22 @@ export type Expectation = Message<"weir.v1.Expectation"> & {
   filter: string;
 
   /**
-   * Required. The deadline is this long after the first event was accepted, or recorded in an outbox. From 1 minute to 90 days, and
-   * shorter than events are kept. A change affects only new deliveries.
+   * Required. The deadline is this long after the first event was accepted, or recorded in an outbox. From 1 minute to
+   * 90 days, and shorter than the retention period of events. A change affects only new deliveries.
    *
    * @generated from field: google.protobuf.Duration within = 2;
    */
   within?: Duration | undefined;
 
   /**
-   * What ties a follow-up to the first event: "subject", which is the default; "cause", if it names the first event as its cause; a
-   * field that both have, such as "data.order"; or the first event's field and the follow-up's, such as "subject=data.metadata.invoice".
-   * Values are compared literally, and the number 17 equals the text "17". Except by cause, an event does not count if its time is more
-   * than two minutes before the first event's, or five seconds if both have the same source. If both events have a
-   * tenant, it must be the same, except in a match by cause.
+   * How Weir correlates a follow-up with the first event. With "subject", the default, both events have the same
+   * subject. With "cause", the follow-up names the first event as its cause. You can also name a field that both events
+   * have, such as "data.order", or the first event's field and the follow-up's field, such as
+   * "subject=data.metadata.invoice". Values are compared literally, and the number 17 equals the text "17".
+   *
+   * An event is not a follow-up if its time is more than two minutes before the first event's time, or five seconds if
+   * both events have the same source. If both events have a tenant, it must be the same tenant. Neither rule applies to
+   * a match by cause.
    *
    * @generated from field: string match = 3;
    */
@@ -245,16 +251,16 @@ export const ExpectationSchema: GenMessage<Expectation> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 1);
 
 /**
- * The most pressing thing to know about a subscription.
+ * The most urgent fact about a subscription's state and health.
  *
  * @generated from message weir.v1.SubscriptionCondition
  */
 export type SubscriptionCondition = Message<"weir.v1.SubscriptionCondition"> & {
   /**
-   * The first that applies of DISABLED, PAUSED_WITH_FAILURES, PAUSED, CREDENTIALS_MISSING, NO_CONSUMER,
-   * NOT_PULLED_WITH_FAILURES, NOT_PULLED, CIRCUIT_OPEN, THROTTLED, HANDLER_FAILING, FAILING, RETRYING, RECENT_FAILURES, SLOW,
-   * OVERDUE, KEY_BLOCKED, FALLING_BEHIND, LATE, SILENT, CATCHING_UP, AWAITING_CANCELLATION and HEALTHY. Later versions may add
-   * codes. An active subscription with a late delivery always has a warning or a problem.
+   * The first of these codes that applies: DISABLED, PAUSED_WITH_FAILURES, PAUSED, CREDENTIALS_MISSING, NO_CONSUMER,
+   * NOT_PULLED_WITH_FAILURES, NOT_PULLED, CIRCUIT_OPEN, THROTTLED, HANDLER_FAILING, FAILING, RETRYING, RECENT_FAILURES,
+   * SLOW, OVERDUE, KEY_BLOCKED, FALLING_BEHIND, LATE, SILENT, CATCHING_UP, AWAITING_CANCELLATION and HEALTHY. Later
+   * versions may add codes. An active subscription with a late delivery always has a warning or a problem.
    *
    * @generated from field: string code = 1;
    */
@@ -275,7 +281,7 @@ export type SubscriptionCondition = Message<"weir.v1.SubscriptionCondition"> & {
   title: string;
 
   /**
-   * What it means, in sentences. Empty if the title says it all.
+   * An explanation of the condition. Empty if the title needs no explanation.
    *
    * @generated from field: string detail = 4;
    */
@@ -296,9 +302,9 @@ export const SubscriptionConditionSchema: GenMessage<SubscriptionCondition> = /*
  */
 export type Webhook = Message<"weir.v1.Webhook"> & {
   /**
-   * An https URL without credentials, at most 2,048 bytes. Private and other special addresses are rejected unless they
-   * are in WEIR_WEBHOOK_ALLOWED_NETWORKS, or for a tenant's subscription in WEIR_TENANT_ALLOWED_NETWORKS. There, http is
-   * allowed too.
+   * An https URL without credentials, at most 2,048 bytes. To prevent SSRF, private and other special addresses are
+   * rejected unless they are in WEIR_WEBHOOK_ALLOWED_NETWORKS, or for a tenant's subscription in
+   * WEIR_TENANT_ALLOWED_NETWORKS. In those networks, http is allowed too.
    *
    * @generated from field: string url = 1;
    */
@@ -306,7 +312,7 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
 
   /**
    * Extra request headers, at most 20. Values are write-only: responses have the names with empty values. In an update,
-   * an empty value keeps the stored one.
+   * an empty value keeps the stored value.
    *
    * @generated from field: map<string, string> headers = 2;
    */
@@ -334,29 +340,29 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
   publicKey: string;
 
   /**
-   * The limit for one whole exchange, from 100 ms to 60 s. Default 15 s.
+   * The timeout for a request and its whole response, from 100 ms to 60 s. Default 15 s.
    *
    * @generated from field: google.protobuf.Duration timeout = 6;
    */
   timeout?: Duration | undefined;
 
   /**
-   * The most requests in flight across all workers, at most 1,000. Default 50.
+   * The maximum number of requests in flight across all workers, at most 1,000. Default 50.
    *
    * @generated from field: int32 max_in_flight = 7;
    */
   maxInFlight: number;
 
   /**
-   * The most requests per second across all workers, at most 100,000. Default: unlimited.
+   * The maximum number of requests per second across all workers, at most 100,000. Default: unlimited.
    *
    * @generated from field: int32 max_per_second = 8;
    */
   maxPerSecond: number;
 
   /**
-   * Ask the endpoint for consent with the CloudEvents webhook OPTIONS request whenever the URL is set. A rate that it
-   * grants is obeyed.
+   * Ask the endpoint for consent with the CloudEvents webhook OPTIONS request whenever the URL is set. Weir obeys a
+   * rate limit that the endpoint sets in its response.
    *
    * @generated from field: bool handshake = 9;
    */
@@ -366,7 +372,7 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
    * The body of WEBHOOK_FORMAT_TEMPLATE: JSON of at most 64 KiB, whose strings may hold placeholders with the fields of
    * the filter language, such as {"text": "Order ${subject}", "amount": "${data.amount}"}. A string that is one
    * placeholder becomes the value, with its JSON type, or null. Inside text, a missing value is empty. Two modifiers
-   * make text of a value: ${subject:cut=200} shortens it, and ${subject:slack} escapes it for Slack. A delivery
+   * convert a value to text: ${subject:cut=200} shortens it, and ${subject:slack} escapes it for Slack. A delivery
    * whose body would be over 1 MiB fails. The template is not secret.
    *
    * @generated from field: string template = 10;
@@ -374,8 +380,8 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
   template: string;
 
   /**
-   * The URL is a credential. It is stored encrypted, and responses have only its origin in `url`. In an update, that
-   * origin stands for the stored URL. To turn this off, give the URL again.
+   * Treat the URL as a credential. The URL is then stored encrypted, and responses have only its origin in `url`. In an
+   * update, that origin stands for the stored URL. To turn this off, give the URL again.
    *
    * @generated from field: bool secret_url = 11;
    */
@@ -404,25 +410,25 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
   missingCredentials: string[];
 
   /**
-   * A second signature beside the standard one, for a receiver that was written for another sender.
+   * A second signature in addition to the standard signature, for a receiver that was written for another sender.
    *
    * @generated from field: weir.v1.ExtraSignature extra_signature = 15;
    */
   extraSignature?: ExtraSignature | undefined;
 
   /**
-   * Request headers that are filled from the event, at most 20, such as {"X-Event-Type": "${type}"}. The names follow the
-   * rules of `headers`, and cannot be those of a credential or a signature. A value is printable ASCII of at most 1 KiB
-   * with placeholders, as in `template`, and is not secret. In the result, "%" and whatever is not printable ASCII are
-   * percent-encoded as UTF-8. It is cut to 1 KiB, and an empty one is not sent. With PROVIDER_SVIX, "svix-id" chooses the
-   * id that is signed.
+   * Request headers that are filled from the event, at most 20, such as {"X-Event-Type": "${type}"}. The names follow
+   * the rules of `headers`, and cannot be the names of credential or signature headers. A value is printable ASCII of
+   * at most 1 KiB with placeholders, as in `template`, and is not secret. In the result, "%" and whatever is not
+   * printable ASCII are percent-encoded as UTF-8. The result is truncated to 1 KiB, and a header with an empty value is
+   * not sent. With PROVIDER_SVIX, "svix-id" chooses the id that is signed.
    *
    * @generated from field: map<string, string> event_headers = 16;
    */
   eventHeaders: { [key: string]: string };
 
   /**
-   * The User-Agent header of every request, also of handshakes and token requests: printable ASCII of at most 256
+   * The User-Agent header of every request, including handshakes and token requests: printable ASCII of at most 256
    * characters. Default: "Weir".
    *
    * @generated from field: string user_agent = 17;
@@ -460,15 +466,16 @@ export type ExtraSignature = Message<"weir.v1.ExtraSignature"> & {
 
   /**
    * Input only. The secret that the receiver has: any text of at most 1 KiB, or for PROVIDER_SVIX "whsec_" and base64.
-   * Default: the signing secret, whose rotations it then follows. Required with SIGNATURE_ED25519. In an update, an empty
-   * value keeps the stored one, and another value replaces it at once. RotateSecret replaces it with an overlap.
+   * Default: the signing secret, including after that secret is rotated. Required with SIGNATURE_ED25519. In an update,
+   * an empty value keeps the stored value, and another value replaces it at once. RotateSecret replaces it with an
+   * overlap.
    *
    * @generated from field: string secret = 2;
    */
   secret: string;
 
   /**
-   * Output only. It has a secret of its own, and does not use the signing secret.
+   * Output only. True if the extra signature has a secret of its own, and does not use the signing secret.
    *
    * @generated from field: bool has_secret = 3;
    */
@@ -504,7 +511,7 @@ export type WebhookOAuth = Message<"weir.v1.WebhookOAuth"> & {
   clientId: string;
 
   /**
-   * Input only. Required. In an update, an empty value keeps the stored one.
+   * Input only. Required. In an update, an empty value keeps the stored value.
    *
    * @generated from field: string client_secret = 3;
    */
@@ -525,7 +532,7 @@ export type WebhookOAuth = Message<"weir.v1.WebhookOAuth"> & {
   audience: string;
 
   /**
-   * The same as a URI, for servers that follow RFC 8707.
+   * The API that the token is for, as a URI, for servers that follow RFC 8707.
    *
    * @generated from field: string resource = 6;
    */
@@ -546,22 +553,23 @@ export const WebhookOAuthSchema: GenMessage<WebhookOAuth> = /*@__PURE__*/
  */
 export type WebhookTls = Message<"weir.v1.WebhookTls"> & {
   /**
-   * The certificate authorities to trust for this endpoint, instead of the usual ones. For a token endpoint at another
-   * origin, both are trusted.
+   * The certificate authorities to trust for this endpoint, instead of the default authorities. For a token endpoint at
+   * another origin, both sets are trusted.
    *
    * @generated from field: string ca = 1;
    */
   ca: string;
 
   /**
-   * The certificate that Weir presents to the endpoint, followed by any intermediate ones.
+   * The certificate that Weir presents to the endpoint, followed by any intermediate certificates.
    *
    * @generated from field: string client_certificate = 2;
    */
   clientCertificate: string;
 
   /**
-   * Input only. Its private key, without a passphrase. In an update, an empty value keeps the stored one.
+   * Input only. The client certificate's private key, without a passphrase. In an update, an empty value keeps the
+   * stored value.
    *
    * @generated from field: string client_key = 3;
    */
@@ -576,9 +584,10 @@ export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 6);
 
 /**
- * A standard or FIFO queue of Amazon SQS, or of a server with the same JSON API. A message's body is the event as structured
- * JSON, and its attribute "webhook-id" is the same in every repeat. In a FIFO queue, that is also the deduplication id, and
- * the event's partition key is the group. Only with `ordered` are the events of a group sent in log order.
+ * A standard or FIFO queue of Amazon SQS, or of a server with the same JSON API. A message's body is the event as
+ * structured JSON, and its attribute "webhook-id" is the same in every redelivery. In a FIFO queue, that attribute is
+ * also the deduplication id, and the event's partition key is the message group id. Only with `ordered` are the events
+ * of a group sent in log order.
  *
  * What this API says of a webhook's circuit, lane, tests and missing credentials holds for a queue too.
  *
@@ -586,15 +595,15 @@ export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
  */
 export type SqsQueue = Message<"weir.v1.SqsQueue"> & {
   /**
-   * Such as "https://sqs.eu-west-1.amazonaws.com/123456789012/orders". A name that ends in ".fifo" is a FIFO queue's.
-   * Requests go to its origin, and the rules for a webhook's URL apply.
+   * The queue's URL, such as "https://sqs.eu-west-1.amazonaws.com/123456789012/orders". A name that ends in ".fifo"
+   * denotes a FIFO queue. Requests go to its origin, and the rules for a webhook's URL apply.
    *
    * @generated from field: string queue_url = 1;
    */
   queueUrl: string;
 
   /**
-   * The region to sign for. Default: the one in queue_url. Required if that names none.
+   * The region to sign for. Default: the region in queue_url. Required if the URL names no region.
    *
    * @generated from field: string region = 2;
    */
@@ -608,28 +617,28 @@ export type SqsQueue = Message<"weir.v1.SqsQueue"> & {
   accessKeyId: string;
 
   /**
-   * Input only. Required. In an update that keeps access_key_id, an empty value keeps the stored one.
+   * Input only. Required. In an update that keeps access_key_id, an empty value keeps the stored value.
    *
    * @generated from field: string secret_access_key = 4;
    */
   secretAccessKey: string;
 
   /**
-   * The limit for one whole exchange, from 100 ms to 60 s. Default 15 s.
+   * The timeout for a request and its whole response, from 100 ms to 60 s. Default 15 s.
    *
    * @generated from field: google.protobuf.Duration timeout = 5;
    */
   timeout?: Duration | undefined;
 
   /**
-   * The most requests in flight across all workers, at most 1,000. Default 50.
+   * The maximum number of requests in flight across all workers, at most 1,000. Default 50.
    *
    * @generated from field: int32 max_in_flight = 6;
    */
   maxInFlight: number;
 
   /**
-   * The most requests per second across all workers, at most 100,000. Default: unlimited.
+   * The maximum number of requests per second across all workers, at most 100,000. Default: unlimited.
    *
    * @generated from field: int32 max_per_second = 7;
    */
@@ -657,47 +666,51 @@ export const SqsQueueSchema: GenMessage<SqsQueue> = /*@__PURE__*/
  */
 export type Pull = Message<"weir.v1.Pull"> & {
   /**
-   * How long a client may hold a delivery before it counts as failed, from 1 s to 1 h. Default 30 s.
+   * The visibility timeout: how long a client may hold a delivery before the attempt counts as failed, from 1 s to 1 h.
+   * Default 30 s.
    *
    * @generated from field: google.protobuf.Duration lease = 1;
    */
   lease?: Duration | undefined;
 
   /**
-   * Of waiting deliveries with the same source and subject, hand out only the one stored last; the others end as
-   * COALESCED. Events without a subject never coalesce.
+   * If several waiting deliveries have the same source and subject, hand out only the delivery whose event was stored
+   * last. The others end as COALESCED. Events without a subject never coalesce.
    *
    * @generated from field: bool coalesce = 2;
    */
   coalesce: boolean;
 
   /**
-   * The most deliveries to hand out per second across all consumers, at most 100,000. They are spread evenly, and a
-   * delivery counts each time that it is handed out. Not for a tenant's subscription. Default: unlimited.
+   * The maximum number of deliveries to hand out per second across all consumers, at most 100,000. They are spread
+   * evenly, and a delivery counts each time that it is handed out. A tenant's subscription cannot set this field.
+   * Default: unlimited.
    *
    * @generated from field: int32 max_per_second = 3;
    */
   maxPerSecond: number;
 
   /**
-   * The most deliveries that are leased at once across all consumers, at most 10,000. Not for a tenant's subscription.
-   * Default: unlimited.
+   * The maximum number of deliveries that are leased at once across all consumers, at most 10,000. A tenant's
+   * subscription cannot set this field. Default: unlimited.
    *
    * @generated from field: int32 max_in_flight = 4;
    */
   maxInFlight: number;
 
   /**
-   * An attribute or extension as a filter spells it, such as "source" or "ext.tenant". Deliveries with the same value
-   * are a group, and the groups take turns. Deliveries without a value, and those that were queued while this was not
-   * set, are one more group. Not with coalesce, or for a tenant's subscription. Default: no groups.
+   * Turns on fair queuing by an attribute or extension, written as in a filter, such as "source" or "ext.tenant".
+   * Deliveries with the same value form a fairness group, and Weir serves the groups in rotation. Deliveries without a
+   * value, and deliveries that were queued while this field was not set, form one more group. This field cannot be
+   * combined with coalesce, or set for a tenant's subscription. Default: no fair queuing.
    *
    * @generated from field: string fair_by = 5;
    */
   fairBy: string;
 
   /**
-   * The most deliveries of one group that are leased at once, at most 10,000. It needs fair_by. Default: unlimited.
+   * The maximum number of deliveries of one fairness group that are leased at once, at most 10,000. It needs fair_by.
+   * Default: unlimited.
    *
    * @generated from field: int32 max_in_flight_per_group = 6;
    */
@@ -718,8 +731,8 @@ export const PullSchema: GenMessage<Pull> = /*@__PURE__*/
  */
 export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
   /**
-   * One delay for each retry, each varied by up to 10 %. At most 100 delays of at most 24 h. Default: 5 s, 5 min, 30 min,
-   * 2 h, 5 h, then 10 h, for 18 attempts in all.
+   * The backoff schedule: one delay for each retry, each with up to 10 % of jitter. At most 100 delays of at most 24 h.
+   * Default: 5 s, 5 min, 30 min, 2 h, 5 h, then 10 h, for 18 attempts in all.
    *
    * @generated from field: repeated google.protobuf.Duration delays = 1;
    */
@@ -740,12 +753,13 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
   retryAllStatuses: boolean;
 
   /**
-   * No attempt starts, and no delivery is handed to a pull client, later than this after the event was accepted, recorded in
-   * an outbox, or replayed from a dead letter. An ordered delivery fails as soon as its next retry would come later. The
-   * delivery then fails as EXPIRED within a minute, even if the subscription is paused. The age of a delivery that a
-   * recovery or RetryDelivery queues counts from then. A change also applies to the deliveries that already wait.
+   * The time to live of a delivery. No attempt starts, and no delivery is handed to a pull consumer, later than this
+   * after the event was accepted, recorded in an outbox, or replayed from a dead letter. An ordered delivery fails as
+   * soon as its next retry would come later. The delivery then fails as EXPIRED within a minute, even if the
+   * subscription is paused. The age of a delivery that a recovery or RetryDelivery queues counts from when it is
+   * queued. A change also applies to the deliveries that already wait.
    *
-   * With a delay, the age counts from its end. From 1 s to 30 days. Default: none.
+   * With a delay, the age counts from the end of the delay. From 1 s to 30 days. Default: none.
    *
    * @generated from field: google.protobuf.Duration max_age = 4;
    */
@@ -798,19 +812,19 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   backlog: bigint;
 
   /**
-   * When the oldest of them was queued, or stopped being scheduled.
+   * When the oldest delivery in the backlog was queued, or stopped being scheduled.
    *
    * @generated from field: google.protobuf.Timestamp oldest_pending_time = 4;
    */
   oldestPendingTime?: Timestamp | undefined;
 
   /**
-   * Every attempt that ended after this time has failed. It is never before last_success_time, and is absent if the last
-   * attempt succeeded, or if the circuit is closed and no delivery is unfinished or failed, as after a cancellation.
-   * Requests of TestSubscription do not count.
+   * Every attempt that ended after this time has failed. The time is never before last_success_time, and is absent if
+   * the last attempt succeeded, or if the circuit is closed and no delivery is unfinished or failed, as after a
+   * cancellation. Requests of TestSubscription do not count.
    *
-   * Except for a tenant token, it is also set while a worker lacks the key to the webhook's secrets, even if other
-   * workers send it. last_error then names that worker.
+   * Except for a tenant token, this field is also set while a worker lacks the key to the webhook's secrets, even if
+   * other workers send the webhook. last_error then names that worker.
    *
    * @generated from field: google.protobuf.Timestamp failing_since = 5;
    */
@@ -824,8 +838,9 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   lastSuccessTime?: Timestamp | undefined;
 
   /**
-   * Counting stopped at a limit: the real backlog is larger. The limit is 1,000,000, or 100,000 for a tenant token. The
-   * subscriptions of one page share it. For an ordered subscription with scheduled deliveries, it is 100,000 at most.
+   * True if counting stopped at a limit, so the real backlog is larger. The limit is 1,000,000, or 100,000 for a tenant
+   * token. The subscriptions of one page share the limit. For an ordered subscription with scheduled deliveries, the
+   * limit is 100,000 at most.
    *
    * @generated from field: bool backlog_capped = 7;
    */
@@ -854,14 +869,14 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   failed: bigint;
 
   /**
-   * Counting stopped at a limit: more deliveries have failed.
+   * True if counting stopped at a limit, so more deliveries have failed.
    *
    * @generated from field: bool failed_capped = 11;
    */
   failedCapped: boolean;
 
   /**
-   * When the latest of them failed.
+   * When the latest failed delivery failed.
    *
    * @generated from field: google.protobuf.Timestamp last_failure_time = 12;
    */
@@ -869,28 +884,29 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
 
   /**
    * Why the latest unsuccessful attempt failed. It stays after a success, and never quotes a response body. Without the
-   * scope events.read, it does not quote a pull client's error either.
+   * scope events.read, it does not quote a pull consumer's error either.
    *
    * @generated from field: string last_error = 13;
    */
   lastError: string;
 
   /**
-   * When that attempt began.
+   * When the latest unsuccessful attempt began.
    *
    * @generated from field: google.protobuf.Timestamp last_error_time = 14;
    */
   lastErrorTime?: Timestamp | undefined;
 
   /**
-   * The number of scheduled deliveries: those that are delayed or postponed, or wait behind such a one with their key.
+   * The number of scheduled deliveries. A delivery is scheduled if it is delayed or postponed, or if it waits behind
+   * such a delivery with the same order key.
    *
    * @generated from field: int64 scheduled = 15;
    */
   scheduled: bigint;
 
   /**
-   * Counting stopped at a limit: more deliveries are scheduled.
+   * True if counting stopped at a limit, so more deliveries are scheduled.
    *
    * @generated from field: bool scheduled_capped = 16;
    */
@@ -911,7 +927,8 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   consumers: LiveConsumer[];
 
   /**
-   * The name of a delivery that is being retried, if a later one with its order key is late because it waits for it.
+   * The name of a delivery that is being retried, if it causes head-of-line blocking: a later delivery with the same
+   * order key is waiting for it, and has become late.
    *
    * @generated from field: string blocking_delivery = 19;
    */
@@ -926,22 +943,24 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   late: bigint;
 
   /**
-   * Counting stopped at a limit: more deliveries may be late. The limit is about 10,000, and lower in a list or for a tenant token.
+   * True if counting stopped at a limit, so more deliveries may be late. The limit is about 10,000, and lower in a list
+   * or for a tenant token.
    *
    * @generated from field: bool late_capped = 21;
    */
   lateCapped: boolean;
 
   /**
-   * With `expect_every`, when the last matching event was accepted, to within a second. Absent if none has come since that was set.
+   * With `expect_every`, when the last matching event was accepted, to within a second. Absent if no matching event has
+   * arrived since `expect_every` was set.
    *
    * @generated from field: google.protobuf.Timestamp last_match_time = 22;
    */
   lastMatchTime?: Timestamp | undefined;
 
   /**
-   * No event has come within `expect_every`. It is also set while another condition is more pressing. It is false unless the
-   * subscription is active, and during the hold after a restore.
+   * True if no matching event has arrived within `expect_every`. It is also set while another condition is more
+   * pressing. It is false if the subscription is not active, and during the hold after a restore.
    *
    * @generated from field: bool silent = 23;
    */
@@ -956,7 +975,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   overdue: bigint;
 
   /**
-   * Counting stopped at a limit: more deliveries may be overdue. The limit is 20,000, and lower in a list.
+   * True if counting stopped at a limit, so more deliveries may be overdue. The limit is 20,000, and lower in a list.
    *
    * @generated from field: bool overdue_capped = 25;
    */
@@ -970,8 +989,9 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   oldestOverdueDelivery: string;
 
   /**
-   * How the backlog has moved in about the last minute. GetSubscription sets it if there is a backlog, and lists do not. It is
-   * absent if the subscription coalesces or has `expect`, and while no worker of Weir 0.9 or later counts the finished deliveries.
+   * How the backlog has changed in about the last minute. GetSubscription sets it if there is a backlog, and lists do
+   * not. It is absent if the subscription coalesces or has `expect`, and while no worker of Weir 0.9 or later counts
+   * the finished deliveries.
    *
    * @generated from field: weir.v1.BacklogTrend backlog_trend = 27;
    */
@@ -986,35 +1006,36 @@ export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PUR
   messageDesc(file_weir_v1_subscription, 10);
 
 /**
- * How a backlog moves. It leaves out what recoveries and cancellations add and remove.
+ * How fast a backlog grows or shrinks, not counting the deliveries that recoveries and cancellations add or remove.
  *
  * @generated from message weir.v1.BacklogTrend
  */
 export type BacklogTrend = Message<"weir.v1.BacklogTrend"> & {
   /**
-   * How many new deliveries have joined it each second.
+   * How many new deliveries have joined the backlog each second.
    *
    * @generated from field: double added_per_second = 1;
    */
   addedPerSecond: number;
 
   /**
-   * How many were delivered or have failed each second.
+   * How many deliveries were delivered or have failed each second.
    *
    * @generated from field: double finished_per_second = 2;
    */
   finishedPerSecond: number;
 
   /**
-   * By how many deliveries it grows each second. It is negative if it shrinks, and 0 if the two rates are within 5 % of each other.
+   * By how many deliveries the backlog grows each second. Negative if the backlog shrinks, and 0 if the two rates are
+   * within 5 % of each other.
    *
    * @generated from field: double growth_per_second = 3;
    */
   growthPerSecond: number;
 
   /**
-   * About how long it takes to empty at this rate. Absent unless it shrinks, the subscription is active, and some delivery is due
-   * or leased. With backlog_capped, it takes longer.
+   * About how long the backlog takes to empty at this rate. Absent unless it shrinks, the subscription is active, and
+   * some delivery is due or leased. With backlog_capped, it takes longer.
    *
    * @generated from field: google.protobuf.Duration time_left = 4;
    */
@@ -1029,27 +1050,28 @@ export const BacklogTrendSchema: GenMessage<BacklogTrend> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 11);
 
 /**
- * A program that pulls a subscription.
+ * A pull consumer that has recently called Weir.
  *
  * @generated from message weir.v1.LiveConsumer
  */
 export type LiveConsumer = Message<"weir.v1.LiveConsumer"> & {
   /**
-   * The `consumer` of its pulls. One entry with an empty name stands for all clients that send none.
+   * The name that the consumer sends as `consumer` in its pulls. One entry with an empty name stands for all clients
+   * that send no name.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * Its library and that library's version, such as "@weir/sdk 0.7.0".
+   * The consumer's library and that library's version, such as "@weir/sdk 0.7.0".
    *
    * @generated from field: string client = 2;
    */
   client: string;
 
   /**
-   * When its latest call began. This can be ten seconds behind.
+   * When the consumer's latest call began. This can be ten seconds behind.
    *
    * @generated from field: google.protobuf.Timestamp last_seen_time = 3;
    */
@@ -1064,27 +1086,28 @@ export const LiveConsumerSchema: GenMessage<LiveConsumer> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 12);
 
 /**
- * How far a subscription has caught up. Weir first reads the stored events in the order of their times, and then queues them.
+ * The progress of queuing past events for a subscription with a start time. Weir first reads the stored events in the
+ * order of their times, and then queues them.
  *
  * @generated from message weir.v1.CatchUp
  */
 export type CatchUp = Message<"weir.v1.CatchUp"> & {
   /**
-   * The name of the recovery that does it.
+   * The name of the recovery that queues the past events.
    *
    * @generated from field: string recovery = 1;
    */
   recovery: string;
 
   /**
-   * The event time up to which it has read. Absent once it has read everything.
+   * The event time up to which the recovery has read. Absent once it has read everything.
    *
    * @generated from field: google.protobuf.Timestamp read_time = 2;
    */
   readTime?: Timestamp | undefined;
 
   /**
-   * The number of deliveries that it has queued.
+   * The number of deliveries that the recovery has queued.
    *
    * @generated from field: int64 queued = 3;
    */
@@ -1126,7 +1149,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
   validateOnly: boolean;
 
   /**
-   * An HMAC secret that the receiver already has: "whsec_" and 24 to 128 bytes in base64. Default: a new one.
+   * An HMAC secret that the receiver already has: "whsec_" and 24 to 128 bytes in base64. Default: a new secret.
    *
    * @generated from field: string secret = 4;
    */
@@ -1148,10 +1171,10 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
   disabledReason: string;
 
   /**
-   * Also deliver the stored events whose time is this or later. It cannot be in the future. A recovery queues them, and counts
-   * against a tenant's limits. An ordered subscription sends nothing until then, and delivers them before all new events, in log
-   * order. With `expect`, it checks those events. A server of Weir 0.6 ignores this field, so first check that `validate_only`
-   * returns health.catch_up.
+   * Also deliver the stored events whose time is this or later. It cannot be in the future. A recovery queues them, and
+   * counts against a tenant's limits. An ordered subscription sends nothing until they are queued, and delivers them
+   * before all new events, in log order. With `expect`, Weir looks for the follow-ups of these events. A server of Weir
+   * 0.6 ignores this field, so first check that `validate_only` returns health.catch_up.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 7;
    */
@@ -1186,7 +1209,8 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
   secret: string;
 
   /**
-   * How these settings together can keep events from the receiver, as sentences that may change. Also set with validate_only.
+   * Warnings about combinations of settings that can prevent events from reaching the receiver. The wording may change.
+   * Also set with validate_only.
    *
    * @generated from field: repeated string warnings = 3;
    */
@@ -1263,7 +1287,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
   pageToken: string;
 
   /**
-   * Only subscriptions with this text in their id, description or visible URL, in any case. At most 256 bytes.
+   * Only subscriptions with this text in their id, description or visible URL, ignoring case. At most 256 bytes.
    *
    * @generated from field: string query = 3;
    */
@@ -1277,7 +1301,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
   state: SubscriptionState;
 
   /**
-   * Only subscriptions that need attention: those whose condition is a warning or a problem. For a tenant's
+   * Only subscriptions that need attention, because their condition is a warning or a problem. For a tenant's
    * subscription, LATE does not count.
    *
    * @generated from field: bool failing = 5;
@@ -1348,8 +1372,8 @@ export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsRespon
  */
 export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsRequest"> & {
   /**
-   * "subscriptions/{id}", or "tenants/-/subscriptions/-" for the sums over all subscriptions, including those of tenants
-   * and deleted ones. A tenant token cannot ask for the sums.
+   * "subscriptions/{id}", or "tenants/-/subscriptions/-" for the sums over all subscriptions, including tenants'
+   * subscriptions and deleted subscriptions. A tenant token cannot ask for the sums.
    *
    * @generated from field: string name = 1;
    */
@@ -1384,7 +1408,7 @@ export const GetSubscriptionStatsRequestSchema: GenMessage<GetSubscriptionStatsR
  */
 export type GetSubscriptionStatsResponse = Message<"weir.v1.GetSubscriptionStatsResponse"> & {
   /**
-   * One for each interval that overlaps the range, oldest first. There are at most 121.
+   * One bucket for each interval that overlaps the range, oldest first. There are at most 121.
    *
    * @generated from field: repeated weir.v1.StatsBucket buckets = 1;
    */
@@ -1440,7 +1464,7 @@ export type StatsBucket = Message<"weir.v1.StatsBucket"> & {
   typicalDuration?: Duration | undefined;
 
   /**
-   * The 95th percentile, likewise.
+   * The 95th percentile of the duration, estimated from a histogram. Absent if there was no attempt.
    *
    * @generated from field: google.protobuf.Duration slow_duration = 5;
    */
@@ -1496,15 +1520,15 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
   subscription?: Subscription | undefined;
 
   /**
-   * How the change can keep events from the receiver, as sentences that may change.
+   * Warnings about how the change can prevent events from reaching the receiver. The wording may change.
    *
    * @generated from field: repeated string warnings = 2;
    */
   warnings: string[];
 
   /**
-   * The settings that lost their value because the request left them out, although the mask did not name them but only
-   * selected them with "*" or their parent. Each is a path, such as "pull.fair_by".
+   * The fields that this update cleared implicitly: the request had no value for them, and the update mask selected
+   * them only through "*" or their parent. Each is a path, such as "pull.fair_by".
    *
    * @generated from field: repeated string cleared_fields = 3;
    */
@@ -1742,15 +1766,15 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
   overlap?: Duration | undefined;
 
   /**
-   * The new HMAC secret, as in CreateSubscriptionRequest. Default: a random one.
+   * The new HMAC secret, as in CreateSubscriptionRequest. Default: a random secret.
    *
    * @generated from field: string secret = 3;
    */
   secret: string;
 
   /**
-   * The new secret of the webhook's extra signature. With it, the signing key changes only if `secret` is set too. A
-   * scheme that has room for only one signature uses the old secret until the overlap ends.
+   * The new secret of the webhook's extra signature. If this field is set, the signing key changes only if `secret` is
+   * set too. A scheme that has room for only one signature uses the old secret until the overlap ends.
    *
    * @generated from field: string extra_secret = 4;
    */
@@ -1820,7 +1844,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
   event: string;
 
   /**
-   * Or send the example of this event type, given as the type or as "eventTypes/{type}".
+   * Instead of `event`, send the example of this event type, given as the type or as "eventTypes/{type}".
    *
    * @generated from field: string event_type = 3;
    */
@@ -1877,7 +1901,8 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
   event: string;
 
   /**
-   * Or for the example of this event type, given as the type or as "eventTypes/{type}".
+   * Instead of `event`, show the request for the example of this event type, given as the type or as
+   * "eventTypes/{type}".
    *
    * @generated from field: string event_type = 3;
    */
@@ -1891,7 +1916,7 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
   parent: string;
 
   /**
-   * Do not fill in the defaults for tenants' new webhooks, as for a webhook that exists.
+   * Do not fill in the defaults for tenants' new webhooks. Set this to preview an existing webhook.
    *
    * @generated from field: bool skip_defaults = 5;
    */
@@ -1962,7 +1987,7 @@ export const ConditionSeverity = {
   OK: 1,
 
   /**
-   * Deliveries wait because somebody asked for that.
+   * Deliveries are waiting intentionally, for example during a pause.
    *
    * @generated from enum value: CONDITION_SEVERITY_NOTE = 2;
    */
@@ -1997,7 +2022,7 @@ export const ConditionSeveritySchema: GenEnum<ConditionSeverity> = /*@__PURE__*/
   enumDesc(file_weir_v1_subscription, 0);
 
 /**
- * Whether a subscription sends its deliveries. It collects them in every state.
+ * Whether a subscription sends its deliveries. Deliveries are queued in every state.
  *
  * @generated from enum weir.v1.SubscriptionState
  */
@@ -2032,7 +2057,7 @@ export const SubscriptionState = {
 } as const;
 
 /**
- * Whether a subscription sends its deliveries. It collects them in every state.
+ * Whether a subscription sends its deliveries. Deliveries are queued in every state.
  *
  * @generated from enum weir.v1.SubscriptionState
  */
@@ -2065,7 +2090,7 @@ export const CircuitState = {
   CLOSED: 1,
 
   /**
-   * The endpoint is failing. Only an occasional probe is sent, and deliveries keep their attempts.
+   * The endpoint is failing. Only an occasional probe is sent, and deliveries do not use up their attempts.
    *
    * @generated from enum value: CIRCUIT_STATE_OPEN = 2;
    */
@@ -2238,12 +2263,14 @@ export const SignatureSchema: GenEnum<Signature> = /*@__PURE__*/
 
 /**
  * Manages subscriptions. A subscription gets exactly one delivery for each matching event that is stored after it was
- * created. Weir sends the deliveries to a webhook or an SQS queue, or hands them to clients that pull them (DeliveryService).
- * A subscription can also say which events should come (`expect_every` and `expect`), and Weir then warns if they do not.
+ * created. Weir sends the deliveries to a webhook or an SQS queue, or hands them to clients that pull them
+ * (DeliveryService). A subscription can also say which events should arrive (`expect_every` and `expect`), and Weir
+ * then warns if they do not.
  *
- * A subscription is the operator's own, "subscriptions/{id}", or a tenant's, "tenants/{tenant}/subscriptions/{id}". Every
- * field that takes the first form takes the second too. A tenant's subscription gets only that tenant's events of public
- * types. A tenant token reaches only its tenant's subscriptions, and for it the first form is short for the second.
+ * A subscription belongs either to the operator, "subscriptions/{id}", or to a tenant,
+ * "tenants/{tenant}/subscriptions/{id}". Every field that takes the first form takes the second too. A tenant's
+ * subscription gets only that tenant's events of public types. A tenant token reaches only its tenant's subscriptions,
+ * and for such a token the first form is short for the second.
  *
  * A tenant's subscription has lower limits: 8 conditions on the payload or text, 20 retry delays, a timeout of 30 s, 100
  * requests in flight and 100 placeholders. Its filter and template cannot use principal, partition or offset.
@@ -2257,8 +2284,8 @@ export const SignatureSchema: GenEnum<Signature> = /*@__PURE__*/
 export const SubscriptionService: GenService<{
   /**
    * Creates a subscription. Events stored after the call returns are delivered; events stored before the call are not,
-   * unless it has a start_time. Also needs the scope events.read. What a tenant's webhook leaves unset is filled
-   * from WEIR_TENANT_WEBHOOK_DEFAULTS.
+   * unless the request has a start_time. Also needs the scope events.read. Unset fields of a tenant's webhook are
+   * filled from WEIR_TENANT_WEBHOOK_DEFAULTS.
    *
    * Errors: ALREADY_EXISTS (SUBSCRIPTION_EXISTS); RESOURCE_EXHAUSTED (SUBSCRIPTION_LIMIT, TENANT_LIMIT); FAILED_PRECONDITION
    * for a webhook if WEIR_SECRET_KEYS is not set (SECRET_KEY_MISSING) or the endpoint did not consent (HANDSHAKE_FAILED).
@@ -2281,7 +2308,8 @@ export const SubscriptionService: GenService<{
     output: typeof GetSubscriptionResponseSchema;
   },
   /**
-   * Lists subscriptions by name. It leaves out those without a destination, unless `include_expectations` is set.
+   * Lists subscriptions by name. It leaves out subscriptions without a destination, unless `include_expectations` is
+   * set.
    *
    * @generated from rpc weir.v1.SubscriptionService.ListSubscriptions
    */
@@ -2291,8 +2319,9 @@ export const SubscriptionService: GenService<{
     output: typeof ListSubscriptionsResponseSchema;
   },
   /**
-   * Counts a subscription's attempts over time, with their durations. The counts are kept for 31 days. They follow
-   * the attempts by a few seconds, or while Kafka is unavailable, until the delivery topics can be written again.
+   * Counts a subscription's attempts over time, with their durations. The counts are kept for 31 days. They lag behind
+   * the attempts by a few seconds. While Kafka is unavailable, they are not updated until the delivery topics can be
+   * written again.
    *
    * @generated from rpc weir.v1.SubscriptionService.GetSubscriptionStats
    */
@@ -2307,7 +2336,8 @@ export const SubscriptionService: GenService<{
    * or removed. Also needs the scope events.read.
    *
    * Stored credentials go only to the origin (scheme, host and port) that they were entered for. An update that changes
-   * the origin erases those that it does not enter again, and lists them in the destination's `missing_credentials`.
+   * the origin erases the credentials that it does not supply again, and lists them in the destination's
+   * `missing_credentials`.
    *
    * Errors: ABORTED (ETAG_MISMATCH) if subscription.etag is set and out of date; FAILED_PRECONDITION (RECOVERY_OPEN) if it
    * changes the filter of an ordered subscription during its catch-up; otherwise as CreateSubscription.
@@ -2346,7 +2376,7 @@ export const SubscriptionService: GenService<{
     output: typeof DeleteSubscriptionResponseSchema;
   },
   /**
-   * Stops sending. Deliveries are still collected, and requests in flight finish.
+   * Stops sending. Deliveries are still queued, and requests in flight finish.
    *
    * @generated from rpc weir.v1.SubscriptionService.PauseSubscription
    */
@@ -2356,8 +2386,8 @@ export const SubscriptionService: GenService<{
     output: typeof PauseSubscriptionResponseSchema;
   },
   /**
-   * Starts sending again on a paused or disabled subscription, closes its circuit, and makes up to 50,000 waiting retries
-   * due now. A new URL has the same effect on the circuit and the retries.
+   * Starts sending again on a paused or disabled subscription, closes its circuit breaker, and makes up to 50,000
+   * waiting retries due now. A new URL has the same effect on the circuit and the retries.
    *
    * @generated from rpc weir.v1.SubscriptionService.ResumeSubscription
    */
@@ -2380,9 +2410,9 @@ export const SubscriptionService: GenService<{
     output: typeof RotateSecretResponseSchema;
   },
   /**
-   * Sends one signed event to this webhook now, whatever its state and filter: by default one of type
-   * weir.subscription.test. The request has a webhook-id of its own, and is not recorded or retried. A failed request
-   * is a result, not an error. With `event` or `event_type`, also needs the scope events.read.
+   * Sends one signed event to this webhook now, whatever the subscription's state and filter. By default, the event has
+   * the type weir.subscription.test. The request has a webhook-id of its own, and is not recorded or retried. A failed
+   * request is a result, not an error. With `event` or `event_type`, also needs the scope events.read.
    *
    * Errors: NOT_FOUND (EVENT_NOT_FOUND, or EVENT_TYPE_NOT_FOUND for a type without an example);
    * FAILED_PRECONDITION for a pull subscription (WRONG_DESTINATION), or while the webhook has missing_credentials

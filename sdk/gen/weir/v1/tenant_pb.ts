@@ -52,28 +52,29 @@ export type Tenant = Message<"weir.v1.Tenant"> & {
   effectiveLimits?: TenantLimits | undefined;
 
   /**
-   * Output only. How many subscriptions it has.
+   * Output only. How many subscriptions the tenant has.
    *
    * @generated from field: int32 subscription_count = 5;
    */
   subscriptionCount: number;
 
   /**
-   * Output only. How many of its tokens have not expired.
+   * Output only. How many of the tenant's tokens have not expired.
    *
    * @generated from field: int32 token_count = 6;
    */
   tokenCount: number;
 
   /**
-   * Output only. How many of its subscriptions need attention: those that ListSubscriptions returns with `failing`.
+   * Output only. How many of the tenant's subscriptions need attention. These are the subscriptions that
+   * ListSubscriptions returns with `failing`.
    *
    * @generated from field: int32 failing_subscription_count = 7;
    */
   failingSubscriptionCount: number;
 
   /**
-   * Output only. How many of its subscriptions are paused. None of these counts as failing.
+   * Output only. How many of the tenant's subscriptions are paused. A paused subscription does not count as failing.
    *
    * @generated from field: int32 paused_subscription_count = 8;
    */
@@ -88,57 +89,58 @@ export const TenantSchema: GenMessage<Tenant> = /*@__PURE__*/
   messageDesc(file_weir_v1_tenant, 0);
 
 /**
- * What one tenant may use. Each limit is from 0, which allows nothing, to 10,000. Calls are counted by each server
- * process, and fail with RESOURCE_EXHAUSTED (TENANT_LIMIT) beyond a limit. WEIR_TENANT_LIMITS changes the defaults.
+ * The quotas and rate limits of one tenant. Each limit is from 0, which allows nothing, to 10,000. Calls are counted by
+ * each server process, and fail with RESOURCE_EXHAUSTED (TENANT_LIMIT) beyond a limit. WEIR_TENANT_LIMITS changes the
+ * defaults.
  *
  * @generated from message weir.v1.TenantLimits
  */
 export type TenantLimits = Message<"weir.v1.TenantLimits"> & {
   /**
-   * Subscriptions. Default: 20.
+   * The maximum number of subscriptions. Default: 20.
    *
    * @generated from field: optional int32 subscriptions = 1;
    */
   subscriptions?: number | undefined;
 
   /**
-   * Recoveries that run at once. Default: 2.
+   * The maximum number of concurrent recoveries. Default: 2.
    *
    * @generated from field: optional int32 recoveries = 2;
    */
   recoveries?: number | undefined;
 
   /**
-   * Searches and other reads of events that run at once. A few more may wait briefly. Default: 3.
+   * The maximum number of concurrent searches and other reads of events. A few more may wait briefly. Default: 3.
    *
    * @generated from field: optional int32 searches = 3;
    */
   searches?: number | undefined;
 
   /**
-   * Open tails, and calls that wait for an event. Default: 10.
+   * The maximum number of open tails and calls that wait for an event. Default: 10.
    *
    * @generated from field: optional int32 tails = 4;
    */
   tails?: number | undefined;
 
   /**
-   * Calls of PullDeliveries that run or wait at once. Default: 20.
+   * The maximum number of concurrent PullDeliveries calls, including long polls. Default: 20.
    *
    * @generated from field: optional int32 pulls = 5;
    */
   pulls?: number | undefined;
 
   /**
-   * Calls of TestSubscription in a minute. Default: 30.
+   * The maximum number of TestSubscription calls per minute. Default: 30.
    *
    * @generated from field: optional int32 tests_per_minute = 6;
    */
   testsPerMinute?: number | undefined;
 
   /**
-   * Calls in a second, averaged over ten seconds. A call that changes a subscription or delivery counts as ten.
-   * Default: 50.
+   * The maximum number of calls per second, averaged over ten seconds. A call that changes a subscription or delivery
+   * counts as ten. Default: 50.
    *
    * @generated from field: optional int32 requests_per_second = 7;
    */
@@ -173,21 +175,21 @@ export type TenantToken = Message<"weir.v1.TenantToken"> & {
   description: string;
 
   /**
-   * Whether the token can only read. Pulling deliveries is not reading.
+   * Whether the token can only read. A read-only token cannot pull deliveries.
    *
    * @generated from field: bool read_only = 3;
    */
   readOnly: boolean;
 
   /**
-   * When it was created.
+   * When the token was created.
    *
    * @generated from field: google.protobuf.Timestamp create_time = 4;
    */
   createTime?: Timestamp | undefined;
 
   /**
-   * When it stops working.
+   * When the token stops working.
    *
    * @generated from field: google.protobuf.Timestamp expire_time = 5;
    */
@@ -229,7 +231,7 @@ export type CreateTenantTokenRequest = Message<"weir.v1.CreateTenantTokenRequest
   readOnly: boolean;
 
   /**
-   * Your own note, such as who asked for it. At most 200 characters.
+   * Your own note, such as who asked for the token. At most 200 characters.
    *
    * @generated from field: string description = 4;
    */
@@ -272,7 +274,7 @@ export type CreateTenantTokenResponse = Message<"weir.v1.CreateTenantTokenRespon
   portalUrl: string;
 
   /**
-   * Why `portal_url` may be wrong or unencrypted, as behind a proxy without WEIR_PUBLIC_URL. Usually empty.
+   * Why `portal_url` may be wrong or unencrypted, for example behind a proxy without WEIR_PUBLIC_URL. Usually empty.
    *
    * @generated from field: string url_warning = 4;
    */
@@ -300,10 +302,10 @@ export type CreateViewerTokenRequest = Message<"weir.v1.CreateViewerTokenRequest
   parent: string;
 
   /**
-   * Required. Which of those events the token reads, such as `source = "/shop" AND ext.user = "u-7"`. It can test id,
-   * source, type, subject, dataschema, datacontenttype, severity, tags and extensions, with at most 16 conditions and 1,024
-   * bytes, and a wildcard only at the end of a value. In a value that comes from a user, put a backslash before each
-   * quotation mark, backslash and asterisk. The token's bearer can read the filter.
+   * Required. Selects which events of `parent` or `types` the token reads, such as `source = "/shop" AND ext.user =
+   * "u-7"`. The filter can test id, source, type, subject, dataschema, datacontenttype, severity, tags and extensions,
+   * with at most 16 conditions and 1,024 bytes, and a wildcard only at the end of a value. In a value that comes from a
+   * user, put a backslash before each quotation mark, backslash and asterisk. The token's bearer can read the filter.
    *
    * @generated from field: string filter = 2;
    */
@@ -317,8 +319,9 @@ export type CreateViewerTokenRequest = Message<"weir.v1.CreateViewerTokenRequest
   ttl?: Duration | undefined;
 
   /**
-   * For a token without a tenant: 1 to 16 types, or prefixes that end in `*`, with at most 1,024 bytes in all. It reads
-   * them whether or not they are public, and whatever an event's tenant is, but never Weir's own events.
+   * For a token without a tenant: 1 to 16 types, or prefixes that end in `*`, with at most 1,024 bytes in all. The
+   * token reads events of these types whether or not the types are public, and whatever an event's tenant is, but never
+   * Weir's own events.
    *
    * @generated from field: repeated string types = 4;
    */
@@ -346,7 +349,7 @@ export type CreateViewerTokenResponse = Message<"weir.v1.CreateViewerTokenRespon
   secret: string;
 
   /**
-   * When it stops working. Its open tails then end with DEADLINE_EXCEEDED, and can be resumed with a new token.
+   * When the token stops working. Its open tails then end with DEADLINE_EXCEEDED, and can be resumed with a new token.
    *
    * @generated from field: google.protobuf.Timestamp expire_time = 2;
    */
@@ -523,7 +526,7 @@ export const DeleteTenantTokensRequestSchema: GenMessage<DeleteTenantTokensReque
  */
 export type DeleteTenantTokensResponse = Message<"weir.v1.DeleteTenantTokensResponse"> & {
   /**
-   * How many tokens were deleted. Expired ones and viewer tokens are not counted.
+   * How many tokens were deleted. Expired tokens and viewer tokens are not counted.
    *
    * @generated from field: int32 count = 1;
    */
@@ -735,8 +738,8 @@ export type UpdateTenantResponse = Message<"weir.v1.UpdateTenantResponse"> & {
   tenant?: Tenant | undefined;
 
   /**
-   * The settings that lost their value because the request left them out, although the mask did not name them but only
-   * selected them with "*" or their parent. Each is a path, such as "limits.pulls".
+   * The fields that this update cleared implicitly: the request had no value for them, and the update mask selected
+   * them only through "*" or their parent. Each is a path, such as "limits.pulls".
    *
    * @generated from field: repeated string cleared_fields = 2;
    */
@@ -785,7 +788,7 @@ export const DeleteTenantRequestSchema: GenMessage<DeleteTenantRequest> = /*@__P
  */
 export type DeleteTenantResponse = Message<"weir.v1.DeleteTenantResponse"> & {
   /**
-   * The tokens that were deleted, or would be. Expired ones and viewer tokens are not counted.
+   * The tokens that were deleted, or would be. Expired tokens and viewer tokens are not counted.
    *
    * @generated from field: int32 token_count = 1;
    */
@@ -799,7 +802,7 @@ export type DeleteTenantResponse = Message<"weir.v1.DeleteTenantResponse"> & {
   subscriptionCount: number;
 
   /**
-   * Whether nothing was changed.
+   * True if this was a dry run, so nothing was changed.
    *
    * @generated from field: bool dry_run = 3;
    */
@@ -815,11 +818,12 @@ export const DeleteTenantResponseSchema: GenMessage<DeleteTenantResponse> = /*@_
 
 /**
  * Tenants are your customers. An event belongs to the tenant in its `tenant` extension. With a tenant token, a customer
- * reads their own events of public types and manages their own subscriptions. Tenants need no creating.
+ * reads their own events of public types and manages their own subscriptions. You do not need to create a tenant before
+ * you use its id.
  *
  * A tenant's id is 1 to 128 bytes of printable text with no space at either end, and not "-". Ids are compared byte for
- * byte. In every name, {tenant} is the id with each byte but ASCII letters, digits and . _ : - percent-encoded in upper
- * case, as in "tenants/auth0%7C123". No other spelling is accepted.
+ * byte. In every name, {tenant} is the id with each byte except ASCII letters, digits and . _ : - percent-encoded in
+ * upper case, as in "tenants/auth0%7C123". No other spelling is accepted.
  *
  * Errors of every method: INVALID_ARGUMENT with a violation for each bad field; UNAVAILABLE (DATABASE_UNAVAILABLE,
  * ADMIN_CAPACITY) with RetryInfo. Every write is recorded in the audit log.
@@ -838,13 +842,15 @@ export const TenantService: GenService<{
     output: typeof CreateTenantTokenResponseSchema;
   },
   /**
-   * Creates a short-lived token that can search, get and follow the events that match a filter, and nothing else. You can
-   * call it for every page view: the token is not stored, listed, counted or recorded in the audit log. A restore ends it.
+   * Creates a short-lived token that can search, get and tail the events that match a filter, and nothing else. You can
+   * call it for every page view: the token is not stored, listed, counted or recorded in the audit log. A restore
+   * revokes the token.
    *
-   * With `types`, the token has no tenant. That needs viewers.write, and events.read for those types. The token expires no
-   * later than the caller's own. DeleteViewerTokens ends it, and so does deleting the API key that created it.
+   * With `types`, the token has no tenant. Creating such a token needs viewers.write, and events.read for those types.
+   * The token expires no later than the caller's own token. DeleteViewerTokens revokes it, and so does deleting the API
+   * key that created it.
    *
-   * With `parent`, it needs tenants.write and events.read. DeleteTenantTokens and DeleteTenant end the token.
+   * With `parent`, the call needs tenants.write and events.read. DeleteTenantTokens and DeleteTenant revoke the token.
    *
    * Errors: INVALID_ARGUMENT (INVALID_FILTER).
    *
@@ -856,8 +862,8 @@ export const TenantService: GenService<{
     output: typeof CreateViewerTokenResponseSchema;
   },
   /**
-   * Ends all viewer tokens that have no tenant, whoever created them. Within a minute, every server rejects them and ends
-   * the calls that use them. New tokens work.
+   * Revokes all viewer tokens that have no tenant, whoever created them. Within a minute, every server rejects them and
+   * ends the calls that use them. Tokens that are created afterwards work.
    *
    * @generated from rpc weir.v1.TenantService.DeleteViewerTokens
    */
@@ -889,8 +895,9 @@ export const TenantService: GenService<{
     output: typeof DeleteTenantTokenResponseSchema;
   },
   /**
-   * Deletes all of a tenant's tokens, including those of its portal links and viewers. Within a minute, every server rejects
-   * them and ends the calls that use them. Its subscriptions, display name and limits stay, and new tokens work.
+   * Deletes all of a tenant's tokens, including its portal links and viewer tokens. Within a minute, every server
+   * rejects them and ends the calls that use them. The tenant's subscriptions, display name and limits stay, and new
+   * tokens work.
    *
    * @generated from rpc weir.v1.TenantService.DeleteTenantTokens
    */
@@ -920,7 +927,7 @@ export const TenantService: GenService<{
     output: typeof GetTenantResponseSchema;
   },
   /**
-   * Tells the bearer of a tenant token whose it is, and what it allows.
+   * Returns the tenant that the caller's tenant token belongs to, and what the token allows.
    *
    * Errors: PERMISSION_DENIED (TENANT_TOKEN_REQUIRED) for any other token.
    *
@@ -943,7 +950,7 @@ export const TenantService: GenService<{
   },
   /**
    * Deletes a tenant's tokens, subscriptions, display name and limits, and cancels its unfinished deliveries. Its
-   * deliveries, attempts and recoveries are hidden from later tokens of the same id at once, and removed in the
+   * deliveries, attempts and recoveries are hidden from new tokens for the same tenant id at once, and removed in the
    * background. Its events stay. If the call fails, repeat it to delete the rest.
    *
    * @generated from rpc weir.v1.TenantService.DeleteTenant

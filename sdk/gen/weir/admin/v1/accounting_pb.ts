@@ -44,8 +44,8 @@ export type GetStorageResponse = Message<"weir.admin.v1.GetStorageResponse"> & {
   bytes: bigint;
 
   /**
-   * An estimate of the space that a day adds before retention removes any: the events whose time is in the last 24
-   * hours, at the average size of a stored event.
+   * An estimate of the space that one day of events takes, before retention. It counts the events whose time is in the
+   * last 24 hours, at the average size of a stored event.
    *
    * @generated from field: int64 bytes_per_day = 2;
    */
@@ -66,7 +66,7 @@ export type GetStorageResponse = Message<"weir.admin.v1.GetStorageResponse"> & {
   detachedPartitions: number;
 
   /**
-   * Their disk space.
+   * The disk space of the detached partitions.
    *
    * @generated from field: int64 detached_bytes = 5;
    */
@@ -80,8 +80,8 @@ export type GetStorageResponse = Message<"weir.admin.v1.GetStorageResponse"> & {
   heldEvents: bigint;
 
   /**
-   * The disk space of the whole PostgreSQL database, with the deliveries, and the events and the event log if it keeps
-   * them. PostgreSQL's write-ahead log is not included.
+   * The disk space of the whole PostgreSQL database, including the deliveries. It also includes the events and the
+   * event log if they are kept in PostgreSQL. PostgreSQL's write-ahead log is not included.
    *
    * @generated from field: int64 database_bytes = 7;
    */
@@ -196,7 +196,7 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   unaccounted: bigint;
 
   /**
-   * The first 100 ranges of those offsets.
+   * The first 100 ranges of unaccounted offsets.
    *
    * @generated from field: repeated weir.admin.v1.OffsetRange unaccounted_ranges = 12;
    */
@@ -219,7 +219,7 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   contradicted: bigint;
 
   /**
-   * The first 100 ranges of those offsets.
+   * The first 100 ranges of contradicted offsets.
    *
    * @generated from field: repeated weir.admin.v1.OffsetRange contradicted_ranges = 15;
    */
@@ -241,7 +241,8 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   expired: bigint;
 
   /**
-   * The periods of the whole topic, oldest first. Every response of a stream has the same.
+   * The periods in which events of the topic may have been lost, oldest first. Every response of a stream has the same
+   * list.
    *
    * @generated from field: repeated weir.admin.v1.LossPeriod loss_periods = 18;
    */
@@ -285,7 +286,7 @@ export type LossPeriod = Message<"weir.admin.v1.LossPeriod"> & {
   endTime?: Timestamp | undefined;
 
   /**
-   * When AcknowledgeLoss was called for it. Unset if it was not.
+   * When AcknowledgeLoss was called for the period. Unset if it was not.
    *
    * @generated from field: google.protobuf.Timestamp acknowledge_time = 3;
    */
@@ -370,10 +371,13 @@ export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
  */
 export const AccountingService: GenService<{
   /**
-   * Compares the events topic with the database. Every offset from the log start to the consumer group's high-water
-   * mark must be a stored event, an expired event, a duplicate, a dead letter or a recorded skip. Any other offset is
-   * reported as unaccounted. An offset that is both a skip and something else is reported as contradicted. Skips that claim
-   * the log has no record are checked against it. The stream has one response per partition, in partition order.
+   * Runs the offset audit. This is not the log of who changed what, which is in AuditService.
+   *
+   * The offset audit compares the events topic with the database. Every offset from the log start to the consumer
+   * group's high-water mark must be a stored event, an expired event, a duplicate, a dead letter or a recorded skip.
+   * Any other offset is reported as unaccounted. An offset that is both a skip and something else is reported as
+   * contradicted. Skips that claim the log has no record are checked against it. The stream has one response per
+   * partition, in partition order.
    *
    * Everything is accounted for if each non-empty partition has a high_water between log_start and log_end, and no
    * unaccounted or contradicted offsets. A high_water below log_start means that records left the log before the group

@@ -29,7 +29,7 @@ export type ApiKey = Message<"weir.admin.v1.ApiKey"> & {
   name: string;
 
   /**
-   * What it allows, such as "admin.read", "events.write:/billing", "events.read:com.acme.order.*" or
+   * What the key allows, such as "admin.read", "events.write:/billing", "events.read:com.acme.order.*" or
    * "deliveries.pull:invoices". From 1 to 50 scopes.
    *
    * @generated from field: repeated string scopes = 2;
@@ -44,21 +44,21 @@ export type ApiKey = Message<"weir.admin.v1.ApiKey"> & {
   description: string;
 
   /**
-   * When it stops working. It must be in the future. If unset, the key works until it is deleted.
+   * When the key stops working. It must be in the future. If unset, the key works until it is deleted.
    *
    * @generated from field: google.protobuf.Timestamp expire_time = 4;
    */
   expireTime?: Timestamp | undefined;
 
   /**
-   * Output only. When it was created.
+   * Output only. When the key was created.
    *
    * @generated from field: google.protobuf.Timestamp create_time = 5;
    */
   createTime?: Timestamp | undefined;
 
   /**
-   * Output only. When it was last used, to within about a minute. Unset if no use has been recorded.
+   * Output only. When the key was last used, to within about a minute. Unset if no use has been recorded.
    *
    * @generated from field: google.protobuf.Timestamp last_use_time = 6;
    */
@@ -86,7 +86,7 @@ export type CreateApiKeyRequest = Message<"weir.admin.v1.CreateApiKeyRequest"> &
   apiKeyId: string;
 
   /**
-   * Required. Its scopes, and optionally a description and an expiry.
+   * Required. The key's scopes, and optionally a description and an expiry.
    *
    * @generated from field: weir.admin.v1.ApiKey api_key = 2;
    */
@@ -135,7 +135,7 @@ export const CreateApiKeyResponseSchema: GenMessage<CreateApiKeyResponse> = /*@_
  */
 export type ListApiKeysRequest = Message<"weir.admin.v1.ListApiKeysRequest"> & {
   /**
-   * The most keys to return. Default: 50. At most 200.
+   * The maximum number of keys to return. Default: 50. At most 200.
    *
    * @generated from field: int32 page_size = 1;
    */
@@ -298,7 +298,7 @@ export const ApiKeyService: GenService<{
     output: typeof ListApiKeysResponseSchema;
   },
   /**
-   * Tells the bearer of a key which one it is, and what it allows. Every key may call it, whatever its scopes.
+   * Returns the API key that made this call, with its scopes. Every key may call this method, whatever its scopes.
    *
    * Errors: NOT_FOUND (API_KEY_NOT_FOUND) if the token is not an API key.
    *

@@ -36,8 +36,8 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
   desiredState: DesiredState;
 
   /**
-   * The members' state if they agree, otherwise the state of those that have not settled yet. FAILED if a member has
-   * failed and none is in transition.
+   * The members' state if they agree, otherwise the state of the members that have not settled yet. FAILED if a member
+   * has failed and none is in transition.
    *
    * @generated from field: weir.admin.v1.ConsumerState observed_state = 3;
    */
@@ -51,7 +51,7 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
   generation: bigint;
 
   /**
-   * The workers, live ones first. A dead worker is marked as gone within 15 s and is dropped from the list after an
+   * The workers, live workers first. A dead worker is marked as gone within 15 s and is dropped from the list after an
    * hour.
    *
    * @generated from field: repeated weir.admin.v1.ConsumerMember members = 5;
@@ -87,7 +87,7 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
   changeTime?: Timestamp | undefined;
 
   /**
-   * The total lag of all partitions, in records. Absent if the lag of any partition is unknown.
+   * The total consumer lag of all partitions, in records. Absent if the lag of any partition is unknown.
    *
    * @generated from field: optional int64 lag = 10;
    */
@@ -143,49 +143,49 @@ export type ConsumerMember = Message<"weir.admin.v1.ConsumerMember"> & {
   state: ConsumerState;
 
   /**
-   * True if it has sent no heartbeat for more than 12 s.
+   * True if the worker has sent no heartbeat for more than 12 s.
    *
    * @generated from field: bool gone = 3;
    */
   gone: boolean;
 
   /**
-   * The generation that it is consuming, or consumed last.
+   * The generation that the worker is consuming, or consumed last.
    *
    * @generated from field: int64 generation = 4;
    */
   generation: bigint;
 
   /**
-   * Its assigned partitions; empty once it is gone.
+   * The worker's assigned partitions; empty once it is gone.
    *
    * @generated from field: repeated int32 partitions = 5;
    */
   partitions: number[];
 
   /**
-   * How many records it has stored since it started.
+   * How many records the worker has stored since it started.
    *
    * @generated from field: int64 records = 6;
    */
   records: bigint;
 
   /**
-   * Why it is not consuming, or its latest problem. Empty if it is healthy.
+   * Why the worker is not consuming, or its latest problem. Empty if it is healthy.
    *
    * @generated from field: string error = 7;
    */
   error: string;
 
   /**
-   * When it started.
+   * When the worker started.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 8;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When it last sent a heartbeat.
+   * When the worker last sent a heartbeat.
    *
    * @generated from field: google.protobuf.Timestamp heartbeat_time = 9;
    */
@@ -248,8 +248,8 @@ export type ConsumerPartition = Message<"weir.admin.v1.ConsumerPartition"> & {
   logEnd?: bigint | undefined;
 
   /**
-   * The number of unprocessed records: log_end minus stored, or minus the group's starting offset if nothing is stored
-   * yet. Absent if the checkpoint belongs to a different log.
+   * The consumer lag, which is the number of unprocessed records: log_end minus stored, or minus the group's starting
+   * offset if nothing is stored yet. Absent if the checkpoint belongs to a different log.
    *
    * @generated from field: optional int64 lag = 7;
    */
@@ -279,20 +279,20 @@ export const ConsumerPartitionSchema: GenMessage<ConsumerPartition> = /*@__PURE_
   messageDesc(file_weir_admin_v1_consumer, 2);
 
 /**
- * A restart of a group.
+ * An offset reset of a consumer group, started by RestartConsumer.
  *
  * @generated from message weir.admin.v1.ConsumerRestart
  */
 export type ConsumerRestart = Message<"weir.admin.v1.ConsumerRestart"> & {
   /**
-   * The step that it has reached.
+   * The step that the restart has reached.
    *
    * @generated from field: weir.admin.v1.RestartStep step = 1;
    */
   step: RestartStep;
 
   /**
-   * Why it failed at that step, leaving the group stopped. Empty if it has not failed.
+   * Why the restart failed at that step, leaving the group stopped. Empty if it has not failed.
    *
    * @generated from field: string error = 2;
    */
@@ -306,28 +306,28 @@ export type ConsumerRestart = Message<"weir.admin.v1.ConsumerRestart"> & {
   seeks: Seek[];
 
   /**
-   * The generation that it starts.
+   * The generation that the restart starts.
    *
    * @generated from field: int64 generation = 4;
    */
   generation: bigint;
 
   /**
-   * The token subject of whoever requested it.
+   * The token subject of whoever requested the restart.
    *
    * @generated from field: string started_by = 5;
    */
   startedBy: string;
 
   /**
-   * When it was requested.
+   * When the restart was requested.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 6;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When it completed or failed; absent until then.
+   * When the restart completed or failed; absent until then.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 7;
    */
@@ -960,7 +960,7 @@ export type RestartConsumerResponse = Message<"weir.admin.v1.RestartConsumerResp
   consumer?: Consumer | undefined;
 
   /**
-   * This is a plan, and nothing was changed.
+   * True if this was a dry run, so nothing was changed.
    *
    * @generated from field: bool dry_run = 3;
    */
@@ -1016,7 +1016,7 @@ export type ClearCheckpointsResponse = Message<"weir.admin.v1.ClearCheckpointsRe
   cleared: ClearedCheckpoint[];
 
   /**
-   * This is a plan, and nothing was changed.
+   * True if this was a dry run, so nothing was changed.
    *
    * @generated from field: bool dry_run = 2;
    */
@@ -1259,7 +1259,8 @@ export const RestartStepSchema: GenEnum<RestartStep> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_consumer, 2);
 
 /**
- * Controls consumer groups across all workers.
+ * Controls consumer groups across all workers. A consumer group consists of Weir's own persist workers, which read the
+ * event log and store its events. It is unrelated to the pull consumers of a subscription.
  *
  * A group's desired state is a row in PostgreSQL. Every worker watches it, acts on it and reports its own state. A
  * command therefore takes effect once it is saved, even if workers are down, and it survives restarts of workers,
@@ -1363,8 +1364,8 @@ export const ConsumerAdminService: GenService<{
     output: typeof StartConsumerResponseSchema;
   },
   /**
-   * Restarts a group at different offsets. By default this is a dry run, which changes nothing and returns the planned
-   * seeks. Set dry_run to false to execute it.
+   * Resets a consumer group's offsets, and restarts the group from the new offsets. By default this is a dry run, which
+   * changes nothing and returns the planned seeks. Set dry_run to false to execute it.
    *
    * The target is first resolved to an offset for each partition. Then all members drain and leave the group, the log's
    * offsets and the checkpoints are moved, and the group starts with a new generation. If a step fails, the error names

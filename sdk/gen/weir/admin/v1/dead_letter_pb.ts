@@ -66,7 +66,7 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
   total: bigint;
 
   /**
-   * How many of them have been replayed at least once.
+   * How many dead letters have been replayed at least once.
    *
    * @generated from field: int64 replayed = 4;
    */
@@ -131,14 +131,14 @@ export type PartitionDepth = Message<"weir.admin.v1.PartitionDepth"> & {
   deadLetters: bigint;
 
   /**
-   * How many of them have been replayed at least once.
+   * How many of the partition's dead letters have been replayed at least once.
    *
    * @generated from field: int64 replayed = 3;
    */
   replayed: bigint;
 
   /**
-   * How many of them need attention.
+   * How many of the partition's dead letters are unresolved.
    *
    * @generated from field: int64 unresolved = 4;
    */
@@ -326,7 +326,7 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   detail: string;
 
   /**
-   * Where it came from.
+   * Where the dead letter came from.
    *
    * @generated from oneof weir.admin.v1.DeadLetter.origin
    */
@@ -363,14 +363,14 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   time?: Timestamp | undefined;
 
   /**
-   * How many times it has been replayed.
+   * How many times the dead letter has been replayed.
    *
    * @generated from field: int32 replays = 8;
    */
   replays: number;
 
   /**
-   * When it was last replayed; absent if never.
+   * When the dead letter was last replayed; absent if never.
    *
    * @generated from field: google.protobuf.Timestamp replay_time = 9;
    */
@@ -420,21 +420,21 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   record?: DeadRecord | undefined;
 
   /**
-   * Whether it needs attention. Unspecified for a foreign record.
+   * Whether the dead letter needs attention. Unspecified for a foreign record.
    *
    * @generated from field: weir.admin.v1.DeadLetterState state = 16;
    */
   state: DeadLetterState;
 
   /**
-   * Who dismissed it and why; absent if nobody did.
+   * Who dismissed the dead letter and why; absent if nobody did.
    *
    * @generated from field: weir.admin.v1.Dismissal dismissal = 17;
    */
   dismissal?: Dismissal | undefined;
 
   /**
-   * The record's source attribute; empty if it could not be read. Like the next three, it may be invalid, and is
+   * The record's source attribute; empty if it could not be read. Like id, type and subject, it may be invalid, and is
    * truncated as described at ListDeadLettersRequest.filter.
    *
    * @generated from field: string source = 18;
@@ -463,8 +463,9 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   subject: string;
 
   /**
-   * From when the event log may delete the record of this unresolved dead letter, which then cannot be read or replayed.
-   * Absent if it is resolved, or is kept until then. Set only by GetDeadLetter and ListDeadLetters.
+   * From when the event log may delete the record of this unresolved dead letter, which then cannot be read or
+   * replayed. Absent if the dead letter is resolved, or if its record is kept until it is resolved. Set only by
+   * GetDeadLetter and ListDeadLetters.
    *
    * @generated from field: google.protobuf.Timestamp expire_time = 22;
    */
@@ -485,7 +486,7 @@ export const DeadLetterSchema: GenMessage<DeadLetter> = /*@__PURE__*/
  */
 export type Dismissal = Message<"weir.admin.v1.Dismissal"> & {
   /**
-   * When it was dismissed.
+   * When the dead letter was dismissed.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
@@ -817,7 +818,7 @@ export type ReplayStep = Message<"weir.admin.v1.ReplayStep"> & {
   attempt: number;
 
   /**
-   * A human-readable reason if it cannot be replayed or was not published.
+   * A human-readable reason if the dead letter cannot be replayed or was not published.
    *
    * @generated from field: string why = 4;
    */
@@ -880,7 +881,7 @@ export type ResolveDeadLettersRequest = Message<"weir.admin.v1.ResolveDeadLetter
   all: boolean;
 
   /**
-   * Why they need no replay, in at most 1,024 bytes. It is stored with each dead letter.
+   * Why the dead letters need no replay, in at most 1,024 bytes. It is stored with each dead letter.
    *
    * @generated from field: string note = 5;
    */
@@ -894,8 +895,8 @@ export type ResolveDeadLettersRequest = Message<"weir.admin.v1.ResolveDeadLetter
   dryRun?: boolean | undefined;
 
   /**
-   * A selection covers only the dead letters that existed at this time. Pass the value from the dry run, so that
-   * later ones stay unresolved. Defaults to now.
+   * A selection covers only the dead letters that existed at this time. Pass the value from the dry run, so that later
+   * dead letters stay unresolved. Defaults to now.
    *
    * @generated from field: google.protobuf.Timestamp snapshot_time = 7;
    */
@@ -930,7 +931,7 @@ export type ResolveDeadLettersResponse = Message<"weir.admin.v1.ResolveDeadLette
   resolved: bigint;
 
   /**
-   * Up to 20 of them, as they were before the call.
+   * Up to 20 of these dead letters, as they were before the call.
    *
    * @generated from field: repeated weir.admin.v1.DeadLetter sample = 2;
    */
@@ -1021,28 +1022,28 @@ export type Redrive = Message<"weir.admin.v1.Redrive"> & {
   counts?: RedriveCounts | undefined;
 
   /**
-   * The token subject of whoever started it.
+   * The token subject of whoever started the redrive.
    *
    * @generated from field: string started_by = 8;
    */
   startedBy: string;
 
   /**
-   * When it started. It covers the dead letters that existed then.
+   * When the redrive started. It covers the dead letters that existed then.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 9;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When it last made progress, or was paused or resumed.
+   * When the redrive last made progress, or was paused or resumed.
    *
    * @generated from field: google.protobuf.Timestamp update_time = 10;
    */
   updateTime?: Timestamp | undefined;
 
   /**
-   * When it was completed or cancelled; absent until then.
+   * When the redrive was completed or cancelled; absent until then.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 11;
    */
@@ -1057,14 +1058,14 @@ export type Redrive = Message<"weir.admin.v1.Redrive"> & {
   error: string;
 
   /**
-   * The worker that is running it, or ran it last; empty if there is none.
+   * The worker that is running the redrive, or ran it last; empty if there is none.
    *
    * @generated from field: string worker = 13;
    */
   worker: string;
 
   /**
-   * Why it has made no progress lately, as a sentence. Empty if it has, or if error says why.
+   * Why the redrive has made no progress recently. Empty if it is making progress, or if `error` gives the reason.
    *
    * @generated from field: string waiting_for = 14;
    */
@@ -1085,42 +1086,43 @@ export const RedriveSchema: GenMessage<Redrive> = /*@__PURE__*/
  */
 export type RedriveCounts = Message<"weir.admin.v1.RedriveCounts"> & {
   /**
-   * Their records were published, or would be in a dry run.
+   * Dead letters whose records were published, or would be in a dry run.
    *
    * @generated from field: int64 replayed = 1;
    */
   replayed: bigint;
 
   /**
-   * Their records could not be read.
+   * Dead letters whose records could not be read.
    *
    * @generated from field: int64 undecodable = 2;
    */
   undecodable: bigint;
 
   /**
-   * Their records came from a topic that this installation does not own.
+   * Dead letters whose records came from a topic that this installation does not own.
    *
    * @generated from field: int64 foreign_topic = 3;
    */
   foreignTopic: bigint;
 
   /**
-   * Their records had already been replayed three times.
+   * Dead letters whose records had already been replayed three times.
    *
    * @generated from field: int64 budget_exhausted = 4;
    */
   budgetExhausted: bigint;
 
   /**
-   * Their records would exceed the size limit of the events topic. Always 0 in a dry run.
+   * Dead letters whose records would exceed the size limit of the events topic. Always 0 in a dry run.
    *
    * @generated from field: int64 too_large = 5;
    */
   tooLarge: bigint;
 
   /**
-   * The event log rejected their records individually. The workers log each name and reason. Always 0 in a dry run.
+   * Dead letters whose records the event log rejected individually. The workers log each name and reason. Always 0 in a
+   * dry run.
    *
    * @generated from field: int64 refused = 6;
    */
@@ -1442,21 +1444,21 @@ export const DeadLetterState = {
   UNSPECIFIED: 0,
 
   /**
-   * It is waiting for an operator.
+   * The dead letter is waiting for an operator.
    *
    * @generated from enum value: DEAD_LETTER_STATE_UNRESOLVED = 1;
    */
   UNRESOLVED: 1,
 
   /**
-   * Its record was published again. If that fails too, it becomes a new, unresolved dead letter.
+   * The dead letter's record was published again. If that fails too, it becomes a new, unresolved dead letter.
    *
    * @generated from enum value: DEAD_LETTER_STATE_REPLAYED = 2;
    */
   REPLAYED: 2,
 
   /**
-   * An operator resolved it without a replay.
+   * An operator resolved the dead letter without a replay.
    *
    * @generated from enum value: DEAD_LETTER_STATE_DISMISSED = 3;
    */
@@ -1497,7 +1499,7 @@ export const ReplayAction = {
   UNSPECIFIED: 0,
 
   /**
-   * Its record can be published again.
+   * The dead letter's record can be published again.
    *
    * @generated from enum value: REPLAY_ACTION_REPLAY = 1;
    */
@@ -1511,14 +1513,14 @@ export const ReplayAction = {
   UNDECODABLE: 2,
 
   /**
-   * It belongs to a topic or consumer group that this server does not own.
+   * The dead letter belongs to a topic or consumer group that this server does not own.
    *
    * @generated from enum value: REPLAY_ACTION_FOREIGN_TOPIC = 3;
    */
   FOREIGN_TOPIC: 3,
 
   /**
-   * Its record has already been replayed three times, which is the limit.
+   * The dead letter's record has already been replayed three times, which is the limit.
    *
    * @generated from enum value: REPLAY_ACTION_BUDGET_EXHAUSTED = 4;
    */
@@ -1532,7 +1534,7 @@ export const ReplayAction = {
   NOT_FOUND: 5,
 
   /**
-   * With the replay headers, its record would exceed the size limit of the events topic.
+   * With the replay headers, the dead letter's record would exceed the size limit of the events topic.
    *
    * @generated from enum value: REPLAY_ACTION_TOO_LARGE = 6;
    */
@@ -1594,7 +1596,7 @@ export const ReplayOutcome = {
   NOT_REACHED: 4,
 
   /**
-   * Another call or a redrive replayed or resolved it in the meantime. This run skipped it and continued.
+   * Another call or a redrive replayed or resolved the dead letter in the meantime. This run skipped it and continued.
    *
    * @generated from enum value: REPLAY_OUTCOME_SUPERSEDED = 5;
    */
@@ -1628,28 +1630,28 @@ export const RedriveState = {
   UNSPECIFIED: 0,
 
   /**
-   * A worker is running it, or will soon.
+   * A worker is running the redrive, or will soon.
    *
    * @generated from enum value: REDRIVE_STATE_RUNNING = 1;
    */
   RUNNING: 1,
 
   /**
-   * It is waiting to be resumed.
+   * The redrive is waiting to be resumed.
    *
    * @generated from enum value: REDRIVE_STATE_PAUSED = 2;
    */
   PAUSED: 2,
 
   /**
-   * All its dead letters have been processed.
+   * All the redrive's dead letters have been processed.
    *
    * @generated from enum value: REDRIVE_STATE_COMPLETED = 3;
    */
   COMPLETED: 3,
 
   /**
-   * It was cancelled.
+   * The redrive was cancelled.
    *
    * @generated from enum value: REDRIVE_STATE_CANCELLED = 4;
    */
@@ -1678,7 +1680,7 @@ export const RedriveStateSchema: GenEnum<RedriveState> = /*@__PURE__*/
  * consumer group set in WEIR_PERSIST_GROUP.
  *
  * A dead letter is unresolved until it is replayed or dismissed. If a replay fails, its new dead letter takes the place
- * of the earlier ones, so a record has at most one unresolved dead letter.
+ * of the earlier dead letters, so a record has at most one unresolved dead letter.
  *
  * Errors for every method:
  * - INVALID_ARGUMENT with a violation for each invalid field.
@@ -1743,15 +1745,16 @@ export const DeadLetterAdminService: GenService<{
    * from which a maximum age counts) and, if missing, weir-accept-time. By default this is a dry run, which publishes
    * nothing and returns the plan. Set dry_run to false to execute it.
    *
-   * It replays either the named dead letters (all or none), or the unresolved ones that match filter and
-   * reason, oldest first. Records are published one at a time, in offset order within each partition. A record that
-   * the event log rejects individually is skipped. If it accepts nothing, the run stops and reports where; repeat the call
-   * to continue. A record that fails again becomes a new dead letter with a higher attempt. If its event has been
-   * stored in the meantime, it counts as a duplicate.
+   * It replays either the named dead letters (all or none), or the unresolved dead letters that match filter and
+   * reason, oldest first. Records are published one at a time, in offset order within each partition. A record that the
+   * event log rejects individually is skipped. If the event log accepts nothing, the run stops and reports where;
+   * repeat the call to continue. A record that fails again becomes a new dead letter with a higher attempt. If its
+   * event has been stored in the meantime, it counts as a duplicate.
    *
-   * A conflict is replayed only by name or with the reason CONFLICT. It becomes a new event, whose id derives from the old
-   * one and a hash of its content. So copies of it are stored and delivered once. It keeps its idempotency key, unless
-   * an event with other content has that. The key then changes like the id.
+   * A conflict is replayed only by name or with the reason CONFLICT. It becomes a new event, whose id derives from the
+   * old id and a hash of its content. Copies of the same conflict are therefore stored and delivered once. The new
+   * event keeps its idempotency key, unless an event with different content has that key. In that case, the key is
+   * changed in the same way as the id.
    *
    * Concurrent calls and redrives publish each dead letter only once. A named dead letter that had already been
    * replayed when the call arrived is replayed again.
@@ -1778,12 +1781,12 @@ export const DeadLetterAdminService: GenService<{
    * but no longer count as unresolved. By default this is a dry run, which only counts them. Set dry_run to false to
    * execute it. Dead letters that are already resolved are left as they are.
    *
-   * It covers either the named dead letters (all or none), or those that match filter and reason. A call with a
-   * selection stops at a time limit (WEIR_DEAD_LETTER_SCAN_TIME) and then returns a next_page_token. Every call is
-   * recorded by AuditService.
+   * It covers either the named dead letters (all or none), or the dead letters that match filter and reason. A call
+   * with a selection stops at a time limit (WEIR_DEAD_LETTER_SCAN_TIME) and then returns a next_page_token. Every call
+   * is recorded by AuditService.
    *
    * Errors:
-   * - NOT_FOUND (DEAD_LETTER_NOT_FOUND) if a name is unknown or is that of a foreign record.
+   * - NOT_FOUND (DEAD_LETTER_NOT_FOUND) if a name is unknown or belongs to a foreign record.
    * - INVALID_ARGUMENT if nothing is selected; if names is combined with filter, reason, all or page_token; for more
    *   than 200 names, an invalid name or a note that is too long; and as for ListDeadLetters.
    *

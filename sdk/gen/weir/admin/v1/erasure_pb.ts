@@ -22,28 +22,28 @@ export const file_weir_admin_v1_erasure: GenFile = /*@__PURE__*/
  */
 export type Erasure = Message<"weir.admin.v1.Erasure"> & {
   /**
-   * "erasures/{id}". Empty for a dry run without containing.
+   * "erasures/{id}". Empty for a dry run without `containing`.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * How far it has come. A dry run without containing is COMPLETED at once.
+   * The erasure's state. A dry run without `containing` is COMPLETED at once.
    *
    * @generated from field: weir.admin.v1.ErasureState state = 2;
    */
   state: ErasureState;
 
   /**
-   * It only counted.
+   * True if this was a dry run, which only counts.
    *
    * @generated from field: bool dry_run = 3;
    */
   dryRun: boolean;
 
   /**
-   * What it has done so far, or for a dry run, what it would do.
+   * What the erasure has done so far, or for a dry run, what it would do.
    *
    * @generated from field: weir.admin.v1.ErasureCounts counts = 4;
    */
@@ -65,91 +65,94 @@ export type Erasure = Message<"weir.admin.v1.Erasure"> & {
   reason: string;
 
   /**
-   * What it is waiting for, as a sentence. Empty if it is not waiting.
+   * What the erasure is waiting for, as a sentence. Empty if it is not waiting.
    *
    * @generated from field: string waiting_for = 7;
    */
   waitingFor: string;
 
   /**
-   * Why its last step failed. The step is retried automatically. If it is CANCELLED, why it refused to erase.
+   * Why the erasure's last step failed. The step is retried automatically. If the erasure is CANCELLED, this says why
+   * it refused to erase.
    *
    * @generated from field: string error = 8;
    */
   error: string;
 
   /**
-   * The outboxes whose published entries could not be deleted, as "outboxes/{id}". Apply the list again once they work.
+   * The outboxes whose published entries could not be deleted, as "outboxes/{id}". Call ApplyErasedItems once these
+   * outboxes are available again.
    *
    * @generated from field: repeated string unreached_outboxes = 9;
    */
   unreachedOutboxes: string[];
 
   /**
-   * The subject of the token that started it.
+   * The subject of the token that started the erasure.
    *
    * @generated from field: string started_by = 10;
    */
   startedBy: string;
 
   /**
-   * When it started.
+   * When the erasure started.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 11;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When it last made progress.
+   * When the erasure last made progress.
    *
    * @generated from field: google.protobuf.Timestamp update_time = 12;
    */
   updateTime?: Timestamp | undefined;
 
   /**
-   * When it completed or was cancelled.
+   * When the erasure completed or was cancelled.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 13;
    */
   endTime?: Timestamp | undefined;
 
   /**
-   * It was started with containing. Only then are the following fields set.
+   * True if the erasure was started with `containing`. Only then are the following fields set.
    *
    * @generated from field: bool by_text = 14;
    */
   byText: boolean;
 
   /**
-   * It is counting the matches, and has erased nothing yet.
+   * True while the erasure is counting the matches, and has erased nothing yet.
    *
    * @generated from field: bool counting = 15;
    */
   counting: boolean;
 
   /**
-   * The time of the event that it has reached. It reads from the newest to the oldest. Unset while it reads none.
+   * The time of the event that the erasure has reached. It reads from the newest to the oldest. Unset while it is not
+   * reading events.
    *
    * @generated from field: google.protobuf.Timestamp scan_time = 16;
    */
   scanTime?: Timestamp | undefined;
 
   /**
-   * The names of the first ten matching events that it counted.
+   * The names of the first ten matching events that the erasure counted.
    *
    * @generated from field: repeated string examples = 17;
    */
   examples: string[];
 
   /**
-   * The names of the first ten events that it counted in `near_misses`.
+   * The names of the first ten events that the erasure counted in `near_misses`.
    *
    * @generated from field: repeated string near_miss_examples = 18;
    */
   nearMissExamples: string[];
 
   /**
-   * The names of the first ten events that it counted in `unexamined_payloads`.
+   * The names of the first ten events that the erasure counted in `unexamined_payloads`.
    *
    * @generated from field: repeated string unexamined_examples = 19;
    */
@@ -199,15 +202,17 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
   outboxEntries: bigint;
 
   /**
-   * Dead letters that may match, but are left alone: their record is gone or is no valid event, and what can be read of it
-   * does not decide the filter or the text. A filter's dry run also counts those that it had no time for.
+   * Dead letters that may match, but are left alone: their record is gone or is not a valid event, and the readable
+   * part is not enough to tell whether it matches. A filter's dry run also counts the dead letters that it had no time
+   * to examine.
    *
    * @generated from field: int64 unexamined_dead_letters = 5;
    */
   unexaminedDeadLetters: bigint;
 
   /**
-   * Offsets that the event log still has, but that the consumer group skipped. A rewind would store them, unerased.
+   * Offsets that the event log still has, but that the consumer group skipped. An offset reset to before these records
+   * would store them, unerased.
    *
    * @generated from field: int64 skipped_records = 6;
    */
@@ -228,7 +233,7 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
   unstoredRecords: bigint;
 
   /**
-   * With containing: events that are left alone although their payload may have the text, because it is binary, in an
+   * With `containing`: events that are left alone although their payload may have the text, because it is binary, in an
    * unknown charset, or under too many layers of escapes.
    *
    * @generated from field: int64 unexamined_payloads = 9;
@@ -236,14 +241,14 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
   unexaminedPayloads: bigint;
 
   /**
-   * With containing: the events that it has read. It begins again at 0 with each pass over the events.
+   * With `containing`: the events that the erasure has read. It begins again at 0 with each pass over the events.
    *
    * @generated from field: int64 examined_events = 10;
    */
   examinedEvents: bigint;
 
   /**
-   * With containing: events that are left alone because they have the text only inside a longer word or address.
+   * With `containing`: events that are left alone because they have the text only inside a longer word or address.
    *
    * @generated from field: int64 near_misses = 11;
    */
@@ -278,21 +283,21 @@ export type ErasedItem = Message<"weir.admin.v1.ErasedItem"> & {
   time?: Timestamp | undefined;
 
   /**
-   * The event has no time. The field time is then when it was accepted.
+   * True if the event has no time. `time` is then when the event was accepted.
    *
    * @generated from field: bool timeless = 3;
    */
   timeless: boolean;
 
   /**
-   * When it was erased.
+   * When the item was erased.
    *
    * @generated from field: google.protobuf.Timestamp erase_time = 4;
    */
   eraseTime?: Timestamp | undefined;
 
   /**
-   * The subject of the token that had it erased.
+   * The subject of the token that started the erasure.
    *
    * @generated from field: string erased_by = 5;
    */
@@ -313,8 +318,8 @@ export const ErasedItemSchema: GenMessage<ErasedItem> = /*@__PURE__*/
  */
 export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> & {
   /**
-   * What to erase, in the language of SearchEvents. It must be empty if containing is set, and only then. It is left out
-   * of the audit entry.
+   * What to erase, in the language of SearchEvents. It must be empty if `containing` is set, and only then. It is left
+   * out of the audit entry.
    *
    * @generated from field: string filter = 1;
    */
@@ -328,7 +333,8 @@ export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> &
   reason: string;
 
   /**
-   * The number of events that a dry run counted. It is required above 10,000. If it is set, it must be right.
+   * The number of events that a dry run counted. It is required above 10,000. If it is set, it must equal the actual
+   * number.
    *
    * @generated from field: optional int64 expected_count = 3;
    */
@@ -357,9 +363,9 @@ export const StartErasureRequestSchema: GenMessage<StartErasureRequest> = /*@__P
   messageDesc(file_weir_admin_v1_erasure, 3);
 
 /**
- * Selects the events and dead letters whose subject, extensions or payload contain a text. It ignores case and Unicode form,
- * and looks through JSON escapes and percent-encoding. It does not match inside a longer run of ASCII letters and digits, nor
- * an address inside a longer one.
+ * Selects the events and dead letters whose subject, extensions or payload contain a text. It ignores case and Unicode
+ * form, and decodes JSON escapes and percent-encoding. It does not match inside a longer run of ASCII letters and
+ * digits, nor an address inside a longer address.
  *
  * @generated from message weir.admin.v1.Containing
  */
@@ -400,7 +406,7 @@ export type StartErasureResponse = Message<"weir.admin.v1.StartErasureResponse">
   erasure?: Erasure | undefined;
 
   /**
-   * The names of the first ten matching events. With containing, see Erasure.examples instead.
+   * The names of the first ten matching events. With `containing`, see Erasure.examples instead.
    *
    * @generated from field: repeated string examples = 2;
    */
@@ -680,14 +686,14 @@ export const ErasureState = {
   UNSPECIFIED: 0,
 
   /**
-   * It is running or waiting.
+   * The erasure is running or waiting.
    *
    * @generated from enum value: ERASURE_STATE_RUNNING = 1;
    */
   RUNNING: 1,
 
   /**
-   * Everything that it could reach is erased.
+   * Everything that the erasure could reach is erased.
    *
    * @generated from enum value: ERASURE_STATE_COMPLETED = 2;
    */
@@ -715,19 +721,22 @@ export const ErasureStateSchema: GenEnum<ErasureState> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_erasure, 0);
 
 /**
- * Permanently removes the content of events: their data, their subject, and their extensions except tenant. Source, id,
- * type, time and position stay, so an erased event is still accounted for. docs/operating/erasure.md lists what else can hold a copy.
+ * Permanently removes the content of events, for example after a GDPR request. An erasure removes their data, their
+ * subject, and their extensions except tenant. Source, id, type, time and position stay, so an erased event is still
+ * accounted for. docs/operating/erasure.md lists what else can hold a copy.
  *
  * @generated from service weir.admin.v1.ErasureService
  */
 export const ErasureService: GenService<{
   /**
-   * Starts erasing the events and dead letters that match a filter and were accepted before this call. A worker with the
-   * maintain role does the work. Fails with ERASURE_COUNT_MISMATCH if expected_count is needed or wrong, and with
-   * QUERY_TIMEOUT if the matches cannot be counted in time. A filter compares exactly, and misses other spellings.
+   * Starts erasing the events and dead letters that match a filter and were accepted before this call. A worker with
+   * the maintain role does the work. Fails with ERASURE_COUNT_MISMATCH if expected_count is required but missing, or is
+   * wrong, and with QUERY_TIMEOUT if the matches cannot be counted in time. A filter compares exactly, and misses other
+   * spellings.
    *
-   * With containing, it reads the events instead, and even a dry run is a job: follow it with GetErasure. The job counts
-   * first. If expected_count is needed or wrong, it erases nothing, and ends as CANCELLED with an error.
+   * With `containing`, the erasure scans the events for a text instead, and even a dry run is a background job: follow
+   * it with GetErasure. The job counts first. If expected_count is required but missing, or is wrong, the job erases
+   * nothing, and ends as CANCELLED with an error.
    *
    * @generated from rpc weir.admin.v1.ErasureService.StartErasure
    */
@@ -747,7 +756,7 @@ export const ErasureService: GenService<{
     output: typeof GetErasureResponseSchema;
   },
   /**
-   * Lists erasures, newest first. A dry run with containing is listed only while it runs.
+   * Lists erasures, newest first. A dry run with `containing` is listed only while it runs.
    *
    * @generated from rpc weir.admin.v1.ErasureService.ListErasures
    */
@@ -757,8 +766,8 @@ export const ErasureService: GenService<{
     output: typeof ListErasuresResponseSchema;
   },
   /**
-   * Stops an erasure from looking further, and forgets its filter and text. What it has already found is still erased.
-   * Fails with ERASURE_ENDED if it has completed.
+   * Stops an erasure from searching further, and deletes its filter and text. What it has already found is still
+   * erased. Fails with ERASURE_ENDED if it has completed.
    *
    * @generated from rpc weir.admin.v1.ErasureService.CancelErasure
    */
@@ -768,7 +777,7 @@ export const ErasureService: GenService<{
     output: typeof CancelErasureResponseSchema;
   },
   /**
-   * Lists everything that has been erased, to be kept outside the database and its backups.
+   * Lists everything that has been erased. Keep this list outside the database and its backups.
    *
    * @generated from rpc weir.admin.v1.ErasureService.ListErasedItems
    */

@@ -52,7 +52,7 @@ export type Outbox = Message<"weir.admin.v1.Outbox"> & {
   oldestPendingTime?: Timestamp | undefined;
 
   /**
-   * Whether it is being relayed.
+   * Whether the outbox is being relayed.
    *
    * @generated from field: weir.admin.v1.RelayState relay_state = 5;
    */
@@ -95,7 +95,8 @@ export const OutboxSchema: GenMessage<Outbox> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_outbox, 0);
 
 /**
- * A table whose changes are recorded in an outbox, with the arguments that weir.watch_table was called with.
+ * A table whose changes are recorded in an outbox (change data capture), with the arguments that weir.watch_table was
+ * called with.
  *
  * @generated from message weir.admin.v1.WatchedTable
  */
@@ -108,14 +109,14 @@ export type WatchedTable = Message<"weir.admin.v1.WatchedTable"> & {
   table: string;
 
   /**
-   * The source of its events.
+   * The source of the table's events.
    *
    * @generated from field: string source = 2;
    */
   source: string;
 
   /**
-   * The type of its events, without ".created", ".updated", ".deleted" or ".snapshot".
+   * The type of the table's events, without ".created", ".updated", ".deleted" or ".snapshot".
    *
    * @generated from field: string type_prefix = 3;
    */
@@ -185,7 +186,7 @@ export type OutboxEntry = Message<"weir.admin.v1.OutboxEntry"> & {
   name: string;
 
   /**
-   * The name of its event, "events/{source}:{id}".
+   * The name of the entry's event, "events/{source}:{id}".
    *
    * @generated from field: string event = 2;
    */
@@ -199,14 +200,14 @@ export type OutboxEntry = Message<"weir.admin.v1.OutboxEntry"> & {
   state: OutboxEntryState;
 
   /**
-   * How many times its event was rejected. Outages do not count.
+   * How many times the entry's event was rejected. Outages do not count.
    *
    * @generated from field: int32 failures = 4;
    */
   failures: number;
 
   /**
-   * Why its event was last rejected; empty if it never was.
+   * Why the entry's event was last rejected; empty if it never was.
    *
    * @generated from field: string last_error = 5;
    */
@@ -234,35 +235,35 @@ export type OutboxEntry = Message<"weir.admin.v1.OutboxEntry"> & {
   dataSize?: bigint | undefined;
 
   /**
-   * When it was recorded, by the clock of the outbox's database.
+   * When the entry was recorded, by the clock of the outbox's database.
    *
    * @generated from field: google.protobuf.Timestamp record_time = 9;
    */
   recordTime?: Timestamp | undefined;
 
   /**
-   * When it is next tried. Set only for a pending entry that has failed.
+   * When the entry is next tried. Set only for a pending entry that has failed.
    *
    * @generated from field: google.protobuf.Timestamp next_attempt_time = 10;
    */
   nextAttemptTime?: Timestamp | undefined;
 
   /**
-   * When it was poisoned. Set only in the state POISONED.
+   * When the entry was poisoned. Set only in the state POISONED.
    *
    * @generated from field: google.protobuf.Timestamp poison_time = 11;
    */
   poisonTime?: Timestamp | undefined;
 
   /**
-   * When it was published. Set only in the state PUBLISHED.
+   * When the entry was published. Set only in the state PUBLISHED.
    *
    * @generated from field: google.protobuf.Timestamp publish_time = 12;
    */
   publishTime?: Timestamp | undefined;
 
   /**
-   * Its position in the event log. Set only in the state PUBLISHED.
+   * The entry's position in the event log. Set only in the state PUBLISHED.
    *
    * @generated from field: weir.v1.LogPosition position = 13;
    */
@@ -718,8 +719,8 @@ export type ResendOutboxEntriesResponse = Message<"weir.admin.v1.ResendOutboxEnt
   resent: bigint;
 
   /**
-   * The number of entries that are deleted instead, because their events were erased. That includes their repeats by
-   * idempotency key, which a dry run counts as resent.
+   * The number of entries that are deleted instead, because their events were erased. That includes entries that repeat
+   * the idempotency key of an erased event, which a dry run counts as resent.
    *
    * @generated from field: int64 erased = 2;
    */
@@ -782,14 +783,15 @@ export const RelayState = {
   UNSPECIFIED: 0,
 
   /**
-   * At least one worker is relaying it.
+   * At least one worker is relaying the outbox.
    *
    * @generated from enum value: RELAY_STATE_RUNNING = 1;
    */
   RUNNING: 1,
 
   /**
-   * Workers can reach it, but none of them can publish, for example because the event log is unavailable. See last_error.
+   * Workers can reach the outbox, but none of them can publish, for example because the event log is unavailable. See
+   * last_error.
    *
    * @generated from enum value: RELAY_STATE_FAILING = 2;
    */
@@ -837,22 +839,22 @@ export const OutboxEntryState = {
   UNSPECIFIED: 0,
 
   /**
-   * It is waiting to be published.
+   * The entry is waiting to be published.
    *
    * @generated from enum value: OUTBOX_ENTRY_STATE_PENDING = 1;
    */
   PENDING: 1,
 
   /**
-   * The event log has acknowledged it. It is deleted after WEIR_OUTBOX_RETENTION.
+   * The event log has acknowledged the entry. It is deleted after WEIR_OUTBOX_RETENTION.
    *
    * @generated from enum value: OUTBOX_ENTRY_STATE_PUBLISHED = 2;
    */
   PUBLISHED: 2,
 
   /**
-   * Its event is invalid, or was rejected five times. It blocks nothing, and stays until
-   * it is requeued or discarded.
+   * The entry's event is invalid, or was rejected five times. It blocks nothing, and stays until it is requeued or
+   * discarded.
    *
    * @generated from enum value: OUTBOX_ENTRY_STATE_POISONED = 3;
    */
@@ -873,7 +875,7 @@ export const OutboxEntryStateSchema: GenEnum<OutboxEntryState> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_outbox, 1);
 
 /**
- * Inspects transactional outboxes, requeues or discards their poisoned entries, and resends published ones.
+ * Inspects transactional outboxes, requeues or discards their poisoned entries, and resends published entries.
  *
  * An outbox is a table in an application's own database. The application records events there in its own transactions,
  * and workers with the relay role publish them. This service covers the outboxes named in WEIR_OUTBOXES.
@@ -948,9 +950,9 @@ export const OutboxAdminService: GenService<{
     output: typeof RequeueOutboxEntriesResponseSchema;
   },
   /**
-   * Makes published entries pending again, to bring back the events that a restore or a failover has lost. They keep their
-   * numbers, content and age, and an event that Weir has becomes a duplicate. Erased, expired and dead-lettered events are
-   * left out. By default this is a dry run, which changes nothing.
+   * Makes published entries pending again, to bring back the events that a restore or a failover has lost. They keep
+   * their sequence numbers, content and age, and an event that Weir still has becomes a duplicate. Erased, expired and
+   * dead-lettered events are left out. By default this is a dry run, which changes nothing.
    *
    * A call works for a few seconds, so continue until next_page_token is empty. It is safe to repeat.
    *

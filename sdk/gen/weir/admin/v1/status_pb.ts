@@ -44,7 +44,7 @@ export type GetStatusResponse = Message<"weir.admin.v1.GetStatusResponse"> & {
   findings: Finding[];
 
   /**
-   * The parts that are in order, and those that were skipped. /readyz lists the available dependencies.
+   * The parts that are healthy, and the parts that were skipped. /readyz lists the available dependencies.
    *
    * @generated from field: repeated weir.admin.v1.PartSummary summaries = 2;
    */
@@ -73,14 +73,14 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
   code: string;
 
   /**
-   * How urgent it is.
+   * How urgent the finding is.
    *
    * @generated from field: weir.admin.v1.FindingSeverity severity = 2;
    */
   severity: FindingSeverity;
 
   /**
-   * What it concerns, such as "subscriptions/orders". Empty for the whole installation.
+   * What the finding concerns, such as "subscriptions/orders". Empty for the whole installation.
    *
    * @generated from field: string resource = 3;
    */
@@ -101,22 +101,22 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
   detail: string;
 
   /**
-   * The error behind it, if there is one. It can name hosts, and quote another system, such as a webhook's receiver.
-   * For a dependency or a failed check, it is empty unless the token has admin.read.
+   * The error behind the finding, if there is one. It can name hosts, and quote another system, such as a webhook's
+   * receiver. For a dependency or a failed check, it is empty unless the token has admin.read.
    *
    * @generated from field: string last_error = 6;
    */
   lastError: string;
 
   /**
-   * Its row in `weir status`, such as "postgresql" or "subscriptions/orders".
+   * The finding's row in `weir status`, such as "postgresql" or "subscriptions/orders".
    *
    * @generated from field: string part = 7;
    */
   part: string;
 
   /**
-   * Since when it has been so. Absent if Weir does not know.
+   * When the reported state began. Absent if Weir does not know.
    *
    * @generated from field: google.protobuf.Timestamp since = 8;
    */
@@ -137,21 +137,21 @@ export const FindingSchema: GenMessage<Finding> = /*@__PURE__*/
  */
 export type PartSummary = Message<"weir.admin.v1.PartSummary"> & {
   /**
-   * Its row in `weir status`, such as "dead letters".
+   * The part's row in `weir status`, such as "dead letters".
    *
    * @generated from field: string part = 1;
    */
   part: string;
 
   /**
-   * Its state, such as "none unresolved", or why it was skipped.
+   * The part's state, such as "none unresolved", or why it was skipped.
    *
    * @generated from field: string detail = 2;
    */
   detail: string;
 
   /**
-   * Whether it was not checked.
+   * True if the part was not checked.
    *
    * @generated from field: bool skipped = 3;
    */
@@ -187,7 +187,7 @@ export const ListProblemsRequestSchema: GenMessage<ListProblemsRequest> = /*@__P
  */
 export type ListProblemsResponse = Message<"weir.admin.v1.ListProblemsResponse"> & {
   /**
-   * Empty if work goes on.
+   * The problems. Empty if there are none.
    *
    * @generated from field: repeated weir.admin.v1.Problem problems = 1;
    */
@@ -292,8 +292,9 @@ export const FindingSeveritySchema: GenEnum<FindingSeverity> = /*@__PURE__*/
  */
 export const StatusService: GenService<{
   /**
-   * Runs the checks that the token may read, and returns what they found. Subscriptions need subscriptions.read, sources
-   * need sources.read, and the rest needs admin.read. Each of these scopes shows the server's dependencies.
+   * Runs the checks that the token may read, and returns what they found. Subscriptions need subscriptions.read,
+   * sources need sources.read, and the rest needs admin.read. Any of these scopes is enough to see the server's
+   * dependencies.
    *
    * An unavailable dependency is a finding, and not an error. A call can take a few seconds.
    *
@@ -309,8 +310,8 @@ export const StatusService: GenService<{
     output: typeof GetStatusResponseSchema;
   },
   /**
-   * Lists only a part of what GetStatus finds, so call that to learn whether anything is wrong. This lists what has stopped, or
-   * may have lost events:
+   * Lists a subset of the findings of GetStatus. To learn whether anything is wrong, call GetStatus instead. This
+   * method lists only problems that have stopped work, or may have lost events:
    *
    * - The database is read-only.
    * - `weir restore` has put tenants' access, webhooks, pulls and retention on hold.
