@@ -230,6 +230,13 @@ def test_a_refused_ack_is_reported_unless_it_was_a_repeat(
     assert [each.partition(",")[0] for each in errors] == (["Weir ended the lease early"] if is_lost else [])
 
 
+def test_on_error_learns_which_attempt_is_the_last(client: weir.Client, consuming: Consuming, source: str) -> None:
+    name, seen = subscribe(client, source, "a", attempts=2), []
+    with consuming(name, lambda *_: 1 / 0, on_error=lambda _, each: seen.append((each.attempt, each.is_last_attempt))):
+        until(lambda: len(seen) == 2)
+    assert sorted(seen) == [(1, False), (2, True)]
+
+
 def test_an_attempt_has_the_causes_of_its_error(client: weir.Client, consuming: Consuming, source: str) -> None:
     def handle(event: weir.Event, delivery: weir.Delivery) -> None:
         raise TimeoutError("a") from ExceptionGroup("b", [OSError("c"), OSError("d")])

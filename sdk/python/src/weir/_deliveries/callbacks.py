@@ -80,7 +80,7 @@ class Callbacks:
             return False
         # It is not the handler's own object, so that reading `lease_lost` here does not count as the handler's doing.
         kind: Any = AsyncDelivery if self.is_async else Delivery
-        delivery = kind(lease.pulled.name, lease.pulled.attempt, lease.lost)
+        delivery = kind(lease.pulled.name, lease.pulled.attempt, lease.lost, is_last_attempt=lease.pulled.last_attempt)
         with within(self.spans.context_of(lease)):
             start(call(self.on_error), self.error_tasks)
         return True

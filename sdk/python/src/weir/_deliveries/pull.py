@@ -45,7 +45,7 @@ class Puller:
         self.calls, self.presence, self.leases, self.results, self.on_end = calls, presence, leases, results, on_end
         self.call: asyncio.Task[None] | None = None
         # What the last response said. Only a server that accepts acknowledgements knows `wait_only` and runs.
-        self.accepts_acks, self.may_prefetch, self.is_more_due = False, False, True
+        self.accepts_acks, self.is_more_due = False, True
         self.prefetches, self.is_waiting = prefetches, False
         # A wait keeps its id until Weir has answered it, or has been told that it was cut off.
         self.may_hand_over, self.wait_id = False, 0
@@ -112,7 +112,7 @@ class Puller:
             self.failures, self.accepts_acks, self.is_more_due = self.failures + 1, False, True
         else:
             self.failures, self.accepts_acks, self.is_more_due = 0, response.accepts_acks, response.more_due
-            self.may_prefetch, self.may_hand_over, self.wait_id = response.may_prefetch, response.may_hand_over, 0
+            self.may_hand_over, self.wait_id = response.may_hand_over, 0
             self.is_rate_limited = response.rate_limited
             self.has_succeeded = True
             expired = response.expired_ack_ids if response.accepts_acks else None
