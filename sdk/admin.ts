@@ -138,6 +138,7 @@ export function toApiJson(message: Message): JsonValue {
     OutboxAdminService,
     OverviewService,
     SourceService,
+    StatusService,
   ];
   return messageToJson(
     message,
