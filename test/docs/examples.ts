@@ -346,5 +346,12 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ...INSTALLATION_EXAMPLES,
   ...CLIENT_EXAMPLES,
   "CONTRIBUTING.md": notRun("These commands run the tests themselves, and start Weir.", "npm test"),
-  "docs/internals/testing.md": notRun("These commands run the tests themselves.", "npm run check"),
+  "docs/internals/testing.md": [
+    ...notRun("These commands run the tests themselves.", "npm run check"),
+    ...notRun("It is a test file, shortened from test/serve/kafka.slow.test.ts.", "startWeir"),
+  ],
+  "docs/internals/walkthroughs/publish.md": notRun(
+    "It only names the call that the page follows.",
+    "weir.publish",
+  ),
 };

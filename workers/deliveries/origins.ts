@@ -17,7 +17,7 @@ import { type SlotOwner } from "./slots.ts";
 
 /**
  * Limits a worker's requests to each origin, so that a backlog of many subscriptions cannot overwhelm the server that they
- * share. The limit starts low, and rises as the server answers. See docs/internals/decisions/delivery.md.
+ * share. The limit starts low, and rises as the server answers. See docs/internals/decisions/webhook-scheduling.md.
  */
 export interface OriginLimiter {
   /** @param onPermit is called when a permit that it had to wait for is granted. */

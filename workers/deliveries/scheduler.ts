@@ -50,7 +50,7 @@ export interface SchedulerOptions extends SenderOptions, Claimant {
 
 /**
  * Runs a dispatcher for each of this worker's webhooks that has due deliveries, and nothing for the others.
- * See docs/internals/decisions/delivery.md. As an `Activity`, it lets background tasks poll less often while
+ * See docs/internals/decisions/webhook-scheduling.md. As an `Activity`, it lets background tasks poll less often while
  * no notification arrives and its sweeps find no work, not even a later retry.
  */
 export interface Scheduler extends LocalScheduler, Activity {

@@ -31,7 +31,9 @@ export const LATE_CUTOFF: string = `(now() - ${LATE_AFTER})`;
 export const MAY_BE_LATE: string = `(subscription.state = 'ACTIVE'
   and exists (select from ${oldestUnfinished(LATE_CUTOFF, 1)} where not ${IS.overdue}))`;
 
-// Invariant 19 states these limits.
+// These limits bound the cost of invariant 19. At most 13,000 unfinished deliveries are examined: the 10,000 oldest, and the
+// first 1,000 each of the due, leased and retrying deliveries. Each can need a lookup of the first delivery of its key, with its
+// latest attempt. Judging progress reads the latest 100 recoveries and about 1,000 delivered rows, or 2,000 with fair queuing.
 const MAX_OLDEST = 10_000;
 const MAX_PER_STATE = 1_000;
 const MAX_RECOVERIES = 100;

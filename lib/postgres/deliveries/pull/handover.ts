@@ -17,7 +17,7 @@ import { PULL_SETTINGS } from "./queue.ts";
 
 // Leases new deliveries to waiting pulls, in the transaction that creates them. Its statements can share a round trip with
 // COMMIT, so they check everything themselves. They do not repeat `permissionsOf`: the last pull applied that rule, and they
-// check that the subscription has not changed since. docs/internals/decisions/delivery.md explains the design.
+// check that the subscription has not changed since. docs/internals/decisions/pulls.md explains the design.
 
 /** A waiting pull that is set aside for one storing transaction. Exactly one of its methods must be called. */
 export interface ReservedWait extends HandoverTerms {
