@@ -11,8 +11,8 @@ export interface Period {
 
 /** Longer than any month, even if a zone changed its offset in that month. */
 const MAX_PERIOD_MS = 33 * 86_400_000;
-/** The forms of TZ that are not names: a path, an offset, or a POSIX rule such as "UTC0". */
-const UNNAMED_ZONE = /^:?\/|^[<+-]|^[a-z]+[+-]?\d/i;
+/** The forms of TZ that Intl follows, but does not accept as an option: a path, or a fixed POSIX offset such as "JST-9". */
+const UNNAMED_ZONE = /^\/|^[a-z]+[+-]?\d+$/i;
 
 /** Whether a name in `by` stands for a calendar period instead of a field. */
 export function isPeriod(name: string): name is "day" | "month" {
@@ -23,7 +23,9 @@ export function isPeriod(name: string): name is "day" | "month" {
 export function localTimeZone(): string {
   const { process } = globalThis as { process?: { env?: Record<string, string | undefined> } };
   const name = new Intl.DateTimeFormat().resolvedOptions().timeZone as string | undefined;
-  return name && name !== "Etc/Unknown" ? name : process?.env?.["TZ"] || "UTC";
+  const variable = process?.env?.["TZ"]?.replace(/^:/, "") ?? "";
+  // Intl gives a POSIX rule a wrong name: it calls "GMT+1" "+01:00", which has the opposite sign, and "CET-1CEST" "UTC".
+  return name && name !== "Etc/Unknown" && !/\d/.test(variable) ? name : variable || "UTC";
 }
 
 /** Returns a function that finds the day or month of a time. It is fast if the times come in order. */

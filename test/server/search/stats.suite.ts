@@ -146,6 +146,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       ["Pacific/Kiritimati", "Pacific/Kiritimati", "2026-11-23", "2026-11-24"],
       ["America/Los_Angeles", "America/Los_Angeles", "2026-11-22", "2026-11-23"],
       ["UTC0", "UTC0", "2026-11-22", "2026-11-23"],
+      ["GMT+1", "GMT+1", "2026-11-22", "2026-11-23"],
       ["", "UTC", "2026-11-22", "2026-11-23"],
     ])("with TZ=%s, the command reads dates in that zone and names it", async (zone, name, day, nextDay) => {
       setTimeZone(zone);
@@ -166,6 +167,11 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         expect([code, stderr]).toEqual([2, expect.stringContaining('Unknown time zone "Europe/Copenhagn"')]);
       },
     );
+
+    test("the command rejects a POSIX rule in TZ that Node.js would read as UTC", async () => {
+      setTimeZone("CET-1CEST");
+      expect((await run("source = /refunds", "--by=day")).stderr).toContain('Unknown time zone "CET-1CEST"');
+    });
 
     test("the command warns of a field to group by that no event has", async () => {
       const { stderr } = await run("source = /refunds", "--since", SINCE, "--by", "data.curency");
