@@ -16,6 +16,7 @@ test.each([
     new TypeError("fetch failed", { cause: refused }),
     "AggregateError (ECONNREFUSED); [1] no IPv6; which caused Error: at ::1; [2] Error: at 127.0.0.1; which caused TypeError: fetch failed",
   ],
+  [Object.assign(new Error("Upstream failed"), { status: 503 }), "Error: Upstream failed (status 503)"],
   [cycle, "Error: b; which caused Error: a"],
   [new Error("a", { cause: { authorization: "secret" } }), "Error: a"],
   [{ status: 1 }, 'The handler threw {"status":1}'],

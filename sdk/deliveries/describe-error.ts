@@ -79,8 +79,10 @@ function truncate(text: string, maxBytes: number): string {
 
 function describeOne(error: unknown): string {
   if (!isDescriptive(error)) return `The handler threw ${JSON.stringify(error)}`;
-  const [text, { code }] = [withoutParameters(error), error as { code?: unknown }];
-  return typeof code === "string" && !text.includes(code) ? `${text} (${code})` : text;
+  const { code, statusCode, status = statusCode } = Object(error) as Record<string, unknown>;
+  let text = withoutParameters(error);
+  if (typeof code === "string" && !text.includes(code)) text += ` (${code})`;
+  return typeof status === "number" && !text.includes(String(status)) ? `${text} (status ${status})` : text;
 }
 
 /** An error's text with the reason first, and without the values of a query, which can be personal data. */

@@ -100,6 +100,11 @@ test("a SQLSTATE keeps equal messages apart", async () => {
   ]);
 });
 
+test("invalid values of one type are one group", async () => {
+  const cast = (value: string) => errorOf(shop.owner.query("select $1::int", [value]));
+  expect(await groupsOf(await Array.fromAsync(["fern", "old oak"], cast))).toEqual([0, 0]);
+});
+
 test("missing files are one group", async () => {
   const paths = ["uploads/fern.pdf", "uploads/old oak.png", "moss.pdf"];
   expect(await groupsOf(await Promise.all(paths.map((path) => errorOf(readFile(path)))))).toEqual([0, 0, 0]);
@@ -109,6 +114,9 @@ test.each([
   "AxiosError: Request failed with status code STATUS",
   "requests.exceptions.HTTPError: STATUS Client Error:  for url: https://example.com/search?q=WORD",
   "urllib.error.HTTPError: HTTP Error STATUS: ",
+  "Error: Failed to fetch https://example.com/WORD: STATUS",
+  "Error: POST https://example.com/WORD -> STATUS",
+  "Error: Could not send mail (STATUS)",
   "Error: GET /plants/WORD responded with STATUS",
   'Error: {"url":"https://example.com?q=WORD","statusCode":STATUS}',
 ])("only the status separates %s", async (template) => {

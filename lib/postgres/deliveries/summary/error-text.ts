@@ -5,10 +5,14 @@ const ID_OR_NUMBER = "[A-Za-z0-9_.,+@-]*(?:[0-9@]|_[A-Za-z]*[a-z][A-Z])[A-Za-z0-
 const PATH_OR_URL = String.raw`[^\s"]*/[^\s"]*`;
 /** The file in an error of Node.js or Python, whose name can have spaces and needs no folder. */
 const QUOTED_FILE = "(?:open|stat|access|unlink|dir|directory:|denied:) '[^']*'";
+/** The value at the end of PostgreSQL's "invalid input syntax for type integer". */
+const QUOTED_INPUT = ': "[^"]*"';
 const HOST = "://[A-Za-z.-]+";
 
 // Codes look like ids, so they are recognized by both their range and the text around them.
 const STATUS = String.raw`(?:30[0-9]|[45][0-2][0-9]|4[35]1|499)\M`;
+/** As in "Could not send the mail: 503" or "Could not send the mail (503)". */
+const FINAL_STATUS = `(?:[:>-] |[(])${STATUS}(?:[);]|$)`;
 const SQLSTATE = "(?:0[8A]|2[1-8]|3[DF]|40|5[3-8]|XX)[0P][0-3][0-9]|235[01][0-9]|42[5-9P][0-9][0-9]";
 const PUNCTUATION = "[ :=\"'([`-]+";
 const WORDS_BEFORE_STATUS = "code status http error response responded returned answered failed got".split(
@@ -32,12 +36,13 @@ export function normalizedError(column: string): string {
       `case when strpos(${lower}, '${word}') > 0 then ${find(`${word}(?: with)?${PUNCTUATION}${STATUS}`, lower)} end`,
   );
   const status = `case when ${error} ~ '(?:^|[^0-9])[345][0-9][0-9](?:[^0-9]|$)'
-    then coalesce(${statuses.join()}, ${find(String.raw`\m${STATUS} [A-Z][a-z]`)}) end`;
+    then coalesce(${statuses.join()}, ${find(String.raw`\m${STATUS} [A-Z][a-z]`)}, ${find(FINAL_STATUS)}) end`;
   const candidate = find(String.raw`(?:\(|(?:[Cc]ode|STATE)${PUNCTUATION})[0-5PX][0-9A-Z]{4}\M`);
   const code = `coalesce(${status}, ${find(`(?:${SQLSTATE}|P[0-6][01][0-9][0-9])$`, candidate)})`;
-  const withoutFiles = `case when strpos(${error}, ' ''') > 0 then ${mask(start, QUOTED_FILE)} else ${start} end`;
+  const withoutQuoted = `case when strpos(${error}, ' ''') > 0 then ${mask(start, QUOTED_FILE)}
+    when strpos(${error}, 'invalid input') > 0 then ${mask(start, QUOTED_INPUT)} else ${start} end`;
   const withoutPaths = `case when strpos(${error}, '/') > 0
-    then concat(${find(HOST, start)} || ' ', ${mask(withoutFiles, PATH_OR_URL)}) else ${withoutFiles} end`;
+    then concat(${find(HOST, start)} || ' ', ${mask(withoutQuoted, PATH_OR_URL)}) else ${withoutQuoted} end`;
   // The text is cut again, because ids of different lengths move the first cut.
   return `concat(${code}, left(${mask(withoutPaths, ID_OR_NUMBER)}, 300))`;
 }
