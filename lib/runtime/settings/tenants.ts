@@ -7,7 +7,7 @@ import {
 } from "#core/tenants/limits.ts";
 
 import { flag, listOf, text, url } from "./schemas.ts";
-import { type ConfigOf, defineGroup } from "./setting.ts";
+import { defineGroup } from "./setting.ts";
 
 const limitEntry = text.transform((entry, context) => {
   const [, name, value] = /^(\w+) *= *(\d+)$/.exec(entry) ?? [];
@@ -63,6 +63,3 @@ export const TENANTS = defineGroup({
     },
   },
 });
-
-/** The values of {@link TENANTS}. */
-export type TenantsConfig = ConfigOf<typeof TENANTS>;

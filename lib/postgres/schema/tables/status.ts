@@ -28,14 +28,6 @@ export const alertState = pgSchema("admin").table("alert_state", {
   tracked: jsonb().$type<readonly TrackedFinding[]>().notNull(),
 });
 
-/** When a server could last accept events, and the latest period in which none could. It has one row. */
-export const ingestHeartbeat = pgSchema("admin").table("ingest_heartbeat", {
-  onlyRow: boolean("only_row").primaryKey().default(true),
-  beatAt: timestampMicros("beat_at"),
-  outageStart: timestampMicros("outage_start"),
-  outageEnd: timestampMicros("outage_end"),
-});
-
 /** The time before which every record of a topic has been processed. */
 export const watermarks = pgSchema("consumer").table("watermark", {
   topic: text().primaryKey(),
