@@ -260,7 +260,8 @@ function compareKeyword(
     return [finding("NOT_COMPARED", path, `The rules that only its code has change from ${from} to ${to}.`)];
   }
   if (keyword === HASH) {
-    const message = "A rule that only its code has, such as a transform, is added, changed or removed.";
+    const message =
+      "A rule that only its code has, such as a transform or whether a default applies, is added, changed or removed.";
     // If the kinds of the rules differ, that is reported instead.
     return String(was[OMITTED_HERE]) === String(is[OMITTED_HERE])
       ? [finding("NOT_COMPARED", path, message)]
