@@ -9,7 +9,7 @@ export interface Guard {
   readonly protect: <T extends object>(tx: T) => T;
   /** Fails the savepoints that are still open, and resolves once the library has rolled them back. Call it when `check` throws. */
   endSavepoints(): Promise<unknown>;
-  /** The inserts, updates and deletes that the handler has built, but has neither run nor used in another query. */
+  /** The possible writes that the handler has built, but has neither run nor used in another query. */
   unusedWrites(): readonly ("built" | "awaited")[];
 }
 
@@ -67,8 +67,7 @@ export function createGuard(check: () => void): Guard {
     const result: unknown = Reflect.apply(method, self, guardArgument ? args.map(guardArgument) : args);
     if (isSavepoint) savepoints.push(Promise.allSettled([result]).then(() => {}));
     if (isData(result) || args.includes(result) || !hasMethods(result as object)) return result;
-    if ("returning" in (result as object) && "execute" in (result as object))
-      unusedWrites.set(result, "built");
+    if (isLazyWrite(result as object)) unusedWrites.set(result, "built");
     return ENTITY_METHODS.has(name) && !("then" in (result as object))
       ? result
       : wrap(result as object, true);
@@ -115,6 +114,16 @@ function refuse(error: unknown, name: PropertyKey, args: unknown[]): unknown {
       return (...later: unknown[]) => refuse(error, key, later);
     },
   });
+}
+
+/**
+ * Whether a value is an insert, update or delete of Drizzle or Kysely, or a query of Prisma. Every Prisma query counts,
+ * because `$queryRaw` and an extension's methods can write too.
+ */
+function isLazyWrite(value: object): boolean {
+  return (
+    ("returning" in value && "execute" in value) || Reflect.get(value, Symbol.toStringTag) === "PrismaPromise"
+  );
 }
 
 /** Whether a value cannot start a query. A plain promise or a stream belongs to a query that has already started. */

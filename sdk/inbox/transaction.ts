@@ -296,7 +296,7 @@ const CONNECTION_LOST =
 const AWAITED_BUILDER =
   "The handler awaited a query builder, which does not run the query. Call .execute() on it.";
 const UNUSED_BUILDER =
-  "built an insert, update or delete, but never ran it. Unless that is intended, call .execute() on the query, and await the result.";
+  "built a query, but never ran it. Unless that is intended, await the query. With Kysely or TypeORM, call .execute() on it first.";
 const CAUGHT_ERROR =
   "The transaction was rolled back, because one of its statements failed and the handler went on. Await every query, and catch an SQL error only around a savepoint.";
 const OWN_ROLLBACK =

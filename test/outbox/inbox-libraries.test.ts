@@ -13,6 +13,7 @@ import {
   type InboxLibrary,
   INSTALLED_LIBRARIES,
   type LibraryName,
+  type PrismaTx,
   type Row,
 } from "../support/outbox/inbox-libraries.ts";
 import { LIBRARIES } from "./libraries.ts";
@@ -153,7 +154,7 @@ it("fails a handler that awaits a write without running it, unless it runs the w
   expect([await rowsOf("work"), logger.warn.mock.calls]).toEqual([[ROW], []]);
 });
 
-it.each(["Drizzle on pg", "Drizzle on postgres.js"] as const)(
+it.each(["Drizzle on pg", "Drizzle on postgres.js", "Prisma"] as const)(
   "with %s, warns of a write that is built and then ignored",
   async (kind) => {
     const [library, logger] = [connect(kind), { warn: vi.fn<() => void>(), error() {} }];
@@ -163,6 +164,27 @@ it.each(["Drizzle on pg", "Drizzle on postgres.js"] as const)(
     expect(logger.warn.mock.calls).toEqual([[expect.stringContaining("never ran it")]]);
   },
 );
+
+it.each<[string, (tx: PrismaTx) => unknown, number, number]>([
+  ["an ignored create", (tx) => void tx.work.create({ data: ROW }), 0, 1],
+  ["ignored SQL", (tx) => void tx.$executeRawUnsafe("insert into work values ('/shop', 'a')"), 0, 1],
+  ["Promise.all", (tx) => Promise.all([ROW, ROW].map((data) => tx.work.create({ data }))), 2, 0],
+  ["a create with catch", (tx) => tx.work.create({ data: ROW }).catch(() => {}), 1, 0],
+])("with Prisma, warns only if a query never runs: %s", async (_, handle, rows, warnings) => {
+  const logger = { warn: vi.fn<() => void>(), error() {} };
+  await run(connect("Prisma").createInbox(name) as Inbox<PrismaTx>, handle, { logger });
+  expect([(await rowsOf("work")).length, logger.warn.mock.calls.length]).toEqual([rows, warnings]);
+});
+
+it("with Prisma, commits after the handler has rolled back to a savepoint", async () => {
+  await run(connect("Prisma").createInbox(name) as Inbox<PrismaTx>, async (tx) => {
+    await tx.work.create({ data: ROW });
+    await tx.$executeRaw`savepoint before_insert`;
+    await expect(Promise.resolve(tx.$executeRaw`select 1 / 0`)).rejects.toThrow("division by zero");
+    await tx.$executeRaw`rollback to savepoint before_insert`;
+  });
+  expect(await rowsOf("work")).toEqual([ROW]);
+});
 
 it("runs the fragments, helpers and cursors of postgres.js", async () => {
   await run(

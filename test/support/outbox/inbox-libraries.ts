@@ -47,7 +47,8 @@ export const INSTALLED_LIBRARIES: readonly LibraryName[] = LIBRARY_NAMES.filter(
 
 /** What the tests use of a Prisma client. */
 export interface PrismaTx {
-  readonly work: { createMany(args: { data: Row }): Promise<unknown> };
+  readonly work: Record<"create" | "createMany", (args: { data: Row }) => Promise<unknown>>;
+  $executeRaw(text: TemplateStringsArray): Promise<unknown>;
   $executeRawUnsafe(text: string): Promise<unknown>;
 }
 
