@@ -39,6 +39,27 @@ describe("publisher retries", () => {
     expect(log.filter((id) => id.startsWith("a"))).toEqual(["a0", "a1", "a2", "a3"]);
   });
 
+  test("names the last error when a signal or the timeout ends the retries", async () => {
+    vi.useFakeTimers();
+    const fails = (): never => {
+      throw new ConnectError("bad gateway", Code.Unavailable);
+    };
+    const stop = new AbortController();
+    const { signal } = stop;
+    const messages = [
+      createTestPublisher(fails).publisher.publish(event(1), { signal }),
+      createTestPublisher(fails, { signal }).publisher.publish(event(2)),
+      createTestPublisher(fails, { timeoutMs: 500 }).publisher.publish(event(3)),
+    ].map((receipt) => receipt.catch(String));
+    await vi.advanceTimersByTimeAsync(1_000);
+    stop.abort();
+    expect(await Promise.all(messages)).toEqual([
+      expect.stringMatching(/the signal was aborted \(last error: .*bad gateway/),
+      expect.stringMatching(/publisher's signal was aborted \(last error: .*bad gateway/),
+      expect.stringMatching(/timed out after 500 ms \(last error: .*bad gateway/),
+    ]);
+  });
+
   test.each([
     ["a Weir error with a retry delay", failureWithRetry()],
     ["Weir's deadline", failure(Code.DeadlineExceeded, "DEADLINE_EXCEEDED")],

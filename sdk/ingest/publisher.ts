@@ -121,8 +121,8 @@ export function createPublisher(
     onTimeout(entry) {
       const last = entry.lastError;
       const reason = last === undefined ? "DEADLINE_EXCEEDED" : (last.reason ?? "UNREACHABLE");
-      const detail = last === undefined ? "no response" : `last error: ${last.message}`;
-      giveUp(entry, reason, `timed out after ${String(timeoutMs)} ms (${detail})`);
+      const detail = last === undefined ? " (no response)" : "";
+      giveUp(entry, reason, `timed out after ${String(timeoutMs)} ms${detail}`);
     },
   });
   const limits = { events: batchEvents, bytes: batchBytes };
@@ -132,7 +132,8 @@ export function createPublisher(
 
   const giveUp = (entry: Entry, reason: PublishReason, text: string): void => {
     queues.remove(entry);
-    pending.reject(entry, reason, text);
+    const last = entry.lastError;
+    pending.reject(entry, reason, last === undefined ? text : `${text} (last error: ${last.message})`);
   };
   const end = (): void => {
     isClosed = true;
