@@ -1,5 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampNow } from "@bufbuild/protobuf/wkt";
+import { checkKeys } from "../checks.ts";
 import { asStored, fromNewEvent, type NewEvent, type PlainEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { callHandler } from "../deliveries/call.ts";
@@ -16,7 +17,7 @@ import type { Lease } from "../deliveries/leases/leases.ts";
 import { createTasks, type Task } from "../deliveries/task.ts";
 import { judge } from "../deliveries/verdicts.ts";
 import { PullDeliveriesResponseSchema } from "../gen/weir/v1/delivery_pb.ts";
-import type { OutboxOptions } from "../outbox/checker.ts";
+import { OUTBOX_KEYS, type OutboxOptions } from "../outbox/checker.ts";
 import { createTestOutbox } from "../outbox/test-outbox.ts";
 import type { Inbox } from "./inbox.ts";
 
@@ -78,8 +79,10 @@ interface Failures {
 async function run(
   handler: Handler,
   events: readonly NewEvent[],
-  { tx, isLastAttempt = false, ...options }: RunHandlerOptions<unknown>,
+  runOptions: RunHandlerOptions<unknown>,
 ): Promise<HandlerRun & Failures> {
+  checkKeys(runOptions, ["tx", "isLastAttempt", ...OUTBOX_KEYS]);
+  const { tx, isLastAttempt = false, ...options } = runOptions;
   const recorded: PlainEvent[] = [];
   const inbox: Inbox = {
     name: "test",

@@ -14,6 +14,9 @@ export interface OutboxOptions<Events = unknown> extends SchemaOptions<Events> {
   readonly limits?: Partial<Limits> | undefined;
 }
 
+/** The keys of {@link OutboxOptions}. */
+export const OUTBOX_KEYS: readonly string[] = ["limits", ...SCHEMA_KEYS];
+
 /** Fills in the id, time and trace context of events. Throws a TypeError for one that `publish` would reject. */
 interface Checker {
   check(event: NewEvent): CloudEvent;
@@ -25,7 +28,7 @@ const MAX_BATCH_MIB = 64;
 
 /** Checks the options of an outbox or a test client, and returns the limits with their defaults. */
 export function readLimits(options: OutboxOptions): Limits {
-  checkKeys(options, ["limits", ...SCHEMA_KEYS]);
+  checkKeys(options, OUTBOX_KEYS);
   checkSchemaOptions(options);
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   checkKeys(limits, Object.keys(DEFAULT_LIMITS));

@@ -42,6 +42,20 @@ test.each([
   await expect(createTestClient().consume("any", handlers as never)).rejects.toThrow(TypeError);
 });
 
+test("the error for an unknown option of runHandler lists all the options", async () => {
+  await expect(runHandler(() => {}, PLACED, { attempt: 3 } as never)).rejects.toThrow(
+    'Unknown key "attempt". Expected an object with any of: tx, isLastAttempt, limits, schemas',
+  );
+});
+
+test("a recorded event does not inherit the handled event's tenant", async () => {
+  const { recorded } = await runHandler((_, { record }) => record({ source: "/billing", type: "billed" }), {
+    ...PLACED,
+    extensions: { tenant: "acme" },
+  });
+  expect(recorded[0]!.extensions).not.toHaveProperty("tenant");
+});
+
 test("record checks its data with the schemas, even if the handler does not await it", async () => {
   const run = runHandler(
     (_, { record }) =>
