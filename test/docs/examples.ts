@@ -221,6 +221,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     ...runBy("test/support/outbox/application.ts", "to shop_app", "to shop_relay"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
+    ...notRun(
+      "It needs a generated client. test/outbox/sdk.test.ts records with Prisma.",
+      "prisma.$transaction",
+    ),
     ...runBy("test/outbox/end-to-end.test.ts", "delete from weir.poisoned"),
     { has: "createOutbox", after: stored("subject = order-18"), prints: /"order-18"/ },
     {
@@ -246,6 +250,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /"causationid"/,
     },
     { has: "grant usage", replace: { billing_app: "current_user" }, prints: /GRANT\nGRANT/ },
+    ...notRun(
+      "It needs a generated client. test/outbox/inbox-libraries.test.ts uses the same savepoint.",
+      "savepoint before_insert",
+    ),
     { has: "select weir.mark_handled", prints: /^ t$/m },
     { has: "delete from", prints: /DELETE 1/ },
   ],

@@ -16,6 +16,8 @@ const CONSUMER_SCOPES = "deliveries.pull:imports deliveries.pull:failed-imports"
 
 /** The files that the guide leaves to the reader. An import lasts until the standard input ends. */
 const APPLICATION = {
+  "schemas.ts": `import { z } from "zod";
+export const schemas = { "doc.import.requested": z.object({ file: z.string() }) };`,
   "imports.ts": `import { text } from "node:stream/consumers";
 export class Imports {
   async run(id: string, _file: string, _options: object) {
@@ -42,7 +44,7 @@ let weir: Weir;
 let client: WeirClient;
 let env: Record<string, string>;
 beforeAll(async () => {
-  project = stack.use(await installPackedSdk([...NEST, "reflect-metadata@0.2.2", "rxjs@7.8.2"]));
+  project = stack.use(await installPackedSdk([...NEST, "reflect-metadata@0.2.2", "rxjs@7.8.2", "zod@4.6.7"]));
   for (const { text } of blocksOf("docs/guides/running-a-consumer.md"))
     project.write(/^\/\/ (\S+)/.exec(text)![1]!, text);
   for (const [name, text] of Object.entries(APPLICATION)) project.write(name, text);
@@ -55,6 +57,7 @@ beforeAll(async () => {
       join(ROOT, "node_modules/@types"),
       "main.ts",
       "imports.test.ts",
+      "typed-failures.ts",
     ])
     .catch((error: { stdout: string }) => Promise.reject(new Error(error.stdout)));
   weir = stack.use(await startWeir({ workers: true }));
