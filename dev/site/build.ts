@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { cpSync, existsSync, globSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-import { copyManual, hideFromSearch, type Link, readContents, ROOT, write } from "./pages.ts";
+import { copyManual, type Link, readContents, ROOT, write, writePage } from "./pages.ts";
 
 // The generators run as programs and are never imported, so this code can be checked without installing them.
 
@@ -13,6 +13,8 @@ const PAGES = join(WORK, "pages");
 const REFERENCE = "sdk/reference";
 /** What TypeDoc makes of the tag that is on every declaration in sdk/gen/. */
 const GENERATED_TAG = /^#+ Generated\n\n.*\n/gm;
+/** Generated pages and pages for contributors, whose words count for less in a search. */
+const SECONDARY = /^(sdk\/reference\/|docs\/internals\/|bench\/|CONTRIBUTING)/;
 
 /** The folder of the built site. */
 export const SITE: string = join(WORK, "html");
@@ -24,7 +26,7 @@ export async function build(base: string, signal: AbortSignal): Promise<void> {
     if (code !== 0) throw new Error(`The site could not be built, because ${command} ${args[0]} failed.`);
   };
   rmSync(WORK, { recursive: true, force: true });
-  copyManual(PAGES);
+  const searched = copyManual(PAGES);
 
   const lock = readFileSync(join(HERE, "package-lock.json"), "utf8");
   const installed = join(HERE, "node_modules/.weir-installed");
@@ -41,17 +43,35 @@ export async function build(base: string, signal: AbortSignal): Promise<void> {
     ...globSync("dist/entries/*.mts", { cwd: HERE }).toSorted(),
   ]);
   await run("node_modules/.bin/typedoc", "--out", join(PAGES, REFERENCE), ...modules);
-  for (const file of globSync(join(PAGES, REFERENCE, "**/*.md"))) {
-    const markdown = readFileSync(file, "utf8");
+  for (const page of globSync(join(REFERENCE, "**/*.md"), { cwd: PAGES })) {
+    const markdown = readFileSync(join(PAGES, page), "utf8");
     // Protobuf messages repeat the same field names many times over, so only the lists of exports are searched.
     const withoutTags = markdown.replaceAll(GENERATED_TAG, "");
-    if (withoutTags !== markdown) write(file, hideFromSearch(withoutTags));
+    if (withoutTags === markdown) searched.push(page);
+    writePage(join(PAGES, page), withoutTags);
   }
 
   cpSync(join(ROOT, "console/src/shell/logo.svg"), join(PAGES, "public/logo.svg"));
   const config = join(WORK, "rspress.config.mjs");
   write(config, `export default ${JSON.stringify(configure(base, entryPoints))};\n`);
   await run("node_modules/.bin/rspress", "build", "--config", config);
+
+  for (const page of searched) markForSearch(page);
+  await run(
+    "node_modules/.bin/pagefind",
+    "--site",
+    SITE,
+    "--exclude-selectors",
+    ".rp-header-anchor",
+    "--quiet",
+  );
+}
+
+/** Marks the text of a built page for Pagefind, which skips the navigation and all unmarked pages. */
+function markForSearch(page: string): void {
+  const file = join(SITE, page.replace(/\.md$/, ".html"));
+  const attributes = `data-pagefind-body${SECONDARY.test(page) ? ' data-pagefind-weight="0.25"' : ""}`;
+  write(file, readFileSync(file, "utf8").replace('class="rp-doc rspress-doc"', `$& ${attributes}`));
 }
 
 /** Writes a module for each of the SDK's entry points, so that TypeDoc names it as users import it. */
@@ -78,8 +98,9 @@ function configure(base: string, entryPoints: readonly Link[]): object {
     llms: false,
     builderConfig: {
       performance: { printFileSize: false },
-      resolve: { alias: { flexsearch: join(HERE, "search.ts") } },
+      source: { define: { PAGEFIND_URL: JSON.stringify(`${base}pagefind/pagefind.js`) } },
     },
+    search: { searchHooks: join(HERE, "search.ts") },
     globalStyles: join(HERE, "site.css"),
     markdown: { link: { checkDeadLinks: true, checkAnchors: true } },
     themeConfig: {

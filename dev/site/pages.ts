@@ -6,8 +6,13 @@ import { dirname, join, relative } from "node:path";
 /** The root of the repository. */
 export const ROOT: string = join(import.meta.dirname, "../..");
 
+const INDEX = "docs/README.md";
+
 /** A code block or span, the target of a relative link, or the start of a placeholder such as `<name>`. */
 const SYNTAX = /(`+)[^]*?(?<!`)\1(?!`)|\]\((?!\w+:|#)([^)\s#]+)|(?<!\\)<(?=[a-z][\w -]*>)(?!br>)/gi;
+
+/** These pages mention almost every topic, and would crowd out the pages that explain the topics. */
+const NOT_SEARCHED = new Set(["CHANGELOG.md", INDEX, "docs/operations.md"]);
 
 /** Writes a file, and the folders that lead to it. */
 export function write(file: string, text: string): void {
@@ -15,13 +20,16 @@ export function write(file: string, text: string): void {
   writeFileSync(file, text);
 }
 
-/** Marks a page so that the search leaves it out. */
-export function hideFromSearch(markdown: string): string {
-  return `---\nsearch: false\n---\n\n${markdown}`;
+/** Writes a page, and keeps it out of Rspress's own search index, which the browser would otherwise download and build. */
+export function writePage(file: string, markdown: string): void {
+  write(file, `---\nsearch: false\n---\n\n${markdown}`);
 }
 
-/** Writes a page for the README and for every file and folder that its links lead to. Throws if one is missing. */
-export function copyManual(output: string): void {
+/**
+ * Writes a page for the README and for every file and folder that its links lead to. Throws if a target is missing.
+ * Returns the pages that the search should cover, relative to `output`.
+ */
+export function copyManual(output: string): string[] {
   // Nothing links to the runbook's old address, but released alert rules do. The loop also visits what it adds.
   const paths = new Set(["README.md", "docs/operations.md"]);
   for (const path of paths) {
@@ -36,10 +44,9 @@ export function copyManual(output: string): void {
       return `/${target}`;
     };
     const markdown = path.endsWith(".md") ? convert(path, link) : showSource(path, link);
-    // A search shows only a few pages, and the changelog mentions almost everything.
-    const searched = path.endsWith(".md") && path !== "CHANGELOG.md";
-    write(join(output, pageOf(path)), searched ? markdown : hideFromSearch(markdown));
+    writePage(join(output, pageOf(path)), markdown);
   }
+  return [...paths].filter((path) => path.endsWith(".md") && !NOT_SEARCHED.has(path)).map(pageOf);
 }
 
 function convert(path: string, link: (target: string) => string): string {
@@ -74,16 +81,29 @@ export interface Link {
   readonly link: string;
 }
 
-/** The parts of the manual, from the headings of docs/README.md and the first column of their tables. */
-export function readContents(): { readonly text: string; readonly items: readonly Link[] }[] {
-  const index = "docs/README.md";
-  const [, ...parts] = readFileSync(join(ROOT, index), "utf8").split(/^## /m);
-  return parts.map((part) => ({
-    text: part.slice(0, part.indexOf("\n")),
-    // A table under a smaller heading is not a list of pages.
-    items: Array.from(part.split(/^### /m)[0]!.matchAll(/^\| \[(.+?)\]\((.+?)\)/gm), ([, text, target]) => ({
+/** A heading in the navigation, and what is under it. */
+export interface Group {
+  readonly text: string;
+  readonly items: readonly (Link | Group)[];
+}
+
+/** The navigation, from the two levels of headings in docs/README.md and the "Page" column of their tables. */
+export function readContents(): Group[] {
+  const [, ...parts] = readFileSync(join(ROOT, INDEX), "utf8").split(/^## /m);
+  return parts.map((part) => {
+    const [introduction, ...sections] = part.split(/^### /m);
+    const { text, items } = readGroup(introduction!);
+    const tasks = sections.filter((section) => section.includes("\n| Page |")).map(readGroup);
+    return { text, items: [...items, ...tasks] };
+  });
+}
+
+function readGroup(section: string): Group {
+  return {
+    text: section.slice(0, section.indexOf("\n")),
+    items: Array.from(section.matchAll(/^\| \[(.+?)\]\((.+?)\)/gm), ([, text, target]) => ({
       text: text!,
-      link: `/${pageOf(resolve(index, target!)).replace(/(\bindex)?\.md$/, "")}`,
+      link: `/${pageOf(resolve(INDEX, target!)).replace(/(\bindex)?\.md$/, "")}`,
     })),
-  }));
+  };
 }

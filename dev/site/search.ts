@@ -1,27 +1,65 @@
-// Stands in for the part of FlexSearch that Rspress uses. Indexing the manual would keep the browser busy for seconds
-// before the first result, although Rspress only shows literal matches, which a scan finds at once.
+// Runs in the browser, and fills Rspress's search panel with Pagefind's results.
 
-/** A page's fields, which Rspress has put in lower case. */
-type Page = Readonly<Record<string, string>>;
+/** The address of Pagefind's script, with the site's base path. The build defines it. */
+declare const PAGEFIND_URL: string;
 
-/** The pages that can be searched. */
-export class Document {
-  readonly #pages = new Map<string, Page>();
+const MAX_RESULTS = 10;
 
-  /** Adds a page under its address. */
-  addAsync(id: string, page: Page): void {
-    this.#pages.set(id, page);
+/** The part of a page under one heading. */
+interface Section {
+  readonly title: string;
+  readonly url: string;
+  /** HTML, with each matching word in a `<mark>`. */
+  readonly excerpt: string;
+  readonly weighted_locations: readonly { readonly balanced_score: number }[];
+}
+
+interface Page {
+  readonly meta: { readonly title: string };
+  readonly url: string;
+  readonly excerpt: string;
+  readonly sub_results: readonly Section[];
+}
+
+interface Pagefind {
+  options(options: object): Promise<void>;
+  search(query: string): Promise<{ results: readonly { data(): Promise<Page> }[] }>;
+}
+
+/** Rspress calls this hook for each query. It replaces the panel's results with the best section of each matching page. */
+export async function onSearch(query: string, [panel]: readonly [{ result: object[] }]): Promise<void> {
+  const pagefind = (await import(/* webpackIgnore: true */ PAGEFIND_URL)) as Pagefind;
+  // Rspress adds the base path to links. Pagefind's default ranking favours short pages over the guides.
+  await pagefind.options({ baseUrl: "/", excerptLength: 20, ranking: { pageLength: 0.3 } });
+  const { results } = await pagefind.search(query);
+  const pages = await Promise.all(results.slice(0, MAX_RESULTS).map((result) => result.data()));
+  panel.result = pages.map(toSuggestion);
+}
+
+function toSuggestion(page: Page): object {
+  const [section] = page.sub_results.toSorted((a, b) => scoreOf(b) - scoreOf(a));
+  const { url, excerpt } = section ?? page;
+  const { title } = page.meta;
+  return {
+    type: "content",
+    title: section === undefined || section.title === title ? title : `${title} › ${section.title}`,
+    link: url.replace(/\.html\b/, ""),
+    ...parseExcerpt(excerpt),
+  };
+}
+
+function scoreOf(section: Section): number {
+  return section.weighted_locations.reduce((sum, word) => sum + word.balanced_score, 0);
+}
+
+/** Converts an excerpt to plain text and the ranges to highlight. */
+function parseExcerpt(html: string): object {
+  let statement = "";
+  const highlightInfoList: { start: number; length: number }[] = [];
+  for (const [index, part] of html.split(/<\/?mark>/).entries()) {
+    const text = part.replaceAll("&lt;", "<").replaceAll("&gt;", ">");
+    if (index % 2 === 1) highlightInfoList.push({ start: statement.length, length: text.length });
+    statement += text;
   }
-
-  /** For each field in `index`, finds up to `limit` pages with the text in it. Those that mention it most come first. */
-  searchAsync(text: string, { index, limit }: { index: readonly string[]; limit: number }): object[] {
-    const wanted = text.toLowerCase();
-    const mentions = (page: Page): number => page["normalizedContent"]!.split(wanted).length - 1;
-    const ranked = Array.from(this.#pages, ([id, doc]) => ({ id, doc, count: mentions(doc) })).toSorted(
-      (a, b) => b.count - a.count,
-    );
-    return index.map((field) => ({
-      result: ranked.filter(({ doc }) => doc[field]!.includes(wanted)).slice(0, limit),
-    }));
-  }
+  return { statement, highlightInfoList };
 }

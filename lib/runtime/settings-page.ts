@@ -109,7 +109,7 @@ function defaultCell(setting: Setting): string {
   return setting.default === "" ? "(empty)" : `\`${setting.default}\``;
 }
 
-const HEAD = `# Settings
+const HEAD = `# Settings (environment variables)
 
 Every setting is an environment variable. The first two below are all that Weir needs, and most installations set only the twelve in
 the first table. The other tables list all settings by group. \`weir config\` shows the current values. This page is

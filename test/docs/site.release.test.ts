@@ -15,6 +15,59 @@ const DOCS = join(ROOT, "dev/docs.mjs");
 /** Where the site has a Markdown file of the repository. */
 const addressOf = (path: string) => path.replace("README.md", "index.md").replace(".md", ".html");
 
+/** Queries that a language model wrote without seeing the manual, each with the model-labelled pages that answer it. */
+const QUERIES: readonly (readonly [string, readonly string[]])[] = [
+  ["getting started", ["docs/getting-started/two-services.md", "docs/getting-started/local.md", "README.md"]],
+  ["docker compose", ["docs/operating/deploy.md"]],
+  ["publish event python", ["sdk/python/README.md"]],
+  ["transactional outbox", ["docs/guides/outbox.md"]],
+  ["verify webhook signature", ["docs/guides/webhooks.md", "docs/reference/webhooks.md", "sdk/README.md"]],
+  ["webhook retries", ["docs/guides/deliveries.md", "docs/reference/delivery-limits.md"]],
+  [
+    "dead letter queue",
+    [
+      "docs/guides/running-a-consumer.md",
+      "docs/reference/delivery-topics.md",
+      "docs/guides/deliveries.md",
+      "docs/operating/dead-letters.md",
+    ],
+  ],
+  ["replay events", ["docs/guides/recovery.md", "docs/guides/rebuilding.md"]],
+  ["ordering guarantees", ["docs/guides/deliveries.md"]],
+  ["exactly once", ["docs/guides/inbox.md"]],
+  ["idempotency key", ["docs/guides/ingest.md", "docs/reference/ingest.md"]],
+  ["environment variables", ["docs/reference/settings.md"]],
+  ["backup restore", ["docs/operating/backup.md"]],
+  ["upgrade", ["docs/operating/upgrading.md"]],
+  ["prometheus metrics", ["docs/reference/telemetry.md", "docs/operating/deploy.md"]],
+  ["rotate api key", ["docs/operating/authentication.md"]],
+  ["retention", ["docs/operating/retention.md"]],
+  ["schema compatibility", ["docs/guides/changing-events.md", "docs/reference/breaking-changes.md"]],
+  ["search syntax", ["docs/reference/filter.md", "docs/guides/search.md"]],
+  ["live tail", ["docs/guides/tail.md"]],
+  ["create tenant", ["docs/guides/tenants.md", "docs/getting-started/customer-webhooks.md"]],
+  [
+    "rate limit 429",
+    ["docs/reference/tenants.md", "docs/reference/webhook-limits.md", "docs/reference/ingest.md"],
+  ],
+  ["kubernetes helm", ["docs/operating/deploy.md"]],
+  ["do I need kafka", ["docs/operating/kafka.md", "docs/operating/event-log.md"]],
+  [
+    "consumer lag",
+    [
+      "docs/operating/runbook.md",
+      "docs/operating/lateness.md",
+      "docs/operating/scaling.md",
+      "docs/operating/consumer-groups.md",
+    ],
+  ],
+  ["alert slack", ["docs/operating/alerts.md"]],
+  ["max event size", ["docs/reference/ingest.md", "docs/reference/settings.md"]],
+  ["cli commands", ["docs/reference/cli-reference.md", "docs/getting-started/cli.md"]],
+  ["tls https", ["docs/operating/running.md", "docs/reference/settings.md"]],
+  ["delete personal data gdpr", ["docs/operating/erasure.md"]],
+];
+
 describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { timeout: 180_000 }, () => {
   let site: string;
   let page: Page;
@@ -65,6 +118,69 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
     );
   }
 
+  /** Searches from the open page, and returns the Markdown files of the first three results. */
+  async function firstThree(query: string): Promise<string[]> {
+    await page.locator(".rp-search-button").first().click();
+    await page.locator(".rp-search-panel__input").fill(query);
+    await page.locator(".rp-suggest-item, .rp-no-search-result").first().waitFor();
+    const links = (await page.evaluate(
+      `Array.from(document.querySelectorAll(".rp-suggest-item a"), (link) => link.origin + link.pathname)`,
+    )) as string[];
+    await page.keyboard.press("Escape");
+    return links.slice(0, 3).map((link) => `${link.replace(/\/$/, "/README").replace(site, "")}.md`);
+  }
+
+  test("the right page is among the first three results for at least 27 of 30 queries", async () => {
+    await open("");
+    const misses: string[] = [];
+    for (const [query, answers] of QUERIES) {
+      const found = await firstThree(query);
+      if (!found.some((path) => answers.includes(path))) misses.push(`${query}: ${found.join(", ")}`);
+    }
+    expect(misses).toSatisfy(() => QUERIES.length - misses.length >= 27, misses.join("\n"));
+  });
+
+  test.each([
+    ["Kysely inbox", ["docs/guides/inbox.md"]],
+    ["max attempts", ["docs/guides/deliveries.md", "docs/reference/delivery-limits.md"]],
+    ["graceful shutdown", ["docs/guides/running-a-consumer.md"]],
+    [
+      "dead letter queue",
+      [
+        "docs/guides/running-a-consumer.md",
+        "docs/reference/delivery-topics.md",
+        "docs/guides/deliveries.md",
+        "docs/operating/dead-letters.md",
+      ],
+    ],
+  ])("the search finds %s with the words in either order", async (query, answers) => {
+    await open("docs/guides/tail");
+    expect(await firstThree(query)).toContainEqual(expect.toBeOneOf(answers));
+    expect(await firstThree(query.split(" ").toReversed().join(" "))).toContainEqual(
+      expect.toBeOneOf(answers),
+    );
+  });
+
+  test("the keyboard opens the search, chooses a result and goes to its section", async () => {
+    await open("docs/guides/tail");
+    // The shortcut is registered a moment after the buttons start to work.
+    await expect
+      .poll(
+        async () => {
+          await page.keyboard.press("Control+k");
+          return page.locator(".rp-search-panel__input:focus").count();
+        },
+        { interval: 1000, timeout: 30_000 },
+      )
+      .toBe(1);
+    await page.keyboard.insertText("graceful shutdown");
+    const second = await page.locator(".rp-suggest-item a").nth(1).getAttribute("href");
+    expect(second).toMatch(/^\/weir\/.+#./);
+    await page.keyboard.press("ArrowDown");
+    await page.keyboard.press("Enter");
+    await expect.poll(() => page.url()).toBe(new URL(second!, site).href);
+  });
+
   test.each([
     ["Rebuilding a read model", "docs/guides/rebuilding"],
     ["createWeirClient", "sdk/reference/sdk/functions/createWeirClient"],
@@ -90,6 +206,7 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
     await open("");
     const sidebar = page.locator(".rp-doc-layout__sidebar");
     await sidebar.getByText("Operating", { exact: true }).click();
+    await expect.poll(() => sidebar.getByText("Monitor and troubleshoot").isVisible()).toBe(true);
     await sidebar.getByRole("link", { name: "Runbook" }).click();
     await expect.poll(() => page.url()).toBe(`${site}docs/operating/runbook`);
   });
