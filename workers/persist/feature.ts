@@ -2,6 +2,8 @@ import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type Consumer } from "#event-log/log.ts";
 import { traceHandler, traceProducer } from "#event-log/tracing.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
+import { throttleHints } from "#postgres/log/progress-demand.ts";
+import { createProgressHints } from "#postgres/log/progress-hints.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -21,6 +23,7 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
     store,
     scheduler,
     pulls: context.pulls,
+    hints: context.resources.use(throttleHints(createProgressHints(db, log), db)),
     writeDeadLetter: createDeadLetterWriter({
       producer: traceProducer(producer(), tracer),
       topic: deadLetters,

@@ -1,8 +1,12 @@
+import { type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type ConsumerHandler, type LogRange, type TopicPartition } from "#event-log/log.ts";
 import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/consumers/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
-import { createProgressHints } from "#postgres/log/progress-hints.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { createProgressHints, type ProgressHints } from "#postgres/log/progress-hints.ts";
 import { weirCommand } from "#runtime/installation.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type BatchStoreOptions, createBatchStore, keyOf } from "./batch-store.ts";
 import { FencedError } from "./fenced.ts";
@@ -10,11 +14,20 @@ import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
 import { createFindStart } from "./starting-offset.ts";
 
 /** Options for {@link createPersist}. */
-export interface PersistOptions extends Omit<BatchStoreOptions, "hints"> {
+export interface PersistOptions extends Pick<
+  BatchStoreOptions,
+  "store" | "scheduler" | "pulls" | "prepare" | "tracer"
+> {
+  readonly db: Database;
+  readonly writeDeadLetter: DeadLetterWriter;
+  /** By default, every hint is sent. */
+  readonly hints?: ProgressHints;
   /** The consumer group. */
   readonly group: string;
   /** This worker's id, recorded as the owner of the partitions it takes over. */
   readonly owner: string;
+  readonly telemetry: Telemetry;
+  readonly log: Logger;
 }
 
 /** The progress of a partition that is assigned to this member. */
@@ -61,7 +74,7 @@ export interface Persist extends ConsumerHandler {
  */
 export function createPersist(options: PersistOptions): Persist {
   const { db, group, owner, telemetry, log } = options;
-  const hints = createProgressHints(db, log);
+  const hints = options.hints ?? createProgressHints(db, log);
   const store = createBatchStore({ ...options, hints });
   const findStart = createFindStart();
   const claims = new Map<string, Claim>();

@@ -5,7 +5,9 @@ import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
+import { createNotifier } from "../db/notifier.ts";
 import { type Database } from "../db/pool.ts";
+import { DEMAND_CHANNEL, DEMAND_INTERVAL_MS } from "./progress-demand.ts";
 import { PROGRESS_CHANNEL } from "./progress-hints.ts";
 
 /** Receives progress updates. */
@@ -24,7 +26,7 @@ export interface Progress extends Service {
 export interface ProgressOptions {
   /** Must read from the same URL as the followers do. */
   readonly store: StoredLog;
-  readonly primary: Pick<Database, "listener">;
+  readonly primary: Pick<Database, "listener" | "probes">;
   readonly group: string;
   readonly topic: string;
   /** The maximum time between lookups. */
@@ -45,8 +47,18 @@ export function createProgress(options: ProgressOptions): Progress {
   const { store, primary, group, topic, pollMs, log } = options;
   const followers = new Set<Follower>();
   const wakeup = createWakeup();
-  const listening = primary.listener.on(PROGRESS_CHANNEL, () => wakeup.notify());
+  const listening = primary.listener.on(PROGRESS_CHANNEL, askAndWake);
+  const demand = createNotifier(primary.probes, primary.listener, DEMAND_CHANNEL);
+  let askedAt = -Infinity;
   let isFailing = false;
+
+  // Asking on a timer would keep an idle installation from backing off while a tail is open.
+  function askAndWake(): void {
+    wakeup.notify();
+    if (followers.size === 0 || performance.now() - askedAt < DEMAND_INTERVAL_MS) return;
+    askedAt = performance.now();
+    demand.send("");
+  }
 
   async function lookUp(): Promise<void> {
     let found: LogProgress;
@@ -68,7 +80,7 @@ export function createProgress(options: ProgressOptions): Progress {
       // Wrapped so that the same function can follow more than once.
       const wrapper: Follower = (found) => follower(found);
       followers.add(wrapper);
-      wakeup.notify();
+      askAndWake();
       return {
         [Symbol.dispose]: () => void followers.delete(wrapper),
       };

@@ -4,6 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { createListener } from "#postgres/db/listener.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
+import { throttleHints } from "#postgres/log/progress-demand.ts";
 import { createProgressHints, listenForActivity, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
@@ -39,7 +40,7 @@ function watch(topic: string, { pollMs = MINUTE_MS, url = suite.url } = {}) {
   const log = { ...silentLogger, info: vi.fn<typeof silentLogger.info>() };
   const progress: Progress = createProgress({
     store: createEventStore(suite.db),
-    primary: { listener: createListener(url, log) },
+    primary: { listener: createListener(url, log), probes: suite.db.pool },
     group: GROUP,
     topic,
     pollMs,
@@ -172,4 +173,55 @@ test("a hint ends a listener's quiet, and it is never quiet without a connection
   expect(listener.quietSince).toBeLessThan(Infinity);
   await proxy.cut();
   await expect.poll(() => listener.quietSince).toBe(Infinity);
+});
+
+describe("throttled hints", () => {
+  /** Starts a worker's throttle, and skips the time after it began to listen, in which it may have missed a request. */
+  async function throttle(url = suite.url) {
+    const listener = createListener(url, silentLogger);
+    const sent: bigint[] = [];
+    const hints = throttleHints({ passed: (_partition, offset) => void sent.push(offset) }, { listener });
+    const now = performance.now.bind(performance);
+    let [skippedMs, offset] = [0, 0n];
+    const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + skippedMs);
+    cleanUp.push(async () => {
+      hints[Symbol.dispose]();
+      clock.mockRestore();
+    });
+    const skip = (): void => void (skippedMs += MINUTE_MS);
+    /** Passes two hints, and tells whether both were sent at once. */
+    function isPrompt(): boolean {
+      for (const _ of [1, 2]) hints.passed(0, ++offset);
+      return sent.at(-1) === offset;
+    }
+    await expect.poll(() => listener.quietSince).toBeLessThan(Infinity);
+    skip();
+    await expect.poll(isPrompt).toBe(false);
+    return { isPrompt, skip, hasSentLast: () => sent.at(-1) === offset };
+  }
+
+  test("are sent late while nobody waits, and at once for as long as another process does", async () => {
+    const { isPrompt, skip, hasSentLast } = await throttle();
+    await expect.poll(hasSentLast).toBe(true);
+    const { heard, following } = watch("wanted");
+    await expect.poll(isPrompt).toBe(true);
+    const hints = createProgressHints(withoutProbeTimeout(suite.db), silentLogger);
+    await expect.poll(() => heard.length).toBeGreaterThan(1);
+
+    skip();
+    expect(isPrompt()).toBe(false);
+    hints.passed(0, 1n);
+    await expect.poll(isPrompt).toBe(true);
+
+    following[Symbol.dispose]();
+    skip();
+    expect(isPrompt()).toBe(false);
+  });
+
+  test("are sent at once while the worker cannot listen", async () => {
+    await using proxy = await createProxy(suite.url);
+    const { isPrompt } = await throttle(proxy.url);
+    await proxy.cut();
+    await expect.poll(isPrompt).toBe(true);
+  });
 });
