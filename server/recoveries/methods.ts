@@ -30,6 +30,7 @@ import {
   type SubscriptionRef,
 } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
+import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminContext } from "../context.ts";
@@ -132,6 +133,8 @@ export function createRecoveryMethods(
         "RECOVERY_OPEN",
         `${message.name} is still running. Wait for it, or stop it with CancelRecovery (weir deliveries cancel-recovery).`,
       );
+    // A cancellation must take back what has been handed to a consumer that is between two calls.
+    wakeQueues(database, [started.recovery.subscription]);
     auditOutcome(context, { recovery: message.name });
     return message;
   }

@@ -251,6 +251,14 @@ test("a key that is revoked between two calls gets nothing more", async () => {
   await consumer.expectReleased();
 });
 
+test("a bulk cancellation between two calls takes the delivery back", async () => {
+  const { queue, id, handled, resume } = await startBetweenCalls();
+  await fixture.clients.deliveries.cancelDeliveries({ subscription: queue.name, all: true, dryRun: false });
+  resume();
+  await queue.until(id, "CANCELLED");
+  expect(handled).not.toContain(`${id} attempt 1`);
+});
+
 test("a pause between two calls takes the delivery back", async () => {
   const { queue, id, handled, resume } = await startBetweenCalls();
   await fixture.clients.subscriptions.pauseSubscription({ name: queue.name });
