@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { cpSync, existsSync, globSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-import { copyManual, type Link, readContents, ROOT, write, writePage } from "./pages.ts";
+import { copyManual, type Link, readContents, readTopic, ROOT, write, writePage } from "./pages.ts";
 
 // The generators run as programs and are never imported, so this code can be checked without installing them.
 
@@ -70,7 +70,8 @@ export async function build(base: string, signal: AbortSignal): Promise<void> {
 /** Marks the text of a built page for Pagefind, which skips the navigation and all unmarked pages. */
 function markForSearch(page: string): void {
   const file = join(SITE, page.replace(/\.md$/, ".html"));
-  const attributes = `data-pagefind-body${SECONDARY.test(page) ? ' data-pagefind-weight="0.25"' : ""}`;
+  const ranking = SECONDARY.test(page) ? 'weight="0.25"' : `meta="topic:${readTopic(page)}"`;
+  const attributes = `data-pagefind-body data-pagefind-${ranking}`;
   write(file, readFileSync(file, "utf8").replace('class="rp-doc rspress-doc"', `$& ${attributes}`));
 }
 

@@ -98,6 +98,13 @@ export function readContents(): Group[] {
   });
 }
 
+/** The name and topic that docs/README.md gives a page, as words without markup. Empty if the page is not listed. */
+export function readTopic(page: string): string {
+  const rows = readFileSync(join(ROOT, INDEX), "utf8").matchAll(/^\| \[(.+?)\]\((.+?)\) \|([^|]+)\|$/gm);
+  const row = [...rows].find(([, , target]) => pageOf(resolve(INDEX, target!)) === page);
+  return row === undefined ? "" : `${row[1]} ${row[3]}`.replaceAll(/\]\(.+?\)|\W/g, " ");
+}
+
 function readGroup(section: string): Group {
   return {
     text: section.slice(0, section.indexOf("\n")),

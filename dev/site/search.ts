@@ -4,6 +4,7 @@
 declare const PAGEFIND_URL: string;
 
 const MAX_RESULTS = 10;
+const MAX_WORDS = 8;
 
 /** The part of a page under one heading. */
 interface Section {
@@ -23,16 +24,26 @@ interface Page {
 
 interface Pagefind {
   options(options: object): Promise<void>;
-  search(query: string): Promise<{ results: readonly { data(): Promise<Page> }[] }>;
+  search(
+    query: string,
+  ): Promise<{ results: readonly { id: string; score: number; data(): Promise<Page> }[] }>;
 }
 
 /** Rspress calls this hook for each query. It replaces the panel's results with the best section of each matching page. */
 export async function onSearch(query: string, [panel]: readonly [{ result: object[] }]): Promise<void> {
   const pagefind = (await import(/* webpackIgnore: true */ PAGEFIND_URL)) as Pagefind;
   // Rspress adds the base path to links. Pagefind's default ranking favours short pages over the guides.
-  await pagefind.options({ baseUrl: "/", excerptLength: 20, ranking: { pageLength: 0.3 } });
-  const { results } = await pagefind.search(query);
-  const pages = await Promise.all(results.slice(0, MAX_RESULTS).map((result) => result.data()));
+  const ranking = { pageLength: 0.3, metaWeights: { title: 2, topic: 5 } };
+  await pagefind.options({ baseUrl: "/", excerptLength: 20, ranking });
+  // Pagefind finds only pages that have every word, so each word of an unquoted query adds its own score.
+  // Words of one or two letters are skipped, because they match the start of too many other words.
+  const words = query.includes('"') ? [] : (query.match(/\S{3,}/g) ?? []).slice(0, MAX_WORDS);
+  const searches = await Promise.all([...new Set([query, ...words])].map((text) => pagefind.search(text)));
+  const matches = searches.flatMap((search) => search.results).toSorted((a, b) => b.score - a.score);
+  const results = [...Map.groupBy(matches, (match) => match.id).values()]
+    .map((group) => ({ best: group[0]!, score: group.reduce((sum, match) => sum + match.score, 0) }))
+    .toSorted((a, b) => b.score - a.score);
+  const pages = await Promise.all(results.slice(0, MAX_RESULTS).map(({ best }) => best.data()));
   panel.result = pages.map(toSuggestion);
 }
 
