@@ -1,7 +1,6 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-import { setBlocking } from "../../lib/runtime/stdout.ts";
 import { UsageError } from "../command/usage-error.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -27,10 +26,11 @@ export function execScript(
 
 /**
  * Node.js makes its output pipes non-blocking, and undoes that on exit but not on execve. The later commands of a shell
- * script share those pipes, and would fail whenever one is full.
+ * script share those pipes, and would fail whenever one is full. Node.js has no public API for this.
  */
 function restoreBlockingOutput(): void {
-  for (const stream of [process.stdout, process.stderr]) setBlocking(stream, true);
+  type WithHandle = { readonly _handle?: { setBlocking?(isBlocking: boolean): void } };
+  for (const stream of [process.stdout, process.stderr]) (stream as WithHandle)._handle?.setBlocking?.(true);
 }
 
 /** The arguments with which Node.js runs one of Weir's scripts. `name` selects the flags in lib/runtime/node-flags.json. */

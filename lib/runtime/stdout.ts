@@ -99,8 +99,8 @@ function writeWithoutBlocking(bytes: Buffer): number {
   }
 }
 
-/** Sets whether writes to a pipe or terminal block, for which Node.js has no public API. It does nothing to a regular file. */
-export function setBlocking(stream: NodeJS.WriteStream, isBlocking: boolean): void {
+/** Node.js has no public API for this. A stream to a regular file has no handle. */
+function setBlocking(stream: NodeJS.WriteStream, isBlocking: boolean): void {
   type WithHandle = { readonly _handle?: { setBlocking?(isBlocking: boolean): void } };
   (stream as WithHandle)._handle?.setBlocking?.(isBlocking);
 }
