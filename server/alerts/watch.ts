@@ -73,7 +73,7 @@ function toObserved({ findings }: Judgement): Map<string, ObservedFinding[]> {
     title,
     detail,
     level = 0,
-    newestAt = 0,
+    newestAt,
   }: Finding): ObservedFinding | [] =>
     severity === "note"
       ? []

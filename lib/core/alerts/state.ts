@@ -35,8 +35,8 @@ export interface TrackedFinding {
   /** Since when `level` has been above, at or below `announcedLevel`. */
   readonly levelSince?: number;
   /** When its newest case began, and the newest case that an announcement has covered. */
-  readonly newestAt?: number;
-  readonly announcedNewestAt?: number;
+  readonly newestAt?: number | undefined;
+  readonly announcedNewestAt?: number | undefined;
   /** It is over, and is still open only because its resource has another finding. */
   readonly hasEnded?: boolean;
   /** The summary of its code stays open until this finding is resolved. */

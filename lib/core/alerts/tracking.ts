@@ -33,7 +33,7 @@ export interface ObservedFinding extends PublishedFinding {
   /** Higher is worse. It is compared only with earlier levels of the same finding. */
   readonly level: number;
   /** When its newest case began, if it counts cases such as overdue events. */
-  readonly newestAt?: number;
+  readonly newestAt?: number | undefined;
 }
 
 /** What one server found. */
@@ -95,7 +95,7 @@ function observe(
   const seen = new Map<string, TrackedFinding>();
   const isStale = ({ seenAt }: TrackedFinding): boolean => now - seenAt > STALE_MS;
   for (const [check, found] of findings) {
-    for (const { level, newestAt = 0, ...finding } of found) {
+    for (const { level, newestAt, ...finding } of found) {
       const old = unseen.get(keyOf(finding));
       const { announcedLevel = level, level: oldLevel = level, levelSince = now } = old ?? {};
       const continues = old !== undefined && old.isPresent && !isStale(old);
@@ -153,7 +153,7 @@ function decide(related: readonly TrackedFinding[], complete: ReadonlySet<string
     announcements.push({ kind, finding: { ...each.finding, detail: intro + each.finding.detail } });
     const levels = { announcedLevel: each.level ?? 0, levelSince: now };
     const state = storedState(kind === "opened" ? "open" : "resolved", flaps);
-    return { ...each, ...levels, ...state, announcedAt: now, announcedNewestAt: each.newestAt ?? 0 };
+    return { ...each, ...levels, ...state, announcedAt: now, announcedNewestAt: each.newestAt };
   }
 
   /** Announces a finding that is present, if it is new, has returned, has new cases, or has become worse or milder. */
