@@ -120,7 +120,7 @@ function batchResponse(admitted: readonly Admitted[], warnings: readonly string[
   if (primary === undefined) return jsonResponse(200, body);
   // The violations belong to one event and appear in its result.
   const { violations: _, ...failure } = primary;
-  const message = `No event was accepted. See results for each reason. One of them: ${failure.message}`;
+  const message = `No event was acknowledged. See results for each reason. One of them: ${failure.message}`;
   const error = toConnectError({ ...failure, message });
   const { status, headers } = toHttpResponse(error);
   if (failures.length === admitted.length) {
