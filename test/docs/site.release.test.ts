@@ -15,7 +15,7 @@ const DOCS = join(ROOT, "dev/docs.mjs");
 /** Where the site has a Markdown file of the repository. */
 const addressOf = (path: string) => path.replace("README.md", "index.md").replace(".md", ".html");
 
-/** Queries that a language model wrote without seeing the manual, each with the model-labelled pages that answer it. */
+/** Queries that a language model wrote without seeing the manual, each with the model-labelled pages that answer it. The ranking is tuned on them. */
 const QUERIES: readonly (readonly [string, readonly string[]])[] = [
   ["getting started", ["docs/getting-started/two-services.md", "docs/getting-started/local.md", "README.md"]],
   ["docker compose", ["docs/operating/deploy.md"]],
