@@ -90,13 +90,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   "lib/frontend": { layers: ["#core/**", "#sdk/**", "#gen/**"], packages: [PROTOBUF, "@connectrpc/connect"] },
   // The CLI calls Weir only through the SDK. It connects to PostgreSQL only for outboxes.
   cli: {
-    layers: [
-      "sdk/**",
-      "lib/frontend/**",
-      "lib/json-schema/**",
-      "lib/postgres-client/**",
-      "lib/runtime/stdout.ts",
-    ],
+    layers: ["sdk/**", "lib/frontend/**", "lib/json-schema/**", "lib/postgres-client/**"],
     packages: [
       NODE,
       PROTOBUF,
