@@ -60,7 +60,7 @@ it("an operator stops a recovery, pauses, cancels by filter, and undoes that", a
 
   await expectText(rows(page, "Recoveries").first(), "Completed");
   await button(page, "Recover…").click();
-  await page.getByRole("radio", { name: "Cancelled deliveries" }).check();
+  await page.getByRole("radio", { name: /^Cancelled deliveries/ }).check();
   await page.getByLabel("Only events that match").fill("id = 1");
   await review(page, "backlog-recover-options");
   await button(page, "Review plan").click();
