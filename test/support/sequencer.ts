@@ -7,6 +7,9 @@ import { tierOf } from "./tiers.ts";
 /** A file this small only calls a suite in a helper module. */
 const SMALL_BYTES = 1_000;
 
+/** These files are short, but they install the package or start OpenSearch. */
+const SLOW_SETUP = /^test\/(dev\/package|event-store\/opensearch)\./;
+
 /**
  * Starts the files that take long first, so that a run does not end with one of them and idle cores. In a fresh clone, vitest
  * orders files by size, which would put some of the longest last.
@@ -22,7 +25,8 @@ export class LongestFirst extends BaseSequencer {
     const isolated = sorted.filter(({ project }) => project.config.isolate);
     const rank = (file: TestSpecification): number => {
       if (tierOf(pathOf(file)) === "unit") return 4;
-      if (!file.project.config.isolate) return statSync(file.moduleId).size < SMALL_BYTES ? 2 : 3;
+      if (!file.project.config.isolate)
+        return statSync(file.moduleId).size < SMALL_BYTES || SLOW_SETUP.test(pathOf(file)) ? 2 : 3;
       if (pathOf(file).startsWith("test/sdk/python.")) return 1;
       const alike = isolated.filter((other) => hasFaults(other) === hasFaults(file));
       return alike.indexOf(file) / alike.length;
