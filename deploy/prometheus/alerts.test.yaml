@@ -247,7 +247,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "OpenSearch is unreachable or has lost a primary shard, so storing, delivering or searching waits."
+              summary: "OpenSearch is unreachable or has lost a primary shard, so some events cannot be stored, delivered or searched yet."
               runbook_url: docs/operating/runbook.md#opensearch-is-unavailable
 
   - name: an outbox is unavailable only if no server can read it

@@ -106,7 +106,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "OpenSearch is unreachable or has lost a primary shard, so storing, delivering or searching waits."
+          summary: "OpenSearch is unreachable or has lost a primary shard, so some events cannot be stored, delivered or searched yet."
           runbook_url: docs/operating/runbook.md#opensearch-is-unavailable
 
       - alert: WeirOpenSearchReplicaMissing

@@ -52,7 +52,7 @@ async function move(context: MoveContext, begun: Move | undefined, flags: readon
     ...(copyOnly
       ? []
       : [
-          "3. Switch to OpenSearch. This cannot be undone. Ingest continues, but storing, delivering and reading stop until you",
+          "3. Switch to OpenSearch. This cannot be undone. Ingest continues, but no event is stored, delivered or read until you",
           "   restart the workers and servers with the WEIR_OPENSEARCH_ settings. To switch later, add --copy-only.",
         ]),
   ];

@@ -71,7 +71,7 @@ export async function holdRestored(
       ? "every change"
       : `each change since ${formatTime(since)}, and any that was under way then`;
   return [
-    `${describeHold(hold)} Ingest and storing go on. The API keys of the backup can only publish.`,
+    `${describeHold(hold)} Events are still accepted and stored. The API keys of the backup can only publish.`,
     ...(hasLog ? [LOG_RESTORED, await resendAfterRestore(db, hold, outboxes)] : []),
     describeList(hold, erased),
     CANCELLATIONS_UNDONE,
@@ -191,7 +191,7 @@ async function warnOfLateChanges(tx: Tx, hold: Hold): Promise<string[]> {
     return `  ${name}: ${CHANGES[change]}\n    ${weirCommand(recover)}`;
   });
   return [
-    "WARNING: These subscriptions were changed after storing had started, so they can lack deliveries of the events since the " +
+    "WARNING: These subscriptions were changed after the workers had started, so they can lack deliveries of the events since the " +
       "backup. Nothing was queued. Each command shows what is missing, and queues it if you add --yes. If workers ran on this " +
       `database before the hold, as after a failover, move the filter's time to well before the loss.\n${lines.join("\n")}`,
   ];

@@ -209,7 +209,7 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
     await dump.query("commit");
     expect(await second.ended).toMatchObject({
       code: 0,
-      stdout: expect.stringMatching(/Kafka is now this installation's event log.*Storing stays paused/s),
+      stdout: expect.stringMatching(/Kafka is now this installation's event log.*workers stay paused/s),
     });
     expect(await append).toMatch(/event log is Kafka/);
   }

@@ -63,10 +63,10 @@ async function carryOut(context: MoveContext, tx: Tx): Promise<string> {
   await switchToKafka(tx);
   const resume = command(`consumers ${desired === "PAUSED" ? "resume" : "start"} ${group}`);
   const idle =
-    desired === "RUNNING" ? "" : ` Storing stays ${desired.toLowerCase()} until you run ${resume}.`;
+    desired === "RUNNING" ? "" : ` The persist workers stay ${desired.toLowerCase()} until you run ${resume}.`;
   return `Kafka is now this installation's event log. Next:
   1. Start the workers and servers with these WEIR_KAFKA_ and WEIR_TOPIC_ settings.${idle}
-  2. Take a backup. An earlier one would bring the log in PostgreSQL back.`;
+  2. Take a backup. Restoring an earlier backup would bring back the log in PostgreSQL.`;
 }
 
 function describePlan({ to }: MoveContext, { records, skipped, deadLetters }: Contents): string {
@@ -79,7 +79,7 @@ function describePlan({ to }: MoveContext, { records, skipped, deadLetters }: Co
     ...(skipped === 0n
       ? []
       : [
-          `   WARNING: Storing has skipped ${countOf(skipped, "record")}, which no restart can store afterwards.`,
+          `   WARNING: The persist workers have skipped ${countOf(skipped, "record")}, which cannot be stored after the move.`,
         ]),
   ].join("\n");
 }

@@ -95,7 +95,7 @@ async function catchUp(context: MoveContext, estimate: number, onProgress: () =>
     if (offsets <= CAUGHT_UP_OFFSETS) return;
     if (previous !== undefined && offsets > previous)
       context.say(
-        `Events arrive faster than they are copied. To let the move catch up, pause storing: see \`${weirCommand("consumers")}\`.`,
+        `Events arrive faster than they are copied. To let the move catch up, pause the persist workers: see \`${weirCommand("consumers")}\`.`,
       );
     previous = offsets;
   }
