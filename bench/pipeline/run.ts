@@ -27,13 +27,14 @@ export async function run(args: readonly string[]): Promise<void> {
       github: { type: "boolean", default: false },
       kafka: { type: "boolean", default: false },
       opensearch: { type: "boolean", default: false },
-      stores: { type: "string", default: "postgres,opensearch" },
+      stores: { type: "string" },
     },
   });
   if (values.github && values.opensearch) throw new Error("Use either --github or --opensearch.");
-  const { events = values.github ? "30000" : "300000" } = values;
+  if (values.stores !== undefined && !values.opensearch) throw new Error("--stores needs --opensearch.");
+  const { events = values.github ? "30000" : "300000", stores = "postgres,opensearch" } = values;
   const batches = Math.ceil(positive({ events }, "events") / BATCH_EVENTS);
-  if (values.opensearch) return await compareStores(values.stores, batches, positive(values, "rounds"));
+  if (values.opensearch) return await compareStores(stores, batches, positive(values, "rounds"));
   const load = createLoad(batches, values.github ? "github" : undefined);
   await using broker = values.kafka ? await openBroker() : undefined;
   const results = await compareVersions(values, describeResult, async (version) => {
