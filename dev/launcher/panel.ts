@@ -73,7 +73,7 @@ ${searchLine(facts)}
 function describeDemo({ command, isDemo }: PanelFacts): string {
   return isDemo
     ? "The demo is sending sample events to its subscriptions and tenants. They remain after a start without --demo, until you delete them."
-    : `For sample events, subscriptions and dead letters, start with: ${command} start --demo`;
+    : `For sample events, subscriptions and dead letters, stop Weir and run: ${command} start --demo`;
 }
 
 /** The token is in the fragment, which a browser does not send to the server. */

@@ -67,7 +67,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
 function checkNode(): Finding {
   const check = "Node.js version";
   if (UNSAFE_NODE) return { check, status: "note", ...UNSAFE_NODE };
-  const message = `This command runs on Node.js ${process.versions.node}, which has the security fixes that Weir knows of. For the Node.js version of a running server, see \`${weirCommand("status")}\`.`;
+  const message = `This command runs on Node.js ${process.versions.node}, which has the security fixes that Weir knows of. If a running server's Node.js lacks them, \`${weirCommand("status")}\` warns you.`;
   return { check, status: "ok", message };
 }
 
