@@ -92,7 +92,7 @@ describe("the panel", () => {
   });
 
   it("suggests the demo unless it is running", () => {
-    expect(panel({ ...more, oneCopy: true })).toContain("start with: weir start --demo\n");
+    expect(panel({ ...more, oneCopy: true })).toContain("stop Weir and run: weir start --demo\n");
     expect(panel({ ...more, oneCopy: true, isDemo: true })).toContain("The demo is sending");
   });
 
