@@ -63,7 +63,9 @@ async function carryOut(context: MoveContext, tx: Tx): Promise<string> {
   await switchToKafka(tx);
   const resume = command(`consumers ${desired === "PAUSED" ? "resume" : "start"} ${group}`);
   const idle =
-    desired === "RUNNING" ? "" : ` The persist workers stay ${desired.toLowerCase()} until you run ${resume}.`;
+    desired === "RUNNING"
+      ? ""
+      : ` The persist workers stay ${desired.toLowerCase()} until you run ${resume}.`;
   return `Kafka is now this installation's event log. Next:
   1. Start the workers and servers with these WEIR_KAFKA_ and WEIR_TOPIC_ settings.${idle}
   2. Take a backup. Restoring an earlier backup would bring back the log in PostgreSQL.`;
