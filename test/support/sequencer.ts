@@ -7,8 +7,8 @@ import { tierOf } from "./tiers.ts";
 /** A file this small only calls a suite in a helper module. */
 const SMALL_BYTES = 1_000;
 
-/** These files are short, but they install the package or start OpenSearch. */
-const SLOW_SETUP = /^test\/(dev\/package|event-store\/opensearch)\./;
+/** This file is short, but it builds and installs the package. */
+const SLOW_SETUP = "test/dev/package.slow.test.ts";
 
 /**
  * Starts the files that take long first, so that a run does not end with one of them and idle cores. In a fresh clone, vitest
@@ -26,7 +26,7 @@ export class LongestFirst extends BaseSequencer {
     const rank = (file: TestSpecification): number => {
       if (tierOf(pathOf(file)) === "unit") return 4;
       if (!file.project.config.isolate)
-        return statSync(file.moduleId).size < SMALL_BYTES || SLOW_SETUP.test(pathOf(file)) ? 2 : 3;
+        return statSync(file.moduleId).size < SMALL_BYTES || pathOf(file) === SLOW_SETUP ? 2 : 3;
       if (pathOf(file).startsWith("test/sdk/python.")) return 1;
       const alike = isolated.filter((other) => hasFaults(other) === hasFaults(file));
       return alike.indexOf(file) / alike.length;
