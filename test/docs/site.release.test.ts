@@ -176,8 +176,11 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
     await page.keyboard.insertText("graceful shutdown");
     const second = await page.locator(".rp-suggest-item a").nth(1).getAttribute("href");
     expect(second).toMatch(/^\/weir\/.+#./);
-    await page.keyboard.press("ArrowDown");
-    await page.keyboard.press("Enter");
+    for (const key of ["ArrowDown", "Enter"]) {
+      // Rspress updates its key handler in a React effect, which runs after the results are drawn.
+      await page.evaluate("new Promise((done) => requestIdleCallback(() => done()))");
+      await page.keyboard.press(key);
+    }
     await expect.poll(() => page.url()).toBe(new URL(second!, site).href);
   });
 
