@@ -1,17 +1,38 @@
 import { randomUUID } from "node:crypto";
 
+import { protocolError } from "#event-log/kafka/kafkajs/errors.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 import { type ReceivedRecord, type RecordHeader } from "#event-log/log.ts";
+
+import { poll } from "./kills.ts";
+
+/** What a broker answers while a partition's leader changes, such as some seconds after a broker's restart. */
+const LEADER_CHANGE_ERRORS = new Set([
+  "NOT_LEADER_FOR_PARTITION",
+  "LEADER_NOT_AVAILABLE",
+  "OFFSET_NOT_AVAILABLE",
+]);
 
 /** Reads all current records of a topic with a new consumer group, sorted by partition and offset. */
 export async function readTopic(brokers: string, topic: string): Promise<readonly ReceivedRecord[]> {
   const kafka = new kafkajs.Kafka({ brokers: brokers.split(","), logLevel: kafkajs.logLevel.NOTHING });
-  const [admin, groupId] = [kafka.admin(), `test.reader.${randomUUID()}`];
+  const expected = await poll(`the leaders of ${topic}`, () => countRecords(kafka, topic));
+  return expected === 0 ? [] : readRecords(kafka, `test.reader.${randomUUID()}`, topic, expected);
+}
+
+/** Returns undefined during a leader change. Each call has its own client, because kafkajs would keep asking the old leader. */
+async function countRecords(
+  kafka: InstanceType<typeof kafkajs.Kafka>,
+  topic: string,
+): Promise<number | undefined> {
+  const admin = kafka.admin();
   await admin.connect();
   try {
     const offsets = await admin.fetchTopicOffsets(topic);
-    const expected = offsets.reduce((sum, { low, high }) => sum + Number(high) - Number(low), 0);
-    return expected === 0 ? [] : await readRecords(kafka, groupId, topic, expected);
+    return offsets.reduce((sum, { low, high }) => sum + Number(high) - Number(low), 0);
+  } catch (error) {
+    if (LEADER_CHANGE_ERRORS.has(protocolError(error) ?? "")) return undefined;
+    throw error;
   } finally {
     await admin.disconnect();
   }
@@ -24,7 +45,8 @@ async function readRecords(
   expected: number,
 ): Promise<ReceivedRecord[]> {
   const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 100 });
-  const records: ReceivedRecord[] = [];
+  // Keyed by position, because a consumer that rejoins its group receives the uncommitted records again.
+  const records = new Map<string, ReceivedRecord>();
   const done = Promise.withResolvers<void>();
   await consumer.connect();
   try {
@@ -38,8 +60,8 @@ async function readRecords(
           headers: headers as unknown as RecordHeader[],
           timestamp: Number(timestamp),
         };
-        records.push({ ...content, topic, partition, offset: BigInt(offset) });
-        if (records.length === expected) done.resolve();
+        records.set(`${partition}/${offset}`, { ...content, topic, partition, offset: BigInt(offset) });
+        if (records.size === expected) done.resolve();
         return Promise.resolve();
       },
     });
@@ -47,7 +69,7 @@ async function readRecords(
   } finally {
     await consumer.disconnect();
   }
-  return records.toSorted((a, b) => a.partition - b.partition || Number(a.offset - b.offset));
+  return [...records.values()].toSorted((a, b) => a.partition - b.partition || Number(a.offset - b.offset));
 }
 
 /** Deletes those of the topics that exist. */

@@ -15,6 +15,7 @@ import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 import { type LogHarness, uniqueName } from "../event-log/harness.ts";
 import { CLOSED_ADDRESS } from "../closed-address.ts";
 import { kafkaBrokers } from "../event-log.ts";
+import { readTopic } from "../topic.ts";
 
 /** Both adapters implement the same contract, so its tests run once for each. */
 export const CLIENTS: readonly KafkaClientName[] = ["kafkajs", "platformatic"];
@@ -243,25 +244,7 @@ export async function readAll(
 ): Promise<ReadonlyMap<number, readonly string[]>> {
   const ranges = await broker.admin.logRanges(topic);
   const values = new Map(Array.from(ranges.keys(), (partition) => [partition, [] as string[]]));
-  let missing = Array.from(ranges.values()).reduce((sum, { start, end }) => sum + Number(end - start), 0);
-  if (missing === 0) return values;
-  const kafka = new kafkajs.Kafka({
-    brokers: [...broker.connection.brokers],
-    logLevel: kafkajs.logLevel.NOTHING,
-  });
-  const retry = { restartOnFailure: () => Promise.resolve(true) };
-  const consumer = kafka.consumer({ groupId: broker.name("reader"), maxWaitTimeInMs: 100, retry });
-  await consumer.connect();
-  await consumer.subscribe({ topic, fromBeginning: true });
-  const done = Promise.withResolvers<void>();
-  await consumer.run({
-    eachMessage: async ({ partition, message }) => {
-      values.get(partition)?.push(message.value?.toString() ?? "");
-      missing -= 1;
-      if (missing === 0) done.resolve();
-    },
-  });
-  await done.promise;
-  await consumer.disconnect();
+  for (const { partition, value } of await readTopic(broker.connection.brokers.join(), topic))
+    values.get(partition)?.push(value?.toString() ?? "");
   return values;
 }
