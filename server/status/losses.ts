@@ -1,0 +1,81 @@
+import { type Admin } from "#event-log/log.ts";
+import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
+import { weirCommand } from "#runtime/installation.ts";
+
+import { type GroupSnapshot, type SnapshotSources } from "../consumers/snapshot.ts";
+import { abortable } from "../http/deadlines.ts";
+import { type Finding } from "./finding.ts";
+import { formatTime } from "./problem.ts";
+
+/** What {@link findLosses} reads. */
+export interface LossSources extends SnapshotSources {
+  readonly admin: SnapshotSources["admin"] & Pick<Admin, "hasTopic">;
+}
+
+const LOG_TIMEOUT_MS = 1_000;
+
+/** Finds the losses of the events topic that nobody has acknowledged. */
+export async function findLosses(
+  sources: LossSources,
+  snapshot: GroupSnapshot,
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  const { database, topic } = sources;
+  const state = await stateOfLog(sources, snapshot);
+  const periods = await listLossPeriods(database, { topic, isLogGone: state !== "same" }, signal);
+  return periods
+    .filter(({ acknowledgedAt }) => acknowledgedAt === undefined)
+    .map((period) => describeLoss(sources, period, state === "deleted"));
+}
+
+/** A log that cannot be read counts as the same. /readyz reports that the log is unavailable. */
+async function stateOfLog(
+  { admin, topic }: LossSources,
+  { log, checkpoints }: GroupSnapshot,
+): Promise<"same" | "replaced" | "deleted"> {
+  const own = checkpoints.filter((each) => each.topic === topic);
+  if (log !== undefined) {
+    const isReplaced = own.some(({ partition, logId }) =>
+      isDifferentLog(logId, log.ranges.get(partition)?.topicId),
+    );
+    return isReplaced ? "replaced" : "same";
+  }
+  if (own.length === 0) return "same";
+  const exists = abortable(admin.hasTopic(topic), AbortSignal.timeout(LOG_TIMEOUT_MS));
+  return (await exists.catch(() => true)) ? "same" : "deleted";
+}
+
+function describeLoss(
+  { group, topic }: LossSources,
+  { since, until }: LossPeriod,
+  isDeleted: boolean,
+): Finding {
+  const about = { severity: "problem", resource: "", part: "events topic" } as const;
+  const from = since === undefined ? "" : ` after ${formatTime(since)}`;
+  if (until !== undefined)
+    return {
+      ...about,
+      code: "EVENTS_MAY_BE_LOST",
+      resource: `lossPeriods/${until}`,
+      title: "Events may be lost",
+      detail:
+        `${topic} was recreated or truncated. Events that were accepted${from}${from && " and"} before ${formatTime(until)} may be lost. ` +
+        `Have their producers send them again, then run: ${weirCommand("audit --acknowledge-loss")}`,
+    };
+  const loss = `Events that were accepted${from} may be lost.`;
+  const restart = weirCommand(`consumers restart ${group} --to earliest`);
+  return isDeleted
+    ? {
+        ...about,
+        code: "TOPIC_DELETED",
+        title: "The events topic was deleted",
+        detail: `${loss} Create ${topic} with \`${weirCommand("migrate")}\`, then run: ${restart}`,
+      }
+    : {
+        ...about,
+        code: "TOPIC_REPLACED",
+        title: "The events topic was recreated or truncated",
+        detail: `${loss} To read ${topic} from its start, run: ${restart}`,
+      };
+}
