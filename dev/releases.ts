@@ -10,4 +10,5 @@ export const RELEASES = {
   "0.7.1": "a811ee60",
   "0.8.0": "6e181b35",
   "0.9.0": "1ad3dd72",
+  "0.10.0": "ea8aa2f7",
 } as const;

@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
 import { formatSubscriptionName, ID_RULE, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
-import { type PushDestination, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { type PushDestination } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { originOf } from "#destinations/address-policy.ts";
 import { type Plain } from "#destinations/driver.ts";
@@ -36,7 +36,6 @@ import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
 import { fromMillis } from "../rpc/mappers.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { checkCreation, checkUpdate } from "./conflicts.ts";
@@ -98,18 +97,6 @@ export function createSubscriptionService(
       };
     });
 
-  /** Rejects a new setting while an older process would ignore it. Keeping or removing a setting is always allowed. */
-  async function checkVersions(
-    context: HandlerContext,
-    spec: SubscriptionSpec,
-    before?: SubscriptionSpec,
-  ): Promise<void> {
-    const { maxAttempts } = spec.retry;
-    if (maxAttempts !== undefined && maxAttempts !== before?.retry.maxAttempts)
-      await requireFeature(server, "maximum attempts", context);
-    if (spec.failureEvents && !before?.failureEvents) await requireFeature(server, "failure events", context);
-  }
-
   /** Checks an update. Returns the subscription after it, the destination before it, and what to tell the caller. */
   async function readUpdate(
     current: SubscriptionRow,
@@ -132,10 +119,7 @@ export function createSubscriptionService(
     );
     fields.throwIfInvalid();
     const { spec } = read;
-    const warnings = await withPermit(context, async () => {
-      await checkVersions(context, spec, current);
-      return checkUpdate(database, current, spec);
-    });
+    const warnings = await withPermit(context, () => checkUpdate(database, current, spec));
     const versions = { before: stored, request: changes, after: toSpecMessage(id, spec) };
     return { read, before, warnings, clearedFields: findCleared(SubscriptionSchema, mask ?? [], versions) };
   }
@@ -171,7 +155,6 @@ export function createSubscriptionService(
       fields.throwIfInvalid();
       const warnings = await withPermit(context, async () => {
         if (await findSubscription(database, ref)) throw alreadyExists(id);
-        await checkVersions(context, spec);
         return checkCreation(database, spec, since);
       });
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);

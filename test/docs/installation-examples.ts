@@ -4,17 +4,7 @@ const SETTINGS = "set -a; . .weir/env; set +a";
 
 /** The examples for installing, configuring and running Weir, by page. */
 export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
-  "docs/operating/upgrading.md": [
-    { has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m },
-    ...runBy(
-      "test/upgrade/rolling.slow.test.ts",
-      "maxAttempts",
-      "--max-attempts",
-      "--no-failure-events",
-      "delivery.notice",
-      "delivery.recovery",
-    ),
-  ],
+  "docs/operating/upgrading.md": [{ has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m }],
   "docs/getting-started/local.md": [
     ...notRun("test/dev/package.release.test.ts runs weir start.", "weir start "),
     { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },

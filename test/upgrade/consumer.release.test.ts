@@ -12,7 +12,7 @@ import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { createApplication } from "../support/outbox/application.ts";
 import { startConsuming } from "../support/sdk/consuming.ts";
 import { hasHistory } from "../support/repository.ts";
-import { startWeir } from "../support/weir.ts";
+import { checkOutReleased, RELEASES } from "../support/programs/released.ts";
 import { install } from "./installation.ts";
 
 test.runIf(hasHistory())(
@@ -68,50 +68,38 @@ test.runIf(hasHistory())(
 );
 
 test.runIf(hasHistory())(
-  "handovers work with an SDK of 0.9.0, and if a kept wait's call reaches a server of 0.9.0",
+  "handovers work with an SDK of 0.9.0",
   async () => {
-    await using installation = await install("0.9.0");
-    const { databaseUrl, env, released } = installation;
-    await using current = await startDeliveryFixture({ databaseUrl, env, serve: true, workers: false });
-    await using old = await startWeir({ databaseUrl, env, root: released.root });
+    using released = await checkOutReleased(RELEASES["0.9.0"]);
+    await using current = await startDeliveryFixture({ serve: true, workers: false });
     const oldSdk = (await import(pathToFileURL(join(released.root, "sdk/index.ts")).href)) as typeof Sdk;
 
-    for (const kind of ["old SDK", "binary", "JSON"]) {
-      let [server, hits] = [current.weir, 0];
-      const transport = createConnectTransport({
-        baseUrl: current.weir.baseUrl,
-        useBinaryFormat: kind !== "JSON",
-        interceptors: [
-          (next) => async (request) => {
-            const { baseUrl } = server;
-            request.header.set("authorization", `Bearer ${await server.token()}`);
-            const response = await next({
-              ...request,
-              url: request.url.replace(current.weir.baseUrl, baseUrl),
-            });
-            if ("waitKept" in response.message && response.message.waitKept === true) {
-              server = old;
-              await publish();
-            }
-            if (kind === "old SDK" ? "waited" in response.message : baseUrl === old.baseUrl) hits += 1;
-            return response;
-          },
-        ],
+    let pulls = 0;
+    const transport = createConnectTransport({
+      baseUrl: current.weir.baseUrl,
+      useBinaryFormat: true,
+      interceptors: [
+        (next) => async (request) => {
+          request.header.set("authorization", `Bearer ${await current.weir.token()}`);
+          const response = await next(request);
+          if ("waited" in response.message) pulls += 1;
+          return response;
+        },
+      ],
+    });
+    const queue = await current.pull({ lease: { seconds: 60n } });
+    const [published, handled]: [string[], string[]] = [[], []];
+    const publish = (): Promise<void> => queue.publish(`${published.push(`${published.length + 1}`)}`);
+    const weir = oldSdk.createWeirClient({ transport });
+    const consumer = startConsuming(weir, queue, ({ id }) => void handled.push(id), { version: "v2" });
+    await expect.poll(() => publish().then(() => pulls)).toBeGreaterThan(2);
+    for (const id of published)
+      expect(await queue.until(id, "DELIVERED")).toMatchObject({
+        attemptCount: 1,
+        lastAttempt: { consumerVersion: "v2" },
       });
-      const queue = await current.pull({ lease: { seconds: 60n } });
-      const [published, handled]: [string[], string[]] = [[], []];
-      const publish = (): Promise<void> => queue.publish(`${published.push(`${published.length + 1}`)}`);
-      const weir = (kind === "old SDK" ? oldSdk.createWeirClient : createWeirClient)({ transport });
-      const consumer = startConsuming(weir, queue, ({ id }) => void handled.push(id), { version: "v2" });
-      await expect.poll(() => publish().then(() => hits)).toBeGreaterThan(2);
-      for (const id of published)
-        expect(await queue.until(id, "DELIVERED")).toMatchObject({
-          attemptCount: 1,
-          lastAttempt: { consumerVersion: "v2" },
-        });
-      await consumer.stop();
-      expect(handled.toSorted()).toEqual(published.toSorted());
-    }
+    await consumer.stop();
+    expect(handled.toSorted()).toEqual(published.toSorted());
   },
   150_000,
 );

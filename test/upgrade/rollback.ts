@@ -2,17 +2,9 @@ import { expect } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
-import { runWithEnv } from "../support/cli/command.ts";
 import { type DeliveryFixture, millis } from "../support/deliveries/fixture.ts";
-import { blocksOf } from "../support/markdown.ts";
-import { queryOnce } from "../support/postgres/query.ts";
 
 const SLOWLY = { timeout: 30_000 };
-
-const step = (has: string): string =>
-  blocksOf("docs/operating/upgrading.md")
-    .find(({ text }) => text.includes(has))!
-    .text.trim();
 
 /** Fails the subscription's next delivery three times. */
 async function failThreeTimes({ clients }: DeliveryFixture, subscription: string): Promise<void> {
@@ -26,31 +18,16 @@ async function failThreeTimes({ clients }: DeliveryFixture, subscription: string
   }
 }
 
-/**
- * Uses the settings that the previous release lacks, and then undoes them with the steps of "Rolling back". Returns the name of
- * a subscription with one failed and one pending delivery.
- */
+/** Returns the name of a subscription that allows three attempts, with one failed and one pending delivery. */
 export async function prepareRollback(current: DeliveryFixture): Promise<string> {
-  const { weir } = current;
   const queue = await current.pull({}, { retry: { maxAttempts: 3 }, failureEvents: true });
   await queue.publish("before");
   await failThreeTimes(current, queue.name);
-
-  const query = (has: string) => queryOnce<{ id: string }>(weir.databaseUrl, step(has));
-  const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
-  for (const { id } of await query("maxAttempts"))
-    for (const flag of ["--max-attempts", "--no-failure-events"]) {
-      const [, ...args] = step(flag).replace("imports", id).split(" ");
-      expect(await runWithEnv(env, args)).toMatchObject({ code: 0 });
-    }
-  expect(await query("maxAttempts")).toEqual([]);
-  for (const table of ["delivery.notice", "delivery.recovery"])
-    await expect.poll(() => query(table), SLOWLY).toEqual([{ count: "0" }]);
   await queue.publish("after");
   return queue.name;
 }
 
-/** Checks that the release also stops after three attempts, and that it has the failure event from before the rollback. */
+/** Checks that the release also stops after three attempts, and that each failure has its event. */
 export async function expectRolledBack(previous: DeliveryFixture, subscription: string): Promise<void> {
   const { deliveries, search } = previous.clients;
   await failThreeTimes(previous, subscription);
@@ -60,5 +37,5 @@ export async function expectRolledBack(previous: DeliveryFixture, subscription: 
     failed,
   ]);
   const filter = `type = "weir.subscription.event_failed" subject = "${subscription}"`;
-  await expect.poll(async () => (await search.searchEvents({ filter })).events, SLOWLY).toHaveLength(1);
+  await expect.poll(async () => (await search.searchEvents({ filter })).events, SLOWLY).toHaveLength(2);
 }

@@ -224,23 +224,13 @@ function declareTests(version: Release): void {
     expect(subscription!.expectEvery).toMatchObject({ seconds: 3_600n });
   });
 
-  test.each(["--max-attempts=1", "--failure-events"])(
-    "both versions refuse %s while the release runs",
-    async (flag) => {
-      const { name } = await current!.pull();
-      for (const [{ weir }, message] of [
-        [current!, "while an older version of Weir is running"],
-        [previous!, "Weir 0.10 or newer"],
-      ] as const) {
-        const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
-        for (const command of [
-          ["create", "refused", "--pull"],
-          ["update", name],
-        ])
-          expect((await runWithEnv(env, ["subscriptions", ...command, flag])).stderr).toContain(message);
-      }
-    },
-  );
+  test("beside the release, a subscription can limit its attempts and publish failure events", async () => {
+    const settings = { retry: { maxAttempts: 1 }, failureEvents: true };
+    const { name } = await current!.pull({}, settings);
+    const update = { subscription: { name, description: "New" } };
+    const { subscription } = await previous!.clients.subscriptions.updateSubscription(update);
+    expect(subscription).toMatchObject(settings);
+  });
 
   test.each(["binary", "JSON"])(
     "a consumer whose calls in %s reach both versions in turn loses no acknowledgement",
@@ -285,19 +275,11 @@ function declareTests(version: Release): void {
   );
 
   test(
-    "after the manual's rollback steps, the release starts again on the new schema, and takes everything back",
+    "the release starts again on the new schema, and takes everything back",
     { timeout: SLOW },
     async () => {
       const imports = await prepareRollback(current!);
-      const settings = { retry: { maxAttempts: 1 }, failureEvents: true };
-      const { name } = await current!.pull({}, settings);
       [previous, previousWorker] = await start(installation.released.root);
-      // The release's update keeps the settings that it does not know, and the version gate allows keeping them.
-      const update = { subscription: { name, description: "New" } };
-      await previous.clients.subscriptions.updateSubscription(update);
-      expect((await current!.clients.subscriptions.updateSubscription(update)).subscription).toMatchObject(
-        settings,
-      );
       const stopping = Promise.all([currentWorker!.stop(), current!.weir.server.stop()]);
       await Promise.all([stopping, sendUntilShared(previous, [previousWorker])]);
       expect(faults()).toEqual(NONE);

@@ -29,7 +29,7 @@ async function connect(url: string, name: string, level?: number) {
 function pass(replica: Database, caller: Partial<Caller> = {}): Promise<void> {
   const values = createContextValues().set(callerKey, caller as Caller);
   const databases = { adminDatabase: suite.db, progressDatabase: replica };
-  return requireFeature(databases, "maximum attempts", { values });
+  return requireFeature(databases, "the features of this release", { values });
 }
 
 it("names the servers and workers below the level, once each, until they are gone", async () => {
@@ -68,10 +68,10 @@ it("lets no session below the minimum version advance a checkpoint, even without
 });
 
 it("keeps the level of a feature", async () => {
-  await using _server = await connect(suite.url, "weir server", 29);
-  expect(await findOlderProcesses(suite.db.pool, "maximum attempts")).toEqual([]);
-  await using _worker = await connect(suite.url, "weir workers", 28);
-  expect(await findOlderProcesses(suite.db.pool, "maximum attempts")).toHaveLength(1);
+  await using _server = await connect(suite.url, "weir server", 31);
+  expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toEqual([]);
+  await using _worker = await connect(suite.url, "weir workers", 30);
+  expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toHaveLength(1);
 });
 
 it("ignores newer processes, commands and other databases", async () => {

@@ -14,14 +14,6 @@ CREATE TYPE delivery.outcome AS ENUM (
     'COALESCED'
 );
 
-CREATE FUNCTION delivery.keep_max_attempts() RETURNS trigger
-    LANGUAGE plpgsql
-    AS $$
-begin
-  new.retry := new.retry || jsonb_build_object('maxAttempts', old.retry -> 'maxAttempts');
-  return new;
-end $$;
-
 CREATE FUNCTION delivery.keep_start_before_inserted() RETURNS trigger
     LANGUAGE plpgsql
     SET enable_seqscan TO 'off'
@@ -701,8 +693,6 @@ COMMENT ON INDEX delivery.unsuccessful_pkey IS 'Finds an event''s rows for its j
 CREATE INDEX unsuccessful_subscription_idx ON delivery.unsuccessful USING btree (subscription);
 COMMENT ON INDEX delivery.unsuccessful_subscription_idx IS 'Finds the rows of a deleted subscription to delete them.';
 COMMENT ON INDEX delivery.worker_pkey IS 'Finds a worker''s row for its heartbeat.';
-
-CREATE TRIGGER keep_max_attempts BEFORE UPDATE OF retry ON delivery.subscription FOR EACH ROW WHEN (((current_setting('weir.feature_level'::text, true) = '28'::text) AND (old.retry ? 'maxAttempts'::text))) EXECUTE FUNCTION delivery.keep_max_attempts();
 
 CREATE TRIGGER keep_start_before_inserted AFTER INSERT ON delivery.delivery REFERENCING NEW TABLE AS inserted FOR EACH STATEMENT EXECUTE FUNCTION delivery.keep_start_before_inserted();
 
