@@ -258,6 +258,11 @@ export interface Admin {
   /** Whether a topic exists. Rejects if the log does not respond. */
   hasTopic(name: string): Promise<boolean>;
   /**
+   * Whether compaction is turned on for a topic right now. Undefined if the topic does not exist, or if this login may not
+   * read its settings.
+   */
+  isCompacted(topic: string): Promise<boolean | undefined>;
+  /**
    * Returns how long a record may stay in a topic, in milliseconds: the longer of its actual and its configured retention.
    * Infinity if it is unlimited.
    */

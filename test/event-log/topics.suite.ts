@@ -34,6 +34,7 @@ export function describeTopics(harness: LogHarness): void {
       await using _topics = harness.owning(events, deadLetters);
       await using eventLog = await harness.open(settings);
       expect(await admin.hasTopic(events)).toBe(false);
+      expect(await admin.isCompacted(events)).toBeUndefined();
       await Promise.all([1, 2, 3].map(() => eventLog.ensureTopics(silentLogger)));
       expect([(await admin.logRanges(events)).size, (await admin.logRanges(deadLetters)).size]).toEqual([
         4, 2,
@@ -41,6 +42,7 @@ export function describeTopics(harness: LogHarness): void {
       expect(await admin.longestRetention({ name: events, retentionMs: 1 })).toBe(
         eventLog.topics[0].retentionMs,
       );
+      expect(await admin.isCompacted(events)).toBe(false);
       await using other = await harness.open({ ...settings, eventsPartitions: 3 });
       await expect(other.ensureTopics(silentLogger)).rejects.toThrow(TopicMismatchError);
     });

@@ -99,6 +99,7 @@ export function describeKafkaTopics(broker: Broker): void {
       await expect.poll(() => configOf(configured.deadLetters)).toMatchObject({ ...deadLetters, ...applied });
       expect(await configOf(configured.events)).toMatchObject({ ...events, ...applied });
       expect(await broker.admin.longestRetention(ensured[0]!)).toBe(Infinity);
+      expect(await broker.admin.isCompacted(configured.deadLetters)).toBe(true);
     });
 
     test("get a shorter retention only if the operator sets it", async ({ expect }) => {

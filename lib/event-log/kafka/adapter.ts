@@ -108,6 +108,7 @@ export interface AdminSession extends Omit<
   KafkaAdmin,
   | "probe"
   | "hasTopic"
+  | "isCompacted"
   | "longestRetention"
   | "partitionCount"
   | "readAt"

@@ -37,6 +37,9 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
       return ranges;
     });
 
+  const hasTopic: Admin["hasTopic"] = (name) =>
+    run(`Looking for topic ${name}`, async () => (await readRetention(db, name)) !== undefined);
+
   async function read(
     { topic, partition }: TopicPartition,
     offset: bigint,
@@ -89,8 +92,8 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
       run(`Moving the offsets of group ${group}`, () => moveOffsets(db, group, topic, offsets)),
     offsetAt: (at, timestamp) =>
       run(`Looking up an offset of ${nameOf(at)} by timestamp`, () => findOffsetAt(db, at, timestamp)),
-    hasTopic: (name) =>
-      run(`Looking for topic ${name}`, async () => (await readRetention(db, name)) !== undefined),
+    hasTopic,
+    isCompacted: async (name) => ((await hasTopic(name)) ? false : undefined),
     longestRetention: (topic) => run(`Describing topic ${topic.name}`, () => readLongestRetention(db, topic)),
     readAt: (at, offset) =>
       run(`Reading ${nameOf(at)} at offset ${offset}`, async () => (await read(at, offset, 1))?.records[0]),

@@ -93,6 +93,10 @@ export function createAdmin(
         return topic!.partitions.length;
       }),
     describeTopics: (names) => request("Describing topics", (session) => session.describeTopics(names)),
+    async isCompacted(name) {
+      const found = await request("Describing topics", (session) => session.describeTopics([name]));
+      return found.get(name)?.config.get("cleanup.policy")?.includes("compact");
+    },
     async longestRetention({ name, retentionMs }) {
       const found = await request("Describing topics", (session) => session.describeTopics([name]));
       return Math.max(retentionMs, retentionOf(found.get(name)?.config ?? new Map()) ?? 0);
