@@ -1,5 +1,6 @@
 """The Python client of Weir. Start with `Client` or `AsyncClient`. Every service has a client in `weir.gen`."""
 
+from ._admission import Limits
 from ._async_client import AsyncClient
 from ._causes import cause_extensions
 from ._client import Client
@@ -18,6 +19,7 @@ from ._inbox.errors import InboxError
 from ._inbox.inbox import AsyncInbox, Inbox, create_inbox
 from ._inbox.mark import mark_all_handled, mark_all_handled_async
 from ._new_event import NewEvent
+from ._outbox import record, record_async
 from ._publish import BatchError, PublishError
 from .gen.weir.v1.event_pb import Receipt
 
@@ -33,6 +35,7 @@ __all__ = [
     "Inbox",
     "InboxDelivery",
     "InboxError",
+    "Limits",
     "NewEvent",
     "PostponeDelivery",
     "PublishError",
@@ -45,4 +48,6 @@ __all__ = [
     "create_inbox",
     "mark_all_handled",
     "mark_all_handled_async",
+    "record",
+    "record_async",
 ]

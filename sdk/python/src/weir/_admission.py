@@ -1,10 +1,11 @@
-"""Checks an event for a test client, with the rules and default limits of lib/core/cloudevents/."""
+"""Checks an event for the outbox and for a test client, with the rules and default limits of lib/core/cloudevents/."""
 
 import re
 import time
 from base64 import b64encode
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import TypedDict
 from urllib.parse import quote
 
 from connectrpc.code import Code
@@ -18,18 +19,44 @@ from .gen.weir.v1 import event_pb as pb
 DAY = 86400
 MAX_BYTES = {"id": 512, "source": 1024, "subject": 1024, "type": 256, "weiridempotencykey": 256}
 CORE = {"specversion", "id", "source", "type", "time", "subject", "datacontenttype", "dataschema"}
-URI = r"([\w.~:/?#\[\]@!$&'()*+,;=-]|%[\da-fA-F]{2})*"
+SEGMENT = r"\w.~!$&'()*+,;=:@%-"
+BRACKETED_HOST = rf"//([{SEGMENT}]*@)?\[[\w.~!$&'()*+,;=:-]+\](:\d*)?(?![^/?#])"
+AFTER_SCHEME = rf"(?!.*%(?![\da-fA-F]{{2}}))({BRACKETED_HOST})?[/{SEGMENT}]*(\?[/?{SEGMENT}]*)?(#[/?{SEGMENT}]*)?"
+SCHEME = r"[a-zA-Z][a-zA-Z\d+.-]*:"
 TOKEN = r"[\w!#$%&'*+.^`{|}~-]+"
+QUOTED = r'"([ !#-\[\]-~]|\\[ -~])*"'
 FORMATS = {
     "specversion": (r"1\.0", '"1.0"'),
-    "source": (URI, "a URI reference"),
-    "dataschema": (rf"[a-zA-Z][a-zA-Z\d+.-]*:{URI}", "a URI with a scheme"),
-    "datacontenttype": (rf"{TOKEN}/{TOKEN} *(;.*)?", "a media type"),
+    "source": (rf"({SCHEME}|(?![^/?#]*:)){AFTER_SCHEME}", 'a URI reference, such as "/shop"'),
+    "dataschema": (SCHEME + AFTER_SCHEME, "a URI with a scheme"),
+    "datacontenttype": (rf"{TOKEN}/{TOKEN}( *; *{TOKEN}=({TOKEN}|{QUOTED}))*( *;)?", "a media type"),
 }
+PLANE_ENDS = "".join(chr(plane << 16 | end) for plane in range(17) for end in (0xFFFE, 0xFFFF))
 CODES = {
     "INVALID_ATTRIBUTES": Code.INVALID_ARGUMENT,
     "TOO_LARGE": Code.INVALID_ARGUMENT,
     "TIME_OUT_OF_WINDOW": Code.OUT_OF_RANGE,
+}
+
+
+class Limits(TypedDict, total=False):
+    """Your Weir's limits on events, where they differ from the defaults. Times are in seconds."""
+
+    event_bytes: int
+    attribute_name_bytes: int
+    attribute_value_bytes: int
+    extensions: int
+    time_ahead: float
+    time_behind: float
+
+
+DEFAULT_LIMITS: Limits = {
+    "event_bytes": 2**20,
+    "attribute_name_bytes": 40,
+    "attribute_value_bytes": 4096,
+    "extensions": 64,
+    "time_ahead": DAY,
+    "time_behind": 90 * DAY,
 }
 
 
@@ -58,18 +85,24 @@ def rejection_of(event: CloudEvent) -> WeirError | None:
     return error
 
 
-def violations_of(event: CloudEvent) -> Iterator[Violation]:
+def violations_of(event: CloudEvent, limits: Limits = DEFAULT_LIMITS) -> Iterator[Violation]:
     attributes = attributes_of(event)
     for name, value in attributes.items():
         field = f"event.attributes.{name}" if name in event.attributes else f"event.{name.replace('spec', 'spec_')}"
         if problem := problem_of(name, value):
             yield Violation(field, f"{name!r} {problem}.", "INVALID_ATTRIBUTES")
-        if len(value.encode()) > (limit := MAX_BYTES.get(name, 4096)) or len(name) > 40:
-            yield Violation(field, f"{name!r} may have {limit} bytes, and its name 40.", "TOO_LARGE")
-    if len(event.to_binary()) > 2**20 or len(attributes.keys() - CORE) > 64:
-        yield Violation("event", "An event may have 1 MiB and 64 extensions.", "TOO_LARGE")
-    if not -DAY <= time.time() - Timestamp.from_json(f'"{attributes["time"]}"').seconds <= 90 * DAY:
-        yield Violation("event.attributes.time", "time may be 90 days old, or a day ahead.", "TIME_OUT_OF_WINDOW")
+        if len(value.encode()) > (limit := MAX_BYTES.get(name, limits["attribute_value_bytes"])):
+            yield Violation(field, f"{name!r} may have {limit} bytes.", "TOO_LARGE")
+        if len(name) > (limit := limits["attribute_name_bytes"]):
+            yield Violation(field, f"The name {name!r} may have {limit} bytes.", "TOO_LARGE")
+    if len(event.to_binary()) > (limit := limits["event_bytes"]):
+        yield Violation("event", f"An event may have {limit} bytes.", "TOO_LARGE")
+    if len(attributes.keys() - CORE) > (limit := limits["extensions"]):
+        yield Violation("event", f"An event may have {limit} extensions.", "TOO_LARGE")
+    ahead, behind = limits["time_ahead"], limits["time_behind"]
+    if not -ahead <= time.time() - Timestamp.from_json(f'"{attributes["time"]}"').seconds <= behind:
+        window = f"time may be {behind / DAY:g} days old, or {ahead / 3600:g} hours ahead."
+        yield Violation("event.attributes.time", window, "TIME_OUT_OF_WINDOW")
 
 
 def problem_of(name: str, value: str) -> str | None:
@@ -77,7 +110,7 @@ def problem_of(name: str, value: str) -> str | None:
         return "is not a valid name: use only lower-case letters and digits"
     if not value and (name in CORE or name == "weiridempotencykey"):
         return "may not be empty"
-    if re.search(r"[\x00-\x1f\x7f-\x9f\ufdd0-\ufdef\ufffe\uffff]", value):
+    if re.search(rf"[\x00-\x1f\x7f-\x9f\ufdd0-\ufdef{PLANE_ENDS}]", value):
         return "may not contain control characters or Unicode noncharacters"
     if name in FORMATS and not re.fullmatch(FORMATS[name][0], value, re.ASCII):
         return f"must be {FORMATS[name][1]}"

@@ -20,7 +20,7 @@ Cause = ReceivedEvent | Mapping[str, Any]
 
 
 def cause_extensions(cause: Cause) -> dict[str, str]:
-    """Returns the extensions that `caused_by` sets, for the outbox's `weir.record_event`.
+    """Returns the extensions that `caused_by` sets, for the outbox's SQL function `weir.record_event`.
 
     The cause is an Event, or the parsed body of a verified webhook. Raises a TypeError for anything else.
     """
