@@ -47,14 +47,14 @@ def rows(table: str) -> list[str]:
 
 
 def consume_once(client: weir.Client, name: str, pool: Any, handler: Callable[..., object], **options: Any) -> str:  # noqa: ANN401
-    """Stops after the first call, and returns the errors."""
+    """Stops after the first call, and returns the errors. `pool` may also be an inbox."""
     stop, errors = threading.Event(), list[BaseException]()
 
     def handle(event: weir.Event, delivery: weir.InboxDelivery[Any]) -> object:
         stop.set()
         return handler(event, delivery)
 
-    inbox: Any = weir.create_inbox(pool, name="billing")
+    inbox: Any = pool if isinstance(pool, weir.Inbox) else weir.create_inbox(pool, name="billing")
     client.consume(name, handle, inbox=inbox, stop=stop, on_error=lambda error, _: errors.append(error), **options)
     return "".join(map(repr, errors))
 
@@ -146,6 +146,40 @@ def test_the_pools_own_settings_apply_and_survive(client: weir.Client, source: s
             assert connection.autocommit
 
 
+@pytest.mark.parametrize(("level", "expected"), [("off", "on"), ("local", "local")])
+def test_marks_commit_durably(level: str, expected: str) -> None:
+    with psycopg.connect(URL, options=f"-c synchronous_commit={level}") as connection:
+        # Without events, weir.mark_handled is not called. That of an older outbox leaves the setting alone.
+        weir.mark_all_handled(connection, "billing", [])
+        assert connection.execute("show synchronous_commit").fetchone() == (expected,)
+        connection.commit()
+        assert connection.execute("show synchronous_commit").fetchone() == (level,)
+
+
+def test_the_commit_is_durable_even_if_the_handler_turns_that_off(
+    client: weir.Client, source: str, pool: ConnectionPool, table: str
+) -> None:
+    def handle(event: weir.Event, delivery: weir.InboxDelivery[Connection]) -> None:
+        delivery.tx.execute(f"""
+            create function {table}() returns trigger language plpgsql
+              as $$ begin update {table} set id = current_setting('synchronous_commit'); return null; end $$;
+            create constraint trigger at_commit after insert on {table} initially deferred
+              for each row execute function {table}();
+            set local synchronous_commit = off;
+            insert into {table} values ('unknown')""")
+
+    assert (consume_once(client, subscribe(client, source, "a"), pool, handle), rows(table)) == ("", ["on"])
+
+
+def test_connections_that_closed_while_idle_are_skipped_at_once(client: weir.Client, source: str) -> None:
+    with ConnectionPool(URL, min_size=5, kwargs={"application_name": source}) as pool, psycopg.connect(URL) as other:
+        pool.wait()
+        other.execute(
+            "select pg_terminate_backend(pid, 60000) from pg_stat_activity where application_name = %s", [source]
+        )
+        assert consume_once(client, subscribe(client, source, "a"), pool, print) == ""
+
+
 def test_a_cursor_that_a_handler_keeps_stops_working(
     client: weir.Client, source: str, pool: ConnectionPool, table: str, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -154,6 +188,7 @@ def test_a_cursor_that_a_handler_keeps_stops_working(
     with pytest.raises(weir.InboxError, match="after its call had ended"):
         kept[0].execute(f"insert into {table} values ('late')")
     assert "came after the commit" in caplog.text
+    assert "Do only the missing work" in caplog.text
     assert rows(table) == []
 
 

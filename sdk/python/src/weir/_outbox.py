@@ -1,12 +1,12 @@
 """Records events in the application's own transaction. No database library is imported before the application has."""
 
-import re
 import sys
 from collections.abc import Awaitable, Coroutine
 from typing import Any, NamedTuple, Protocol
 
 from ._admission import DEFAULT_LIMITS, Limits, as_received, violations_of
-from ._inbox.statements import record_statement
+from ._inbox.statements import Statement, for_dbapi, for_sqlalchemy, record_statement
+from ._libraries import classes, is_a
 from ._new_event import NewEvent, to_message, with_id_and_time
 
 NO_TRANSACTION = "The outbox needs a transaction, but none is open, so the event would commit on its own. %s"
@@ -31,14 +31,7 @@ class Entry(NamedTuple):
     """A valid event's name, and the statement that records it."""
 
     name: str
-    sql: str
-    """Its placeholders are $1, $2 and so on."""
-    values: list[str | None]
-
-    def with_placeholders(self, form: str) -> tuple[str, dict[str, str | None]]:
-        """Names the placeholders. `form` is a library's syntax, in which {} stands for the name."""
-        sql = re.sub(r"\$(\d+)", form.format(r"p\1"), self.sql)
-        return sql, {f"p{number}": value for number, value in enumerate(self.values, 1)}
+    statement: Statement
 
 
 def record(tx: Executor, event: NewEvent, *, limits: Limits | None = None) -> str:
@@ -84,8 +77,7 @@ def to_entry(event: NewEvent, limits: Limits | None) -> Entry:
         raise ValueError(" ".join(each.description for each in violations) + advice)
     if "time" not in event:
         del message.attributes["time"]
-    sql, values = record_statement(message)
-    return Entry(as_received(message).name, sql, list(values))
+    return Entry(as_received(message).name, record_statement(message))
 
 
 def start_executing(tx: Any, entry: Entry) -> Any:  # noqa: ANN401
@@ -94,7 +86,7 @@ def start_executing(tx: Any, entry: Entry) -> Any:  # noqa: ANN401
     if is_a(tx, "asyncpg", "Connection") or is_a(tx, "asyncpg.pool", "PoolConnectionProxy"):
         if not tx.is_in_transaction():
             raise TypeError(NO_TRANSACTION % "Record it inside `async with connection.transaction()`.")
-        return tx.execute(entry.sql, *entry.values)
+        return tx.execute(entry.statement[0], *entry.statement[1])
     if is_a(tx, "sqlalchemy.ext.asyncio", "async_scoped_session"):
         tx = tx()
     if is_a(tx, "sqlalchemy.ext.asyncio", "AsyncSession", "AsyncConnection"):
@@ -108,8 +100,8 @@ def execute_with_psycopg(connection: Any, entry: Entry) -> object:  # noqa: ANN4
     if connection.autocommit and connection.info.transaction_status == psycopg.pq.TransactionStatus.IDLE:
         raise TypeError(NO_TRANSACTION % "Record it inside the block of `connection.transaction()`.")
     if issubclass(connection.cursor_factory, classes("psycopg", "RawCursor", "AsyncRawCursor")):
-        return connection.execute(entry.sql, entry.values)
-    return connection.execute(*entry.with_placeholders("%({})s"))
+        return connection.execute(*entry.statement)
+    return connection.execute(*for_dbapi(entry.statement))
 
 
 def execute_with_sqlalchemy(tx: Any, entry: Entry) -> None:  # noqa: ANN401
@@ -117,15 +109,4 @@ def execute_with_sqlalchemy(tx: Any, entry: Entry) -> None:  # noqa: ANN401
     # With this isolation level, SQLAlchemy still reports a transaction after `begin`, but the database has none.
     if getattr(connection.connection.dbapi_connection, "autocommit", None) is True:
         raise TypeError(NO_TRANSACTION % "Use an isolation level other than AUTOCOMMIT.")
-    # Without the parentheses, SQLAlchemy would overlook a placeholder that is followed by a cast.
-    sql, values = entry.with_placeholders("(:{})")
-    tx.execute(sys.modules["sqlalchemy"].text(sql), values)
-
-
-def is_a(value: object, module: str, *names: str) -> bool:
-    return isinstance(value, classes(module, *names))
-
-
-def classes(module: str, *names: str) -> tuple[type, ...]:
-    """Those that exist, if the application has imported the module."""
-    return tuple(found for name in names if (found := getattr(sys.modules.get(module), name, None)))
+    tx.execute(*for_sqlalchemy(entry.statement))

@@ -1,12 +1,26 @@
 """Weir for Django's ORM. Only this module of the package needs Django."""
 
 from django.db import DEFAULT_DB_ALIAS, connections
+from django.db.backends.base.base import BaseDatabaseWrapper
 
 from ._admission import Limits
+from ._inbox.django_loan import DjangoLender
+from ._inbox.inbox import Inbox
+from ._inbox.statements import for_dbapi
 from ._new_event import NewEvent
 from ._outbox import NO_TRANSACTION, to_entry
 
-__all__ = ["record"]
+__all__ = ["create_inbox", "record"]
+
+
+def create_inbox(*, name: str, using: str = DEFAULT_DB_ALIAS) -> Inbox[BaseDatabaseWrapper]:
+    """Creates the option `inbox` of a `Client`, like `weir.create_inbox`, for the database with the alias `using`.
+
+    The handler runs inside `transaction.atomic(using)`, and uses its models as usual. Another alias or another thread
+    is outside that transaction. `on_commit` callbacks run after the commit. If one raises, the error is logged, and the
+    delivery is still acknowledged.
+    """
+    return Inbox(name, DjangoLender(using))
 
 
 def record(event: NewEvent, using: str = DEFAULT_DB_ALIAS, *, limits: Limits | None = None) -> str:
@@ -19,5 +33,5 @@ def record(event: NewEvent, using: str = DEFAULT_DB_ALIAS, *, limits: Limits | N
     if connection.get_autocommit():
         raise TypeError(NO_TRANSACTION % f"Record it inside `transaction.atomic(using={using!r})`.")
     with connection.cursor() as cursor:
-        cursor.execute(*entry.with_placeholders("%({})s"))
+        cursor.execute(*for_dbapi(entry.statement))
     return entry.name

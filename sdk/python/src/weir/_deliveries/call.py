@@ -2,6 +2,8 @@
 
 import asyncio
 import inspect
+import math
+import operator
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -10,9 +12,9 @@ from typing import Any, NamedTuple
 from opentelemetry.trace import INVALID_SPAN
 
 from .._event import Event, to_event
-from .._inbox.errors import IN_FAILED_TRANSACTION, INVALID_DATA, MarkedWithoutWork, sqlstate_of
+from .._inbox.base_transaction import BaseTransaction
+from .._inbox.errors import INVALID_DATA, MarkedWithoutWork, follows_failure, sqlstate_of
 from .._inbox.own_marks import OwnMarks
-from .._inbox.transaction import BaseTransaction
 from .callbacks import Callbacks
 from .handler import (
     OUTCOMES,
@@ -65,6 +67,13 @@ class Call:
         self.deliveries: dict[Task, BaseDelivery[Any]] = {}
         self.failed: dict[Task, BaseException] = {}
         self.transaction = handling.create_transaction() if handling.create_transaction else None
+        self.own_marks: OwnMarks | None = None
+
+    def timed_since(self) -> float:
+        """When the time for `max_lease` began. The wait for a permit of the inbox does not count."""
+        if self.transaction is None:
+            return self.began
+        return math.inf if self.transaction.is_queued else max(self.began, self.transaction.wait_ended)
 
     async def run(self) -> CallResult:
         """It raises only if it is cancelled."""
@@ -86,17 +95,23 @@ class Call:
         except (ValueError, TypeError) as unreadable:
             return CallResult({}, "raised", unreadable)
         if (transaction := self.transaction) is None:
-            return self.interpret(await self.handle(handler, self.tasks, events))
+            result = self.interpret(await self.handle(handler, self.tasks, events))
+            is_blameless = self.own_marks is not None and self.own_marks.could_not_mark(result.error)
+            return result._replace(rest="not_called") if is_blameless else result
 
         async def work(positions: list[int]) -> BaseException | None:
             return await self.handle(handler, [self.tasks[at] for at in positions], [events[at] for at in positions])
 
         # Another consumer may get the event of a lease that has ended, and would wait for this transaction's mark.
         for lease in self.leases:
-            lease.on_end = transaction.fail
+            lease.on_end = transaction.abort
             if lease.end_reason is not None:
-                transaction.fail(lease.end_reason)
+                transaction.abort(lease.end_reason)
         error = await transaction.run(events, work)
+        if transaction.is_queued:
+            return CallResult({}, "released")
+        if transaction.is_database_at_fault:
+            return CallResult({}, "not_called", error)
         if error is not None and not self.deliveries and sqlstate_of(error.__cause__) not in INVALID_DATA:
             return CallResult({}, "not_called", error)
         return self.interpret(error)
@@ -106,7 +121,7 @@ class Call:
         if self.transaction is None or self.transaction.id is not None:
             return
         if is_stopping or any(lease.is_unwanted for lease in self.leases):
-            self.transaction.fail(RuntimeError(NOT_WANTED))
+            self.transaction.abort(RuntimeError(NOT_WANTED))
 
     async def handle(
         self, handler: Callable[..., object], tasks: list[Task], events: list[Event]
@@ -121,12 +136,13 @@ class Call:
             arguments = [[*events], [*deliveries], *([self.transaction.tx] if self.transaction else [])]
         returned = Returned(self.callbacks.threads, is_async=self.callbacks.is_async)
         marks, error = OwnMarks(events, self.transaction.name if self.transaction else None), None
+        self.own_marks, call = marks, self.transaction.call_handler if self.transaction else operator.call
         try:
             with marks.watching():
                 if inspect.iscoroutinefunction(handler):
                     returned.add(await handler(*arguments))
                 else:
-                    await self.callbacks.in_thread(lambda: returned.add(handler(*arguments)))
+                    await self.callbacks.in_thread(call, lambda: returned.add(handler(*arguments)))
                 await returned.wait()
         except BaseException as raised:
             # A handler also raises CancelledError if something that it awaits is cancelled, which is only a failure.
@@ -190,7 +206,7 @@ class Call:
         failed = dict[Task, BaseException]()
         for task, failure in self.failed.items():
             # After one statement has failed, PostgreSQL refuses those of the later events too.
-            is_echo = self.transaction and len(self.tasks) > 1 and sqlstate_of(failure) == IN_FAILED_TRANSACTION
+            is_echo = self.transaction and len(self.tasks) > 1 and follows_failure(failure)
             if not (is_echo or postpones_whole_batch(failure)):
                 failed[task] = failure
             elif not postpones_whole_batch(error):

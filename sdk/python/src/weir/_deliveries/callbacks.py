@@ -8,6 +8,7 @@ from typing import Any
 
 from .._inbox.errors import InboxError
 from .._log import Log
+from .django_connections import like_a_request
 from .handler import AsyncDelivery, Delivery
 from .leases import Lease
 from .threads import DaemonThreads
@@ -87,7 +88,7 @@ class Callbacks:
 
     def in_thread(self, function: Callable[..., object], *arguments: object) -> Awaitable[object]:
         try:
-            return self.threads.run(function, *arguments)
+            return self.threads.run(like_a_request, function, *arguments)
         except RuntimeError as error:
             # No thread can be started, as when Python is exiting, so every other delivery would fail too.
             self.fail(error)

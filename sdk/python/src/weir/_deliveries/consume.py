@@ -14,7 +14,7 @@ from typing import Any, Generic, Literal, TypedDict
 
 from .._errors import WeirError, is_retryable
 from .._inbox.inbox import AsyncInbox, BaseInbox, Inbox
-from .._inbox.transaction import Transaction
+from .._inbox.transaction import InboxUser, Transaction
 from .._log import Log
 from ..gen.weir.v1.delivery_connect import DeliveryServiceClient
 from ..gen.weir.v1.delivery_pb import PullDeliveriesRequest
@@ -110,7 +110,7 @@ class Consumer:
         if "/" not in self.subscription:
             self.subscription = f"subscriptions/{self.subscription}"
         slots = self.concurrency or (
-            min(INBOX_CONCURRENCY, self.inbox.lender.limit) if self.inbox else DEFAULT_CONCURRENCY
+            min(INBOX_CONCURRENCY, self.inbox.lender.permits.limit) if self.inbox else DEFAULT_CONCURRENCY
         )
         max_lease = self.max_lease or (INBOX_MAX_LEASE if self.inbox else DEFAULT_MAX_LEASE)
         prefetch: Literal["none", "deliveries", "runs"] = "runs" if self.prefetch else "none"
@@ -124,7 +124,10 @@ class Consumer:
         self.watch = EventLoopWatch()
         calls = Calls(self.service, self.subscription, self.tasks, self.should_retry, self.should_stop)
         leases = Leases(calls, self.watch, self.is_async, self.callbacks.notify_loss)
-        transact = partial(Transaction, self.inbox, max_lease, self.threads, self.log) if self.inbox else None
+        self.key, transact = object(), None
+        if self.inbox:
+            user = InboxUser(self.inbox, self.key, max_lease, self.threads, self.log, self.should_stop)
+            transact = partial(Transaction, user)
         handling = Handling(self.subscription, handlers, self.takes_batches, transact, self.callbacks)
         self.scheduler = Scheduler(
             slots=slots,
@@ -144,7 +147,9 @@ class Consumer:
         if self.on_error is not None:
             checked("on_error", self.on_error, "the error", "the delivery", is_async=self.is_async)
         if self.inbox is not None and not isinstance(self.inbox, AsyncInbox if self.is_async else Inbox):
-            pool = "an AsyncConnectionPool or a pool of asyncpg" if self.is_async else "a blocking ConnectionPool"
+            pool = "a blocking ConnectionPool, a sessionmaker or Django"
+            if self.is_async:
+                pool = "an AsyncConnectionPool, a pool of asyncpg or an async_sessionmaker"
             raise TypeError(f"For this client, inbox must be what create_inbox returns for {pool}.")
         if self.concurrency is not None and not (isinstance(self.concurrency, int) and self.concurrency >= 1):
             raise ValueError(f"concurrency must be an integer of at least 1, not {self.concurrency!r}.")
@@ -165,7 +170,7 @@ class Consumer:
         try:
             with (
                 suppress(TimeoutError),
-                self.inbox.used_by(self.subscription, self.log) if self.inbox else nullcontext(),
+                self.inbox.used_by(self.key, self.subscription, self.log) if self.inbox else nullcontext(),
             ):
                 async with asyncio.timeout(None) as deadline, self.tasks:
                     await self.schedule(deadline)

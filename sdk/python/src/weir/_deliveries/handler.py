@@ -87,7 +87,7 @@ class InboxDelivery(Delivery, Generic[Tx]):
     """
 
     tx: Tx
-    """The connection of the transaction that marks the event as handled. The consumer commits or rolls it back."""
+    """The connection or session of the transaction that marks the event. The consumer commits or rolls it back."""
     _record: Callable[[NewEvent], str]
 
     def record(self, event: NewEvent) -> str:

@@ -140,7 +140,7 @@ class Scheduler:
         """Whether nothing is left but handlers that were abandoned at least `grace` ago."""
         since = time.monotonic() - self.max_lease - grace
         is_busy = any(tasks for state, tasks in self.tasks.items() if state != State.ABANDONED)
-        return not is_busy and not any(call.began > since and not call.has_ended for call in self.abandoned)
+        return not is_busy and not any(call.timed_since() > since and not call.has_ended for call in self.abandoned)
 
     def snapshot(self) -> Snapshot:
         return Snapshot(
@@ -165,7 +165,7 @@ class Scheduler:
         """Takes every step that is due, and returns how long a partial batch still waits."""
         now = time.monotonic()
         for call in [*self.calls]:
-            if now >= call.began + self.max_lease:
+            if now >= call.timed_since() + self.max_lease:
                 self.abandon(call)
             elif now >= call.began + decision.MAX_WAIT:
                 call.end_unwanted_wait(is_stopping=self.leases.calls.should_stop())

@@ -20,11 +20,14 @@ class DaemonThreads:
     def submit(self, function: Callable[[], object]) -> Future[object]:
         """Raises a RuntimeError if no thread can be started."""
         if not self.idle.acquire(blocking=False):
-            threading.Thread(target=self.work, name="weir-consume", daemon=True).start()
+            self.add_thread()
         future = Future[object]()
         future.set_running_or_notify_cancel()
         self.calls.put((function, future))
         return future
+
+    def add_thread(self) -> None:
+        threading.Thread(target=self.work, name="weir-consume", daemon=True).start()
 
     def run(self, function: Callable[..., object], *arguments: object) -> Awaitable[object]:
         """Like asyncio.to_thread."""

@@ -14,8 +14,12 @@ class CallResult(NamedTuple):
 
     failed: Mapping[Task, BaseException]
     """The tasks that have failed by name, with their errors."""
-    rest: Literal["succeeded", "raised", "rolled_back", "not_called"]
-    """What holds for the others. They are rolled back if their work was undone only because of those that failed."""
+    rest: Literal["succeeded", "raised", "rolled_back", "not_called", "released"]
+    """What holds for the others.
+
+    They are rolled back if their work was undone only because of those that failed. They also count as not called if
+    the database has kept the handler from its work. They are released if they only waited for other handlers.
+    """
     error: BaseException | None = None
     """What the handler raised, or why it was not called."""
 
@@ -54,6 +58,8 @@ def judge(tasks: Sequence[Task], result: CallResult, *, was_abandoned: bool) -> 
     release = list(held_up)
     if result.rest == "succeeded":
         return Verdicts(fail, release, ack=others)
+    if result.rest == "released":
+        return Verdicts(fail, release + others)
     if result.rest == "not_called":
         return Verdicts(fail, release, back_off=others)
     if result.error is not None and (len(tasks) == 1 or postpones_whole_batch(result.error)):

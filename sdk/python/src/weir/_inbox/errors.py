@@ -3,6 +3,7 @@
 from typing import Literal
 
 from .._deliveries.handler import RejectDelivery
+from .._libraries import is_a
 
 Reason = Literal[
     "CONNECTION_TIMEOUT", "EVENT_LOCKED", "DATABASE_ERROR", "CONNECTION_LOST", "NOT_COMMITTED", "TRANSACTION_ENDED"
@@ -10,6 +11,8 @@ Reason = Literal[
 
 # PostgreSQL's code for "current transaction is aborted".
 IN_FAILED_TRANSACTION = "25P02"
+# Its code for a write in a read-only transaction.
+READ_ONLY = "25006"
 # Its codes for an event that cannot be marked, such as one whose id has a character that the database's encoding lacks.
 INVALID_DATA = ("22008", "22021", "22P05")
 
@@ -20,7 +23,7 @@ class InboxError(Exception):
     def __init__(self, reason: Reason, message: str) -> None:
         super().__init__(message)
         self.reason: Reason = reason
-        """With CONNECTION_TIMEOUT, EVENT_LOCKED or DATABASE_ERROR, the handler did not run, and no attempt is used."""
+        """With CONNECTION_TIMEOUT, EVENT_LOCKED or DATABASE_ERROR, the delivery comes again, and no attempt is used."""
 
 
 class MarkedWithoutWork(RejectDelivery):
@@ -42,4 +45,15 @@ def marked_twice(name: str) -> TypeError:
 
 
 def sqlstate_of(error: BaseException | None) -> str | None:
-    return getattr(error, "sqlstate", None)
+    """psycopg2 has its own name for it. Django and SQLAlchemy raise their own errors from those of the driver."""
+    errors = (error, getattr(error, "__cause__", None))
+    return next(filter(None, (getattr(each, name, None) for each in errors for name in ("sqlstate", "pgcode"))), None)
+
+
+def follows_failure(error: BaseException) -> bool:
+    """Whether the error only says that an earlier statement of the transaction has failed."""
+    return (
+        sqlstate_of(error) == IN_FAILED_TRANSACTION
+        or is_a(error, "django.db.transaction", "TransactionManagementError")
+        or is_a(error, "sqlalchemy.exc", "PendingRollbackError")
+    )

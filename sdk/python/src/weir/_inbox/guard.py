@@ -2,12 +2,12 @@
 
 import asyncio
 import inspect
-import sys
 from collections.abc import Callable, Coroutine
 from functools import partial
 from types import MethodType
 from typing import Any, TypeVar, cast
 
+from .._libraries import is_a
 from .errors import InboxError, marked_twice
 
 T = TypeVar("T")
@@ -22,6 +22,7 @@ RESOURCES = (
     ("psycopg", "AsyncCopy"),
     ("contextlib", "AsyncContextDecorator"),
     ("asyncpg.prepared_stmt", "PreparedStatement"),
+    ("sqlalchemy.ext.asyncio", "AsyncConnection"),
 )
 
 
@@ -71,19 +72,25 @@ class Gate:
 
     def call(self, method: Callable[..., object], /, *arguments: object, **options: object) -> object:
         self.check()
-        # A handler that has moved to the option inbox may still call the SQL function.
-        query = arguments[0] if arguments and isinstance(arguments[0], str) else ""
-        if "mark_handled" in query and (f"'{self.name}'" in query or repr(self.name) in repr(arguments[1:])):
-            raise marked_twice(self.name)
+        if arguments:
+            self.check_query(arguments[0], arguments[1:])
         return self.guard(method(*arguments, **options))
+
+    def check_query(self, sql: object, values: object) -> None:
+        """A handler that has moved to the option inbox may still call the SQL function."""
+        if (
+            isinstance(sql, str)
+            and "mark_handled" in sql
+            and (f"'{self.name}'" in sql or repr(self.name) in repr(values))
+        ):
+            raise marked_twice(self.name)
 
     def guard(self, result: object) -> object:
         """Puts coroutines and RESOURCES behind the gate. Returns anything else, such as rows, unchanged."""
         if inspect.iscoroutine(result):
             return self.track(result)
-        classes = tuple(getattr(sys.modules.get(module), name, ()) for module, name in RESOURCES)
         # Tracing libraries wrap cursors in proxies, which only isinstance sees through.
-        is_resource = isinstance(result, classes) and not isinstance(result, Proxy)
+        is_resource = any(is_a(result, *each) for each in RESOURCES) and not isinstance(result, Proxy)
         return InboxResource(result, self) if is_resource else result
 
 

@@ -3,11 +3,12 @@
 from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, Generic, Protocol, overload
+from typing import Any, Generic, Protocol, TypeVar, overload
 
 from .._deliveries.handler import Tx
 from .._log import Log
-from .pools import Lender, lender_of
+from .loan import Lender
+from .pools import lender_of
 
 SHARED_NAME = (
     "Two subscriptions share the inbox name %s. Of an event that matches both, only one will do its work. "
@@ -24,15 +25,24 @@ class BaseInbox:
     """The inbox name, which is stored in each inbox row."""
     lender: Lender = field(repr=False)
 
+    def __post_init__(self) -> None:
+        if not (isinstance(self.name, str) and self.name):
+            raise TypeError('create_inbox needs the name of the consumer, as in name="billing".')
+
     @contextmanager
-    def used_by(self, subscription: str, log: Log) -> Iterator[None]:
-        """Warns if another subscription has the same name. That is right only if no event matches both."""
+    def used_by(self, consumer: object, subscription: str, log: Log) -> Iterator[None]:
+        """Gives a running consumer its share of the pool.
+
+        Warns if another subscription has the same name. That is right only if no event matches both.
+        """
         in_use.append((self.name, subscription))
         try:
             if any(name == self.name and other != subscription for name, other in [*in_use]):
                 log.warn_once(SHARED_NAME, self.name)
-            yield
+            with self.lender.permits.shared_with(consumer):
+                yield
         finally:
+            self.lender.close_idle()
             in_use.remove((self.name, subscription))
 
 
@@ -56,10 +66,31 @@ class PsycopgPool(Protocol[Tx]):
     def getconn(self) -> Tx: ...
 
 
+class AsyncSession(Protocol):
+    async def flush(self) -> None: ...
+
+
+class Session(Protocol):
+    def flush(self) -> None: ...
+
+
+AnyAsyncSession = TypeVar("AnyAsyncSession", bound=AsyncSession)
+AnySession = TypeVar("AnySession", bound=Session)
+
+
+class SessionFactory(Protocol[Tx]):
+    def __call__(self) -> Tx: ...
+    def configure(self) -> None: ...
+
+
 @overload
 def create_inbox(pool: AsyncpgPool[Tx] | AsyncPsycopgPool[Tx], *, name: str) -> AsyncInbox[Tx]: ...  # type: ignore[overload-overlap]
 @overload
 def create_inbox(pool: PsycopgPool[Tx], *, name: str) -> Inbox[Tx]: ...
+@overload
+def create_inbox(pool: SessionFactory[AnyAsyncSession], *, name: str) -> AsyncInbox[AnyAsyncSession]: ...
+@overload
+def create_inbox(pool: SessionFactory[AnySession], *, name: str) -> Inbox[AnySession]: ...
 def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
     """Creates the option `inbox`, which makes a consumer idempotent.
 
@@ -70,10 +101,11 @@ def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
     `name` is the inbox name, such as "billing". An event is handled once per inbox name, so give each subscription its
     own inbox name.
 
-    For a `Client`, `pool` is a ConnectionPool of psycopg_pool. For an `AsyncClient`, it is an AsyncConnectionPool, or a
-    pool of asyncpg. The inbox leaves one of the pool's connections free for other queries.
+    For a `Client`, `pool` is a ConnectionPool of psycopg_pool, or SQLAlchemy's sessionmaker. For an `AsyncClient`, it
+    is an AsyncConnectionPool, a pool of asyncpg, or an async_sessionmaker. The inbox leaves one of the pool's
+    connections free for other queries. With Django, call `weir.django.create_inbox` instead.
+
+    With SQLAlchemy, the handler's `tx` is a session. Its `commit` only flushes, and its `begin` makes a savepoint.
     """
-    if not (isinstance(name, str) and name):
-        raise TypeError('create_inbox needs the name of the consumer, as in name="billing".')
     lender = lender_of(pool)
     return AsyncInbox(name, lender) if lender.kind.is_async else Inbox(name, lender)

@@ -34,6 +34,12 @@ class OwnMarks:
         self.marks = defaultdict[int, list[Mark]](list)
         self.skipped: set[int] = set()
         """The events that it was told to skip, although an earlier call had not finished their work."""
+        self.errors: list[BaseException] = []
+        """The errors of marking that are the database's fault, such as a closed connection or a locked row."""
+
+    def could_not_mark(self, error: BaseException | None) -> bool:
+        """Whether the handler's error is one of `errors`, or was raised from one."""
+        return error is not None and any(each is error or each is error.__cause__ for each in self.errors)
 
     @contextmanager
     def watching(self) -> Iterator[None]:

@@ -4,7 +4,9 @@ import asyncio
 import math
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, NamedTuple
+from contextvars import copy_context
+from functools import partial
+from typing import Any, NamedTuple, cast
 
 from .._admission import as_received, rejection_of
 from .._deliveries.call import Call, Handling
@@ -20,7 +22,7 @@ from .._log import Log
 from .._new_event import NewEvent, to_message, with_id_and_time
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 from ..gen.weir.v1.delivery_pb import PulledDelivery
-from .transaction import BaseTransaction, Work
+from .base_transaction import BaseTransaction, Work
 
 SUBSCRIPTION = "subscriptions/test"
 
@@ -40,9 +42,10 @@ def run_handler(
     """Runs a handler of `consume`, or a dictionary of handlers, as the option `inbox` would.
 
     It raises the error that the handler raises, or a failure that the handler returns. No event is skipped as a
-    duplicate. `tx` is a connection that you roll back, or a test double.
+    duplicate. `tx` is a connection or session that you roll back, or a test double. The handler runs in the calling
+    thread, so it shares the transaction of Django's TestCase.
     """
-    return without_failure(asyncio.run(run(handler, [event], tx, is_last_attempt, takes_batches=False, is_async=False)))
+    return without_failure(run_blocking(handler, [event], tx, is_last_attempt, takes_batches=False))
 
 
 async def run_handler_async(
@@ -68,7 +71,7 @@ def run_batch_handler(
     As in a consumer, the handler is called again after a failure. Changes that the handler makes through `tx` are not
     rolled back.
     """
-    return asyncio.run(run(handler, events, tx, is_last_attempt, takes_batches=True, is_async=False))
+    return run_blocking(handler, events, tx, is_last_attempt, takes_batches=True)
 
 
 async def run_batch_handler_async(
@@ -102,6 +105,28 @@ class TestTransaction(BaseTransaction):
         return error
 
 
+def run_blocking(
+    handler: object, events: Iterable[NewEvent | Event], tx: object, is_last_attempt: bool, *, takes_batches: bool
+) -> HandlerRun:
+    """Runs the event loop in another thread, because Django refuses queries in a thread that has one."""
+    caller, other = CallingThread(), DaemonThreads()
+    running = run(
+        handler, list(events), tx, is_last_attempt, takes_batches=takes_batches, is_async=False, threads=caller
+    )
+    result = other.submit(partial(copy_context().run, asyncio.run, running))
+    other.close()
+    result.add_done_callback(lambda _: caller.close())
+    caller.work()
+    return cast(HandlerRun, result.result())
+
+
+class CallingThread(DaemonThreads):
+    """Makes all calls in the thread that calls `work`."""
+
+    def add_thread(self) -> None:
+        pass
+
+
 async def run(
     handler: object,
     events: Iterable[NewEvent | Event],
@@ -110,10 +135,11 @@ async def run(
     *,
     takes_batches: bool,
     is_async: bool,
+    threads: DaemonThreads | None = None,
 ) -> HandlerRun:
     handlers = handlers_by_type(handler, takes_batches, has_inbox=True, is_async=is_async)
     tasks = [to_task(event, number, is_last_attempt, is_async=is_async) for number, event in enumerate(events, 1)]
-    recorded, failed, threads = list[Event](), dict[Task, BaseException](), DaemonThreads()
+    recorded, failed, threads = list[Event](), dict[Task, BaseException](), threads or DaemonThreads()
     callbacks = Callbacks(None, is_async, 1, threads, ProcessSpans(), Log(None), fail=lambda _: None)
     handling = Handling(SUBSCRIPTION, handlers, takes_batches, lambda: TestTransaction(tx, recorded), callbacks)
     batches = [tasks] if tasks else []

@@ -3,8 +3,10 @@
 import json
 import math
 import re
+import sys
 from base64 import b64encode
 from collections.abc import Sequence
+from typing import Any
 
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
@@ -13,8 +15,8 @@ from .._event import Event
 from .._new_event import NewEvent, to_message, with_id_and_time
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
-Statement = tuple[str, Sequence[str | None]]
-"""SQL, and the values of its placeholders."""
+Statement = tuple[str, tuple[str | None, ...]]
+"""SQL, and the values of its placeholders. Those are $1, $2 and so on, each once and in that order."""
 
 # The longest wait for another transaction that has marked the same event.
 MARK_WAIT_MS = 2000
@@ -22,18 +24,15 @@ MARK_WAIT_MS = 2000
 MAX_TIMEOUT_MS = 2**31 - 1
 
 
-def mark_all_sql(consumer: str, events: str) -> str:
-    """Marks events, and returns the positions of the new ones, from 0, as a JSON array. The arguments are SQL.
+def for_dbapi(statement: Statement) -> Statement:
+    """With the placeholders of psycopg and Django."""
+    return re.sub(r"\$\d+", "%s", statement[0]), statement[1]
 
-    All batches take their locks in the order of `order by`, so they cannot deadlock.
-    """
-    return f"""(
-  select coalesce(json_agg(ordinality - 1 order by ordinality) filter (where is_new), '[]') from (
-    select ordinality, weir.mark_handled({consumer}, source, id, time) as is_new
-    from rows from (json_to_recordset({events}::json) as (source text, id text, time timestamptz)) with ordinality
-    order by source collate "C", id collate "C", time, ordinality
-  ) as marked
-)"""
+
+def for_sqlalchemy(statement: Statement) -> tuple[Any, dict[str, str | None]]:
+    # Without the parentheses, SQLAlchemy would overlook a placeholder that is followed by a cast.
+    sql = sys.modules["sqlalchemy"].text(re.sub(r"\$(\d+)", r"(:p\1)", statement[0]))
+    return sql, {f"p{number}": value for number, value in enumerate(statement[1], 1)}
 
 
 def identities(events: Sequence[Event]) -> str:
@@ -54,35 +53,82 @@ def lower(setting: str, milliseconds: object) -> str:
     return f"set_config('{setting}', least({current}, {milliseconds})::int::text, true)"
 
 
-# Each step uses the one before it, which fixes their order. The timeouts free the locks of a process that has frozen.
-BEGIN = f"""
+# Changes when the server starts, and when it recovers from a crash, which resets its statistics. In both cases, and on
+# another server, the number of a transaction that did not commit may be used again.
+SERVER = """concat(extract(epoch from pg_postmaster_start_time()), '+',
+  extract(epoch from pg_stat_get_bgwriter_stat_reset_time()))"""
+TRANSACTION_ID = f"txid_current()::text || '/' || {SERVER}"
+# Whether the whole session is read-only, and not just a transaction that the application has made so.
+IS_READ_ONLY = """(pg_is_in_recovery()
+  or current_setting('default_transaction_read_only')::bool and current_setting('transaction_read_only')::bool)"""
+# Otherwise, a crash could undo a commit whose delivery was acknowledged. Every other level waits for the disk.
+COMMIT_DURABLY = """case when current_setting('synchronous_commit') = 'off'
+  then set_config('synchronous_commit', 'on', true) end"""
+
+
+def marking_sql(*settings: str, condition: str = "true") -> str:
+    """Applies the settings, and marks the events in $2 for the consumer in $1. It restores the lock timeout afterwards.
+
+    Returns JSON with the transaction's id and the positions of the new events, from 0. Each step uses the one before
+    it, which fixes their order. All batches take their locks in the order of `order by`, so they cannot deadlock.
+    """
+    return f"""
 with given as materialized (
-  select $1::text as consumer, $2::text as events, $3::text::int as timeout_ms,
-    current_setting('lock_timeout') as lock_timeout
+  select $1::text as consumer, $2::text as events, $3::text as argument, current_setting('lock_timeout') as lock_timeout
 ), limited as materialized (
-  select given.*, {lower("idle_in_transaction_session_timeout", "timeout_ms")} as idle,
-    {lower("statement_timeout", "timeout_ms")} as statement, {lower("lock_timeout", MARK_WAIT_MS)} as lock
-  from given
+  select given.*, array[{", ".join([COMMIT_DURABLY, *settings])}] as settings from given where {condition}
 ), done as materialized (
-  select lock_timeout, {mark_all_sql("limited.consumer", "limited.events")} as positions from limited
+  select lock_timeout, (
+    select coalesce(json_agg(ordinality - 1 order by ordinality) filter (where is_new), '[]') from (
+      select ordinality, weir.mark_handled(limited.consumer, source, id, time) as is_new
+      from rows from (json_to_recordset(limited.events::json) as (source text, id text, time timestamptz))
+        with ordinality
+      order by source collate "C", id collate "C", time, ordinality
+    ) as marked
+  ) as positions from limited
 )
-select json_build_object('transactionId', txid_current()::text, 'positions', positions,
-  'lockTimeout', set_config('lock_timeout', lock_timeout, true))::text
-from done"""
-STATUS = """select case when txid_current_if_assigned() = id then 'open' else txid_status(id) end
-from (select $1::text::bigint as id) as given"""
+select (select json_build_object('transactionId', {TRANSACTION_ID}, 'positions', positions,
+  'lockTimeout', set_config('lock_timeout', lock_timeout, true))::text from done)"""
+
+
+LIMIT_LOCK_WAIT = lower("lock_timeout", MARK_WAIT_MS)
+# These timeouts free the locks of a process that has frozen.
+BEGIN = marking_sql(
+    lower("idle_in_transaction_session_timeout", "argument::int"),
+    lower("statement_timeout", "argument::int"),
+    LIMIT_LOCK_WAIT,
+)
+# The parts of the TRANSACTION_ID in $1.
+GIVEN_ID = """(select split_part(id, '/', 1)::bigint as number, split_part(id, '/', 2) as server
+  from (select $1::text as id) as whole) as given"""
+# The handler may have turned synchronous_commit off.
+STATUS = f"""select case when txid_current_if_assigned() = number then 'open' when server <> {SERVER} then 'unknown'
+  when txid_status(number) = 'committed' then 'committed' when {IS_READ_ONLY} then 'read-only' else 'aborted' end,
+  {COMMIT_DURABLY} from {GIVEN_ID}"""
+CANCEL = f"""select count(pg_cancel_backend(pid))::text from pg_stat_activity, {GIVEN_ID}
+where server = {SERVER} and backend_xid::text = mod(number, 4294967296)::text"""
+# A session stays read-only after the database accepts writes again. Only the server can end one that a pooler keeps.
+END_IF_READ_ONLY = f"case when {IS_READ_ONLY} then pg_terminate_backend(pg_backend_pid()) end"
 RECORD = """select weir.record_event_bytes($1::text, $2::text,
   decode($3::text, 'base64'), $4::text, $5::text, $6::text, $7::text::jsonb, $8::text::timestamptz)"""
 
 
 def begin_statement(consumer: str, events: Sequence[Event], timeout: float) -> Statement:
-    """Sets the transaction's timeouts and marks events, in one round trip."""
+    """Sets the transaction's timeouts, makes its commit durable and marks events, in one round trip."""
     return BEGIN, (consumer, identities(events), str(math.ceil(min(timeout * 1000, MAX_TIMEOUT_MS))))
 
 
 def status_statement(transaction_id: str) -> Statement:
-    """Returns "open" if it runs in that transaction, and otherwise what has become of it."""
+    """Returns "open" if it runs in that transaction, and otherwise "committed" or "aborted".
+
+    Instead of "aborted", a read-only session returns "read-only". Another or a restarted server returns "unknown".
+    """
     return STATUS, (transaction_id,)
+
+
+def cancel_statement(transaction_id: str) -> Statement:
+    """Cancels what that transaction is running, which frees its locks. A role may do that to its own sessions."""
+    return CANCEL, (transaction_id,)
 
 
 def effect_of(cause: Event, event: NewEvent) -> CloudEvent:

@@ -2,25 +2,36 @@
 
 import asyncio
 import json
-from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager
-from typing import Any
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any, NamedTuple
 
+from .._deliveries.django_connections import like_a_request
 from .._deliveries.handler import OUTCOMES
 from .._deliveries.returned import is_fatal
 from .._deliveries.threads import DaemonThreads
 from .._event import Event
 from .._log import Log
-from .._new_event import NewEvent
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
-from .errors import IN_FAILED_TRANSACTION, InboxError, MarkedWithoutWork, Reason, sqlstate_of
-from .guard import Gate, InboxConnection
+from .base_transaction import BaseTransaction, Work
+from .errors import READ_ONLY, InboxError, MarkedWithoutWork, Reason, follows_failure, sqlstate_of
 from .inbox import BaseInbox
-from .pools import query_blocking
-from .statements import MARK_WAIT_MS, begin_statement, effect_of, record_statement, status_statement
+from .statements import (
+    END_IF_READ_ONLY,
+    MARK_WAIT_MS,
+    Statement,
+    begin_statement,
+    cancel_statement,
+    record_statement,
+    status_statement,
+)
 
+# After this long, a delivery is released, so that a less busy process can have it.
+PERMIT_WAIT = 10
 CONNECTION_WAIT = 10
+# How many closed connections a call skips, if the pool has no limit or a higher one.
+MAX_CLOSED_CONNECTIONS = 100
 # The longest wait for the inbox's statements before the handler, and again for its statements after the handler.
 REPLY_WAIT = 20
 # A rollback waits behind the handler's statements. After this long, those are cancelled.
@@ -38,98 +49,170 @@ NO_COMMIT = NO_REPLY % "when the inbox tried to commit. If the work was committe
 CONNECTION_LOST = "The database connection failed during the transaction. The cause or PostgreSQL's log says why."
 CAUGHT_ERROR = (
     "The transaction was rolled back, because one of its statements failed and the handler went on. "
-    "Catch an SQL error only around a savepoint, which tx.transaction() makes."
+    "Catch an SQL error only around a savepoint, which tx.transaction() makes, or SQLAlchemy's begin_nested(), "
+    "or Django's atomic()."
 )
-OWN_ROLLBACK = "The handler rolled back the inbox's transaction. Raise an error instead, or return to commit."
+SERVER_CHANGED = (
+    "The database went down, became read-only or moved to another server during the transaction. "
+    "The event will be delivered again, which uses no attempt."
+)
+OWN_ROLLBACK = (
+    "The handler rolled back the inbox's transaction, or closed its session. "
+    "Raise an error instead, or return to commit."
+)
+FAILED_AFTER_COMMIT = "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT."
 OWN_COMMIT = (
     "A handler committed the transaction of the inbox %s itself, so what it did afterwards is not part of it. "
     "Remove its COMMIT."
 )
 LOST_WORK = (
-    "Some work for %s, or for another event of its batch, came after the commit, and was not done. "
-    "To handle the event again, delete its row from weir.handled, and then recover it."
+    "A query or a record for %s, or for another event of its batch, came after the commit, and was not run. "
+    "The handler's earlier work was committed, so running the handler again would repeat it. Do only the missing work."
+)
+CALLBACK_FAILED = (
+    "An on_commit callback or after_commit listener failed for %s, or for another event of its batch. "
+    "The handler's work was committed, so nothing is tried again. "
+    "For work that must happen, record an event with delivery.record, and consume that."
 )
 
-Work = Callable[[list[int]], Coroutine[None, None, BaseException | None]]
-"""Calls the handler with the events at these positions, and returns its error."""
 
+class InboxUser(NamedTuple):
+    """What the transactions of one consumer share."""
 
-class BaseTransaction(ABC):
-    """What a call needs of a transaction. weir.testing has one without a database."""
-
-    def __init__(self, name: str) -> None:
-        self.name, self.gate = name, Gate(name)
-        self.id: str | None = None
-        """It is set once the events are marked."""
-        self.tx: Any = None
-        self.handling: asyncio.Task[BaseException | None] | None = None
-        self.failure = asyncio.get_running_loop().create_future()
-        """Its result is the first reason to roll back."""
-
-    def fail(self, error: BaseException) -> None:
-        """Stops waiting for the handler, and rolls back, unless the commit has begun."""
-        self.gate.is_open = False
-        if not self.failure.done():
-            self.failure.set_result(error)
-
-    @abstractmethod
-    async def run(self, events: Sequence[Event], work: Work) -> BaseException | None:
-        """Runs `work` unless all events are repeats. Returns None only if the transaction has committed."""
-
-    @abstractmethod
-    def write(self, event: CloudEvent) -> str: ...
-    @abstractmethod
-    async def write_async(self, event: CloudEvent) -> str: ...
-
-    def record(self, cause: Event, event: NewEvent) -> str:
-        with self.recording():
-            return self.write(effect_of(cause, event))
-
-    def record_async(self, cause: Event, event: NewEvent) -> Coroutine[Any, Any, str]:
-        async def record() -> str:
-            with self.recording():
-                return await self.write_async(effect_of(cause, event))
-
-        return self.gate.track(record())
-
-    @contextmanager
-    def recording(self) -> Iterator[None]:
-        """The handler's other work must not commit without its event, even if it catches the error."""
-        self.gate.check()
-        try:
-            yield
-        except BaseException as error:
-            self.gate.failure = self.gate.failure or error
-            raise
+    inbox: BaseInbox
+    key: object
+    """Identifies the consumer to the pool's permits."""
+    max_lease: float
+    threads: DaemonThreads
+    log: Log
+    should_stop: Callable[[], bool]
 
 
 class Transaction(BaseTransaction):
-    def __init__(self, inbox: BaseInbox, max_lease: float, threads: DaemonThreads, log: Log) -> None:
-        super().__init__(inbox.name)
-        self.loan, self.timeout, self.log = inbox.lender.kind(inbox.lender, threads), max_lease + TIMEOUT_MARGIN, log
+    def __init__(self, user: InboxUser) -> None:
+        super().__init__(user.inbox.name)
+        self.user, self.lender, self.log = user, user.inbox.lender, user.log
+        self.loan = self.handlers_loan = self.lender.kind(self.lender, user.threads)
+        """The latest loan, and the one behind `tx`. An abandoned handler may outlive its own."""
         self.is_checked = False
         """Whether the handler is known to have left the transaction open."""
 
+    def call_handler(self, handler: Callable[[], object]) -> object:
+        return self.handlers_loan.call_handler(handler)
+
     def write(self, event: CloudEvent) -> str:
-        return query_blocking(self.tx, record_statement(event))
+        return self.handlers_loan.query_blocking(record_statement(event), self.tx)
 
     async def write_async(self, event: CloudEvent) -> str:
-        return await self.loan.query(record_statement(event), self.tx)
+        return await self.handlers_loan.query(record_statement(event), self.tx)
 
     async def run(self, events: Sequence[Event], work: Work) -> BaseException | None:
+        with self.lender.permits.request(self.user.key) as permit:
+            if not permit.done():
+                self.is_queued = True
+                await first_of(asyncio.wrap_future(permit), self.failure, timeout=PERMIT_WAIT)
+                if not permit.done() or self.failure.done() or self.user.should_stop():
+                    return RuntimeError("The inbox did not begin its transaction.")
+                self.is_queued, self.wait_ended = False, time.monotonic()
+            error = await self.run_with_permit(events, work)
+        if error is None and self.loan.callbacks:
+            calling = self.user.threads.run(like_a_request, self.run_callbacks, events[0].name)
+            await first_of(asyncio.ensure_future(calling), self.aborted)
+        return error
+
+    def run_callbacks(self, event_name: str) -> None:
+        """A retry would skip the event, so a failure is only logged, and the other callbacks still run."""
+        for callback in self.loan.callbacks:
+            try:
+                callback()
+            except Exception as error:  # noqa: BLE001
+                self.log.error(CALLBACK_FAILED, event_name, error=error)
+
+    async def run_with_permit(self, events: Sequence[Event], work: Work) -> BaseException | None:
         transacting = asyncio.create_task(self.transact(events, work))
         try:
-            await asyncio.wait([transacting, self.failure], return_when=asyncio.FIRST_COMPLETED)
+            await first_of(transacting, self.failure)
             if not transacting.done() and self.loan.connection is not None:
                 await asyncio.wait([transacting], timeout=ROLLBACK_WAIT)
+            if has_returned(transacting):
+                return transacting.result()
+            # A driver may notice the closed connection only in the rollback.
+            error: BaseException = self.failure.result() if self.aborted.done() else self.explain(self.failure.result())
         finally:
-            is_clean = transacting.done() and not transacting.cancelled() and transacting.exception() is None
             self.gate.is_open = False
+            await self.give_back(transacting)
+        if self.id is None or self.handling is None:
+            return error
+        if isinstance(error, InboxError) and error.reason == "CONNECTION_LOST":
+            return await self.explain_loss(self.id, error)
+        if not self.loan.can_cancel():
+            await self.ask_elsewhere(cancel_statement(self.id), ROLLBACK_WAIT)
+        return error
+
+    async def give_back(self, using: asyncio.Task[Any]) -> None:
+        """Ends the loan, and the task that uses it. The connection is kept only if that task has returned."""
+        try:
             # First, or the driver would wait for a statement that it had failed to cancel.
-            await self.loan.give_back(is_clean=is_clean)
-            transacting.cancel()
-            transacting.add_done_callback(lambda task: task.cancelled() or task.exception())
-        return transacting.result() if is_clean else self.failure.result()
+            await self.loan.give_back(is_clean=has_returned(using))
+        finally:
+            using.cancel()
+            using.add_done_callback(has_returned)
+
+    async def explain_loss(self, transaction_id: str, lost: InboxError) -> BaseException:
+        """A session that ends on a healthy server may be the handler's fault, and must not be retried without limit."""
+        status = await self.ask_elsewhere(status_statement(transaction_id), CONNECTION_WAIT, self.aborted)
+        if status == "committed" and not self.is_checked:
+            return MarkedWithoutWork(FAILED_AFTER_COMMIT, lost)
+        if status in ("committed", "aborted"):
+            return lost
+        self.is_database_at_fault = True
+        changed = InboxError("DATABASE_ERROR", SERVER_CHANGED)
+        changed.__cause__ = lost.__cause__ or lost
+        return changed
+
+    async def ask_elsewhere(self, statement: Statement, timeout: float, *ends: asyncio.Future[Any]) -> str | None:
+        """Runs a statement on another connection. Returns None if the database does not answer."""
+
+        async def ask() -> str:
+            answer = await self.open(statement)
+            await self.loan.end("rollback")
+            return answer
+
+        asking = asyncio.create_task(ask())
+        try:
+            await first_of(asking, *ends, timeout=timeout)
+            return asking.result() if has_returned(asking) else None
+        finally:
+            await self.give_back(asking)
+
+    async def open(self, statement: Statement) -> str:
+        """Borrows a connection, and begins a transaction with this statement.
+
+        A pool does not notice that the server has closed its idle connections, so all of them may have to be tried.
+        """
+        spare_tries = min(self.lender.permits.limit + 1, MAX_CLOSED_CONNECTIONS)
+        while True:
+            loan = self.loan = self.lender.kind(self.lender, self.user.threads)
+            with self.time_limit(CONNECTION_WAIT, "CONNECTION_TIMEOUT", NO_CONNECTION):
+                await loan.borrow(CONNECTION_WAIT + TIMEOUT_MARGIN)
+            with self.time_limit(REPLY_WAIT, "DATABASE_ERROR", NO_BEGIN):
+                try:
+                    await loan.begin()
+                    return await loan.query(statement)
+                except Exception as error:
+                    if sqlstate_of(error) == READ_ONLY:
+                        await self.discard_read_only()
+                    if loan.has_ended or not loan.is_closed() or spare_tries == 0:
+                        raise
+                    spare_tries -= 1
+                    await loan.give_back(is_clean=False)
+
+    async def discard_read_only(self) -> None:
+        with suppress(Exception):
+            async with asyncio.timeout(ROLLBACK_WAIT):
+                await self.loan.end("rollback")
+                await self.loan.query((f"select {END_IF_READ_ONLY}", ()))
+        await self.loan.give_back(is_clean=False)
 
     async def transact(self, events: Sequence[Event], work: Work) -> BaseException | None:
         """Raises if the connection cannot be used again."""
@@ -145,8 +228,9 @@ class Transaction(BaseTransaction):
                     await self.loan.end("commit")
                     return None
         except Exception as error:  # noqa: BLE001
+            self.gate.on_lost_work = None
             self.fail(self.explain(error))
-        return await self.roll_back(self.failure.result())
+        return await self.roll_back(self.failure.result(), events[0].name)
 
     @contextmanager
     def time_limit(self, seconds: float, reason: Reason, message: str) -> Iterator[None]:
@@ -168,18 +252,16 @@ class Transaction(BaseTransaction):
 
     async def mark_and_handle(self, events: Sequence[Event], work: Work) -> None:
         with explained_begin():
-            with self.time_limit(CONNECTION_WAIT, "CONNECTION_TIMEOUT", NO_CONNECTION):
-                await self.loan.borrow(CONNECTION_WAIT + TIMEOUT_MARGIN)
-            with self.time_limit(REPLY_WAIT, "DATABASE_ERROR", NO_BEGIN):
-                await self.loan.begin()
-                begun = json.loads(await self.loan.query(begin_statement(self.name, events, self.timeout)))
+            statement = begin_statement(self.name, events, self.user.max_lease + TIMEOUT_MARGIN)
+            begun = json.loads(await self.open(statement))
         if self.failure.done():
             return
-        self.id, self.tx = begun["transactionId"], InboxConnection(self.loan.connection, self.gate)
+        self.id = begun["transactionId"]
         if not begun["positions"]:
             return
-        self.handling = asyncio.create_task(work(begun["positions"]))
-        await asyncio.wait([self.handling, self.failure], return_when=asyncio.FIRST_COMPLETED)
+        self.tx, self.handlers_loan = self.loan.for_handler(self.gate), self.loan
+        self.handling = asyncio.create_task(self.handle(work, begun["positions"]))
+        await first_of(self.handling, self.failure)
         self.gate.close()
         if self.failure.done():
             return
@@ -187,35 +269,71 @@ class Transaction(BaseTransaction):
         if (error := self.gate.failure if error is None else error) is not None:
             self.fail(self.explain(error))
 
+    async def handle(self, work: Work, positions: list[int]) -> BaseException | None:
+        """The flush counts as the handler's work, so it may take as long as that."""
+        error = await work(positions)
+        self.gate.close()
+        if error is None and self.gate.failure is None and not self.failure.done():
+            try:
+                with explained_caught_error():
+                    await self.loan.flush()
+            except Exception as failure:  # noqa: BLE001
+                return failure
+        return error
+
     async def check_open(self, transaction_id: str) -> None:
         """After an SQL error, even one that the handler has caught, COMMIT would roll back and report success."""
-        try:
+        with explained_caught_error():
             status = await self.loan.query(status_statement(transaction_id))
-        except Exception as error:
-            if sqlstate_of(error) == IN_FAILED_TRANSACTION:
-                raise InboxError("NOT_COMMITTED", CAUGHT_ERROR) from error
-            raise
         self.is_checked = status == "open"
         if status == "committed":
             self.log.warn_once(OWN_COMMIT, self.name)
         elif status != "open":
             raise InboxError("NOT_COMMITTED", OWN_ROLLBACK)
 
-    async def roll_back(self, error: BaseException) -> BaseException:
+    async def roll_back(self, error: BaseException, event_name: str) -> BaseException | None:
+        """Returns None if the error came after a successful commit. Raises if the connection must be closed instead."""
         if self.handling is not None and self.loan.is_async and self.handling.cancel():
             await asyncio.wait([self.handling], timeout=ROLLBACK_WAIT / 2)
+        if self.handling is not None and not self.handling.done() and not self.loan.can_roll_back_under_handler:
+            raise ConnectionAbortedError
         # A call of asyncpg can have several steps, and a step after the rollback would commit by itself.
         for ended in [*self.gate.running]:
             await ended.wait()
         if self.loan.connection is not None:
+            # SQLAlchemy would reconnect.
+            if self.loan.is_closed():
+                raise ConnectionAbortedError
             await self.loan.end("rollback")
-        if self.id is None or self.is_checked:
+        if self.id is None:
             return error
         # This comes after the rollback, because PostgreSQL would refuse it after an SQL error.
         status = await self.loan.query(status_statement(self.id))
         await self.loan.end("rollback")
-        mistake = "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT."
-        return MarkedWithoutWork(mistake, error) if status == "committed" else error
+        if status != "committed":
+            return error
+        if not self.is_checked:
+            return MarkedWithoutWork(FAILED_AFTER_COMMIT, error)
+        self.log.error(CALLBACK_FAILED, event_name, error=error)
+        return None
+
+
+async def first_of(*futures: asyncio.Future[Any], timeout: float | None = None) -> None:
+    await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+
+
+def has_returned(task: asyncio.Future[Any]) -> bool:
+    return task.done() and not task.cancelled() and task.exception() is None
+
+
+@contextmanager
+def explained_caught_error() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        if follows_failure(error):
+            raise InboxError("NOT_COMMITTED", CAUGHT_ERROR) from error
+        raise
 
 
 @contextmanager
@@ -237,6 +355,8 @@ def explained_begin() -> Iterator[None]:
                 ) from error
             case "3F000" | "42883":
                 message += " Run `weir outbox install` on this database."
+            case "25006":
+                message += " The database is read-only."
             case "42501":
                 message += " Grant its role usage on the schema weir, and execute on the function weir.mark_handled."
         raise InboxError("DATABASE_ERROR", message) from error

@@ -1,0 +1,102 @@
+"""What the inbox needs of each database library."""
+
+import asyncio
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any, ClassVar, Literal
+
+from .._deliveries.threads import DaemonThreads
+from .guard import Gate, InboxConnection
+from .permits import permits_of
+from .statements import Statement
+
+Command = Literal["commit", "rollback"]
+
+
+class Lender:
+    """Lends all but one of a pool's connections. Handlers that also query the pool would otherwise wait for ever."""
+
+    def __init__(self, kind: "type[Loan]", source: object, *, pool: object, size: int) -> None:
+        """`source` is what a loan takes its connection from. A `size` of 0 means that the pool has no limit."""
+        self.kind, self.source = kind, source
+        self.permits = permits_of(pool, max(size - 1, 1) if size else sys.maxsize)
+
+    def close_idle(self) -> None:
+        """Closes the connections that it keeps between loans, if any."""
+
+
+class Loan(ABC):
+    """The use of one connection for one transaction."""
+
+    is_async: ClassVar[bool] = True
+    can_roll_back_under_handler: ClassVar[bool] = True
+    """False if a handler that is still running could go on outside the transaction."""
+    connection: Any = None
+    has_ended = False
+    callbacks: Sequence[Callable[[], object]] = ()
+    """The blocking functions that the handler wants to be called after the commit."""
+
+    def __init__(self, lender: Lender, threads: DaemonThreads) -> None:
+        self.lender, self.threads = lender, threads
+        self.source: Any = lender.source
+
+    async def borrow(self, timeout: float) -> None:
+        """To end the wait, call `give_back` and cancel it. `timeout` only ends what cannot be cancelled."""
+        self.connection = await self.take(timeout)
+        # psycopg's pool can swallow a cancellation while it checks a connection.
+        if self.has_ended:
+            await self.give_back(is_clean=True)
+            raise asyncio.CancelledError
+
+    async def give_back(self, *, is_clean: bool) -> None:
+        """Closes the connection unless it is clean, and then also cancels its statement if it can."""
+        connection, self.connection, self.has_ended = self.connection, None, True
+        if connection is not None:
+            # The transaction is over either way, and the pool replaces a connection that is broken.
+            with suppress(Exception):
+                await self.put(connection, is_clean=is_clean)
+
+    async def take_in_thread(self, take: Callable[[], object], undo: Callable[[Any], object]) -> object:
+        """A thread cannot be cancelled, so `undo` gets a result that comes too late."""
+        taking = self.threads.submit(take)
+        try:
+            return await asyncio.wrap_future(taking)
+        except asyncio.CancelledError:
+            taking.add_done_callback(lambda _: taking.exception() or undo(taking.result()))
+            raise
+
+    def can_cancel(self) -> bool:
+        """Whether `give_back` can cancel a running statement."""
+        return True
+
+    def for_handler(self, gate: Gate) -> object:
+        """Returns the handler's `tx`."""
+        return InboxConnection(self.connection, gate)
+
+    def call_handler(self, handler: Callable[[], object]) -> object:
+        """Runs in the thread of a blocking handler."""
+        return handler()
+
+    async def flush(self) -> None:  # noqa: B027
+        """Writes what the handler has left in the library's memory."""
+
+    def query_blocking(self, statement: Statement, tx: Any = None) -> str:  # noqa: ANN401
+        """Like `query`, for a handler's thread."""
+        raise NotImplementedError
+
+    @abstractmethod
+    def is_closed(self) -> bool: ...
+    @abstractmethod
+    async def take(self, timeout: float) -> object: ...
+    @abstractmethod
+    async def begin(self) -> None: ...
+    @abstractmethod
+    async def query(self, statement: Statement, tx: Any = None) -> str:  # noqa: ANN401
+        """Runs it through a handler's `tx` if that is given."""
+
+    @abstractmethod
+    async def end(self, command: Command) -> None: ...
+    @abstractmethod
+    async def put(self, connection: Any, *, is_clean: bool) -> None: ...  # noqa: ANN401
