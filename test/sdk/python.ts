@@ -9,6 +9,8 @@ import { need, type Offer, offer, run } from "../support/programs/toolchains.ts"
 // Installs sdk/python as its README says, in a new virtual environment.
 
 export const TIMEOUT_MS = 600_000;
+/** Releases that are about a year old. sdk/python/README.md lists them. */
+export const OLDER_DRIVERS = "asyncpg==0.30.0 psycopg==3.2.13 psycopg-binary==3.2.13 psycopg-pool==3.2.8";
 const BLOCKS = blocksOf("sdk/python/README.md");
 
 const folder: string = mkdtempSync(join(tmpdir(), "weir-python-"));

@@ -8,12 +8,22 @@ import {
   UNRUN_QUERY_SCENARIOS,
 } from "./library-table.ts";
 import { testScenarios } from "./runner.suite.ts";
+import { type Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./table.ts";
+
+/** Many scenarios of the release tier only wait for a time limit. */
+const RELEASE_CONCURRENCY = 10;
 
 const NAMES = {
   asyncpg: "AsyncClient with asyncpg",
   asyncio: "AsyncClient with psycopg",
   blocking: "Client",
+  django: "Django",
+  "django-pool": "Django with its pool",
+  "sqlalchemy-psycopg": "SQLAlchemy with psycopg",
+  "sqlalchemy-psycopg2": "SQLAlchemy with psycopg2",
+  "sqlalchemy-asyncio": "SQLAlchemy with asynchronous psycopg",
+  "sqlalchemy-asyncpg": "SQLAlchemy with asyncpg",
 };
 
 // asyncpg discards PostgreSQL's reason for ending an idle session, and a blocking query cannot be left unrun.
@@ -22,11 +32,22 @@ const ASYNCPG = [...SHARED, ...UNRUN_QUERY_SCENARIOS];
 const ASYNCIO = [...SHARED, ...UNRUN_QUERY_SCENARIOS, ...SESSION_END_SCENARIOS];
 const BLOCKING = [...SHARED, ...SESSION_END_SCENARIOS];
 
+/** Neither a session nor Django's models can serve the events of a batch concurrently. */
+const forOrm = (scenarios: readonly Scenario[]): Scenario[] =>
+  [...scenarios, ...OUTAGE_SCENARIOS].filter(({ handler }) => handler !== "allSettled");
+/** An abandoned handler, a caught SQL error and a lost connection depend most on the ORM. */
+const ORM_SAMPLE = SHARED.filter(({ title }) =>
+  /hangInSql, one|caught SQL error|killed connection/.test(title),
+);
+
 /** The two clients share their scheduler, so the slow tier repeats only the inbox's scenarios with the blocking client. */
 const SUITES = {
   slow: [
     ["asyncpg", [...ASYNCPG, ...SCENARIOS]],
     ["blocking", BLOCKING],
+    ["django-pool", ORM_SAMPLE],
+    ["sqlalchemy-psycopg2", ORM_SAMPLE],
+    ["sqlalchemy-asyncpg", ORM_SAMPLE],
   ],
   release: [
     ["asyncpg", OUTAGE_SCENARIOS],
@@ -38,15 +59,24 @@ const SUITES = {
     ["asyncio", [...ASYNCIO, ...OUTAGE_SCENARIOS]],
     ["blocking", [...BLOCKING, ...OUTAGE_SCENARIOS]],
   ],
+  orms: [
+    ["django", forOrm(BLOCKING)],
+    ["django-pool", forOrm(BLOCKING)],
+    ["sqlalchemy-psycopg", forOrm(BLOCKING)],
+    ["sqlalchemy-psycopg2", forOrm(BLOCKING)],
+    ["sqlalchemy-asyncio", forOrm(ASYNCIO)],
+    ["sqlalchemy-asyncpg", forOrm(ASYNCPG)],
+  ],
 } as const;
 
-/** Adds scenarios to the current suite. `python` is an interpreter that has the package, psycopg and asyncpg. */
-export function testPythonScenarios(python: string, suite: "slow" | "release" | "olderLibraries"): void {
+/** Adds scenarios to the current suite. `python` is an interpreter that has the package and the database libraries. */
+export function testPythonScenarios(python: string, suite: keyof typeof SUITES): void {
   testScenarios(
     SUITES[suite].map(([runtime, scenarios]) => ({
       name: NAMES[runtime],
       command: [python, "-B", join(import.meta.dirname, "python_driver.py"), runtime],
       scenarios,
     })),
+    suite === "slow" ? undefined : RELEASE_CONCURRENCY,
   );
 }

@@ -1,4 +1,4 @@
-"""The driver of the Python SDK. driver.ts describes its input and output. Its argument names a key of RUNTIMES."""
+"""The driver of the Python SDK. driver.ts describes its input and output. Its argument is a key of RUNTIMES."""
 
 import asyncio
 import json
@@ -9,11 +9,12 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-import weir
 from handlers import create_handlers
 from work import Asyncio, Asyncpg, Blocking, Item, Work, result_of, run_blocking
 
 RUNTIMES = {"asyncpg": Asyncpg, "asyncio": Asyncio, "blocking": Blocking}
+if sys.argv[1] not in RUNTIMES:
+    from orms import RUNTIMES
 runtime = RUNTIMES[sys.argv[1]]()
 is_blocking = isinstance(runtime, Blocking)
 consumers, output_lock = {}, threading.Lock()
@@ -36,6 +37,7 @@ def as_handler(handle):
 def to_options(options):
     """Spells the table's options as Python does, with times in seconds."""
     names = {"concurrency": "concurrency", "maxSize": "max_size", "maxLeaseMs": "max_lease", "maxWaitMs": "max_wait"}
+    names["stopTimeoutMs"] = "stop_timeout"
     return {names[key]: value / 1000 if key.endswith("Ms") else value for key, value in options.items()}
 
 
@@ -66,11 +68,15 @@ async def start(subscription, consumer):
         handler = {key: adapt(each) for key, each in one.items()} if isinstance(one, dict) else adapt(one)
         consume = partial(client.consume, subscription, handler, **options)
 
-    def run():
-        inbox = weir.create_inbox(pool, name=subscription) if has_inbox else None
+    def run(name, consume):
+        inbox = runtime.create_inbox(pool, name) if has_inbox else None
         return exit_on_error(asyncio.to_thread(consume, inbox=inbox) if is_blocking else consume(inbox=inbox))
 
-    ended = asyncio.gather(*(run() for _ in range(consumer.get("consumers", 1))))
+    hang = as_handler(lambda *_: work.hang())
+    ended = asyncio.gather(
+        *(run(subscription, consume) for _ in range(consumer.get("consumers", 1))),
+        *(run(name, partial(client.consume, name, hang, stop=stop)) for name in consumer.get("neighbours", ())),
+    )
     consumers[subscription] = work, stop, ended
 
 
@@ -83,12 +89,16 @@ async def obey(request):
         case "stop":
             stop.set()
             await ended
+        case "stopAndEndHangs":
+            stop.set()
+            work.hangs_end.set()
+            await ended
         case "endHangs":
             work.hangs_end.set()
         case "repair":
             work.repair()
         case "close" if work.pool is not None:
-            await result_of(await asyncio.to_thread(work.pool.close))
+            await runtime.close_pool(work.pool)
     write(subscription, "reply")
 
 
@@ -102,7 +112,7 @@ async def exit_on_error(awaitable):
 
 async def main():
     # Each blocking consumer takes a thread.
-    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(64))
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(256))
     async with asyncio.TaskGroup() as commands:
         while line := await asyncio.to_thread(sys.stdin.readline):
             commands.create_task(exit_on_error(obey(json.loads(line))))

@@ -35,6 +35,9 @@ class Asyncio:
     # The event loop keeps only weak references.
     tasks = set()
     settings = {"connect_timeout": CONNECT_TIMEOUT}
+    data_errors = (psycopg.DataError, asyncpg.DataError)
+    # What a write after the end of its transaction raises.
+    refusals = (weir.InboxError,)
 
     def spawn(self, coroutine):
         self.tasks.add(task := asyncio.create_task(coroutine))
@@ -48,12 +51,21 @@ class Asyncio:
         await pool.open()
         return pool
 
+    def create_inbox(self, pool, name):
+        return weir.create_inbox(pool, name=name)
+
+    async def close_pool(self, pool):
+        await result_of(await asyncio.to_thread(pool.close))
+
     async def query_pool(self, pool):
         async with pool.connection() as connection:
             await connection.execute("select 1")
 
     async def execute(self, tx, text, *values):
         await result_of(tx.execute(text, values))
+
+    async def insert(self, tx, source, id):
+        await self.execute(tx, INSERT, source, id)
 
     async def prepare_insert(self, tx, *values):
         """Returns a function that inserts a row without using tx again."""
@@ -163,8 +175,12 @@ class Work:
             raise
         self.write("done", ids=ids)
 
+    async def hang(self):
+        self.write("hang")
+        await result_of(self.hangs_end.wait())
+
     async def insert(self, item):
-        await self.runtime.execute(item.tx, INSERT, item.event.source, item.event.id)
+        await self.runtime.insert(item.tx, item.event.source, item.event.id)
 
     async def record(self, item):
         await result_of(item.record({"source": item.event.source, "type": "worked"}))
@@ -190,15 +206,14 @@ class Work:
             case "beSlow":
                 await self.runtime.sleep(0.3)
             case "hang":
-                self.write("hang")
-                await result_of(self.hangs_end.wait())
+                await self.hang()
             case "hangInSql":
                 self.write("hang")
                 await self.runtime.execute(item.tx, "select pg_sleep(3600)")
             case "runBadSql":
                 await self.runtime.execute(item.tx, "select 1 / 0")
             case "catchSqlError":
-                with suppress(psycopg.DataError, asyncpg.DataError):
+                with suppress(*self.runtime.data_errors):
                     await self.suffer("runBadSql", item)
             case "commit":
                 await self.runtime.execute(item.tx, "commit")
@@ -230,5 +245,5 @@ class Work:
         for write in writes:
             try:
                 await result_of(write())
-            except weir.InboxError:
+            except self.runtime.refusals:
                 self.write("refusedWrite")
