@@ -70,7 +70,10 @@ const SUITES = {
 } as const;
 
 /** Adds scenarios to the current suite. `python` is an interpreter that has the package and the database libraries. */
-export function testPythonScenarios(python: string, suite: keyof typeof SUITES): void {
+export function testPythonScenarios(
+  python: string,
+  suite: "slow" | "release" | "olderLibraries" | "orms",
+): void {
   testScenarios(
     SUITES[suite].map(([runtime, scenarios]) => ({
       name: NAMES[runtime],
