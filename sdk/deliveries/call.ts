@@ -1,12 +1,12 @@
 import { context } from "@opentelemetry/api";
 import type { NewEvent, PlainEvent } from "../cloudevents/plain-event.ts";
-import { type Inbox, InboxError, type OpenTransaction } from "../inbox/inbox.ts";
+import { type Inbox, type InboxCall, InboxError, type OpenTransaction } from "../inbox/inbox.ts";
 import { doubtFailed, doubtReturned, type RunningHandler, trackHandler } from "../inbox/running-handlers.ts";
-import { log, type LoggerOptions } from "../logger.ts";
+import { log, type LoggerOptions, warnOnce } from "../logger.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { toDelivery } from "./delivery.ts";
 import { describeErrorForLog, hasSqlState } from "./describe-error.ts";
-import { isWholeBatchPostponement, MarkedWithoutWork } from "./errors.ts";
+import { isDeliveryOutcome, isWholeBatchPostponement, MarkedWithoutWork, ReleaseDelivery } from "./errors.ts";
 import type { ConsumedDelivery, Handler } from "./handler.ts";
 import { MAX_WAIT_MS } from "./next-step.ts";
 import { findFailure } from "./returned.ts";
@@ -18,14 +18,20 @@ export interface CallOptions {
   readonly inbox: Inbox | undefined;
   readonly maxLeaseMs: number;
   readonly concurrency?: number;
+  /** Identifies the consumer to the inbox. */
+  readonly consumer?: object;
   readonly client: SchemaOptions & LoggerOptions;
   readonly stopping?: AbortSignal;
+  /** Starts counting `maxLeaseMs`, unless that has started. */
+  readonly startClock?: () => void;
 }
 
 /** The error for rolling back, when there is nothing to report but the events that have failed by name. */
 const ROLL_BACK = new Error("Some events of the batch have failed.");
-const NOT_WANTED =
-  "The consumer was stopped, or the delivery withdrawn, while the inbox waited for the database.";
+/** A delivery that waits this long for the inbox's connection limit is released, so that another process can handle it. */
+const PERMIT_WAIT_MS = 10_000;
+const NO_PERMIT =
+  "wait for a long time, because other handlers are using its connections. No attempt is used. To run more handlers at once, enlarge the pool.";
 /** The SQLSTATEs of an event that cannot be marked, such as one whose id has a character that the database's encoding lacks. */
 const INVALID_DATA = ["22008", "22021", "22P05"];
 const EARLIER_MISTAKE =
@@ -33,18 +39,21 @@ const EARLIER_MISTAKE =
 
 /** Calls the application's handler with these tasks, in the inbox's transaction if there is one. It never rejects. */
 export async function callHandler(tasks: readonly Task[], options: CallOptions): Promise<CallResult> {
-  const { handler, inbox, maxLeaseMs, concurrency, client, stopping } = options;
+  const { handler, inbox, maxLeaseMs, concurrency, consumer, client, stopping, startClock } = options;
   const failed = new Map<Task, unknown>();
   /** The tasks whose signals the handler has read. */
   const watched = new Set<Task>();
   let stage = "preparing" as "preparing" | "beginning" | "handling" | "ended";
+  /** The handler's signal with an inbox. Aborting a lease's signal instead would end the lease, and hide the error from `onError`. */
+  const rolledBack = inbox && new AbortController();
+  let wasReadOnly = false;
 
   function deliveryOf(
     task: Task,
     event: PlainEvent,
     transaction: OpenTransaction<unknown> | undefined,
   ): ConsumedDelivery {
-    const delivery = toDelivery(task, watched);
+    const delivery = toDelivery(task, watched, rolledBack?.signal);
     function fail(error: unknown): void {
       if (stage === "ended")
         log(
@@ -52,7 +61,8 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
           "error",
           `fail was called for ${task.name} after its handler had ended, and has no effect: ${describeErrorForLog(error)}`,
         );
-      else if (!failed.has(task)) failed.set(task, error);
+      // After a rollback, the error says nothing about the event.
+      else if (!failed.has(task) && !rolledBack?.signal.aborted) failed.set(task, error);
     }
     const record = (given: NewEvent): Promise<string> =>
       transaction!.record({ ...given, causedBy: given?.causedBy ?? event });
@@ -87,6 +97,7 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     } finally {
       // From here on, the inbox may commit.
       stage = "ended";
+      wasReadOnly = running.wasReadOnly === true && running.marks.size === 0;
       if (running.marks.size > 0) judgeOwnMarks(running, called, failed);
     }
     for (const { lease } of watched) if (lease.endReason !== undefined) throw lease.endReason;
@@ -97,23 +108,56 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     // Another consumer may get the event of a lease that has ended, and would wait for this transaction's mark.
     const ended = new AbortController();
     const signals = tasks.map(({ lease }) => lease.signal());
-    const onAbort = ({ target }: Event): void => ended.abort((target as AbortSignal).reason);
+    const held = new Set(signals.filter(({ aborted }) => !aborted));
+    let onLastLeaseEnd: (() => void) | undefined;
+    function onAbort({ target }: Event): void {
+      for (const controller of [ended, rolledBack!]) controller.abort((target as AbortSignal).reason);
+      held.delete(target as AbortSignal);
+      if (held.size === 0) onLastLeaseEnd?.();
+    }
     for (const signal of signals) signal.addEventListener("abort", onAbort);
     stage = "beginning";
+    let permitDeadline = performance.now() + PERMIT_WAIT_MS;
     // The wait for a connection can be long, and a stop or a pause also holds for a call that is still in it.
+    const isUnwanted = (): boolean => stopping?.aborted || tasks.some(({ lease }) => lease.isUnwanted);
     const watch = setInterval(() => {
-      if (stage !== "beginning") clearInterval(watch);
-      else if (stopping?.aborted || tasks.some(({ lease }) => lease.isUnwanted))
-        ended.abort(new Error(NOT_WANTED));
+      if (stage !== "beginning") return clearInterval(watch);
+      const isOverdue = performance.now() >= permitDeadline;
+      if (isOverdue) warnOnce(client, `deliveries for the inbox ${JSON.stringify(inbox!.name)} ${NO_PERMIT}`);
+      if (isOverdue || isUnwanted()) ended.abort(new ReleaseDelivery());
     }, MAX_WAIT_MS);
     // A library may call back in the context of another handler, which had the connection before.
     const active = context.active();
+    const call: InboxCall = {
+      events,
+      options: client,
+      signal: ended.signal,
+      maxLeaseMs,
+      concurrency,
+      consumer,
+      onPermit() {
+        permitDeadline = Infinity;
+        startClock?.();
+      },
+      onRollback: (reason) => stage === "handling" && rolledBack!.abort(reason),
+    };
+    let handling: Promise<void> | undefined;
     try {
-      const call = { events, options: client, signal: ended.signal, maxLeaseMs, concurrency };
-      await inbox!.run(call, (transaction) => {
+      await inbox!.run(call, async (transaction) => {
+        if (stage === "beginning" && isUnwanted()) throw new ReleaseDelivery();
+        // The inbox of an older copy of the SDK does not report its permit.
+        startClock?.();
         const pick = <T>(all: readonly T[]): T[] => transaction.positions.map((position) => all[position]!);
-        return context.with(active, () => handle(pick(tasks), pick(events), transaction));
+        await (handling = context.with(active, () => handle(pick(tasks), pick(events), transaction)));
       });
+    } catch (error) {
+      // While a handler that was rolled back still runs, giving up its leases would let the retry run beside it.
+      if (handling && held.size > 0)
+        await Promise.race([
+          handling.catch(() => {}),
+          new Promise<void>((resolve) => (onLastLeaseEnd = resolve)),
+        ]);
+      throw error;
     } finally {
       clearInterval(watch);
       for (const signal of signals) signal.removeEventListener("abort", onAbort);
@@ -126,11 +170,16 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     for (const event of events) handler.check(event);
     await (inbox ? handleInInbox(events) : handle(tasks, events));
   } catch (error) {
-    // The inbox may also roll back a running handler, to free its connection.
-    const lacksConnection = error instanceof InboxError && error.reason === "CONNECTION_TIMEOUT";
-    if (lacksConnection || (stage === "beginning" && !INVALID_DATA.some((code) => hasSqlState(error, code))))
-      rest = { kind: "notCalled", error };
+    const isDatabaseAtFault =
+      stage === "beginning"
+        ? !INVALID_DATA.some((code) => hasSqlState(error, code))
+        : (wasReadOnly && !isDeliveryOutcome(error)) ||
+          (error instanceof InboxError && ["CONNECTION_TIMEOUT", "DATABASE_ERROR"].includes(error.reason));
+    if (stage === "beginning" && error instanceof ReleaseDelivery) rest = { kind: "notStarted" };
+    else if (isDatabaseAtFault) rest = { kind: "notCalled", error };
     else rest = error === ROLL_BACK ? { kind: "rolledBack" } : { kind: "threw", error };
+    // The same trouble has probably caused the errors that the handler has passed to `fail`.
+    if (isDatabaseAtFault) failed.clear();
   }
   stage = "ended";
   return interpret(tasks, { failed: new Map(failed), rest }, inbox !== undefined);

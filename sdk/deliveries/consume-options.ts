@@ -51,7 +51,7 @@ export interface ConsumeOptions {
   /**
    * How long a handler may run, in milliseconds. Default one hour, or five minutes with an inbox. After that time, the
    * consumer abandons the handler: its signal aborts, its lease is left to expire, and it no longer counts towards
-   * `concurrency` or delays shutdown.
+   * `concurrency` or delays shutdown. The wait for an inbox's connection limit does not count.
    */
   readonly maxLeaseMs?: number | undefined;
   /**

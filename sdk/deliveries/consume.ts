@@ -76,15 +76,17 @@ export async function consume(
     backOff: leases.backOff,
     releaseRunning: leases.releaseRunning,
     hasInbox: inbox !== undefined,
-    call: (tasks) =>
+    call: (tasks, startClock) =>
       reporter.observe(tasks, () =>
         callHandler(tasks, {
           handler,
           inbox,
           maxLeaseMs,
           concurrency: settings.slots,
+          consumer: settings,
           client,
           stopping: stopping.signal,
+          startClock,
         }),
       ),
     onBlocked: reporter.blocked,
@@ -174,6 +176,7 @@ export async function consume(
   }
 
   const endInboxUse = inbox && noteInboxUse(inbox.name, subscription, client);
+  const leavePool = inbox?.join?.(settings);
   signal?.addEventListener("abort", stop);
   try {
     await loop.run();
@@ -185,6 +188,7 @@ export async function consume(
     while (!isDone()) await nextChange();
     ended.abort();
     endInboxUse?.();
+    leavePool?.();
     timers.clearAll();
     eventLoop.close();
     leases.close();

@@ -16,10 +16,10 @@ const SIGNAL: PropertyDescriptor = {
   },
 };
 
-/** What the application sees of a task. Reading its signal adds the task to `watched`. */
-export function toDelivery(task: Task, watched?: Set<Task>): ConsumedDelivery {
+/** What the application sees of a task. Reading its signal, which is by default the lease's, adds the task to `watched`. */
+export function toDelivery(task: Task, watched?: Set<Task>, signal?: AbortSignal): ConsumedDelivery {
   const { name, pulled, lease } = task;
-  const readSignal = (): AbortSignal => (watched?.add(task), lease.signal());
+  const readSignal = (): AbortSignal => (watched?.add(task), signal ?? lease.signal());
   const delivery = {
     name,
     attempt: pulled.attempt,

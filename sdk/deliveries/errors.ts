@@ -124,4 +124,8 @@ export class MarkedWithoutWork extends RejectDelivery {
 }
 
 /** Gives a delivery back without using an attempt. It is not public, because a handler that always threw it would loop. */
-export class ReleaseDelivery extends Error {}
+export class ReleaseDelivery extends Error {
+  static {
+    brand(this, "ReleaseDelivery");
+  }
+}

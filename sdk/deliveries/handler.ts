@@ -19,7 +19,7 @@ export interface ConsumedDelivery {
   /**
    * This signal aborts when the lease ends, and at `maxLeaseMs` or `stopTimeoutMs`. Another consumer may then receive
    * the event. If the handler has read this signal and it has aborted, returning acknowledges nothing, since the
-   * handler may have stopped early.
+   * handler may have stopped early. With an inbox, it also aborts if the transaction is rolled back meanwhile.
    */
   readonly signal: AbortSignal;
 }

@@ -89,7 +89,8 @@ export interface SchedulerOptions
   readonly maxLeaseMs: number;
   /** With an inbox, an abandoned call ends once it has rolled back, even if its handler hangs. */
   readonly hasInbox: boolean;
-  readonly call: (tasks: readonly Task[]) => Call;
+  /** With an inbox, `maxLeaseMs` counts only from the first call of `startClock`, because a call may first wait for a permit. */
+  readonly call: (tasks: readonly Task[], startClock: () => void) => Call;
   /** Called with blocked tasks that are given back. */
   readonly onBlocked: (tasks: readonly Task[]) => void;
   /** Called whenever `demand`, `awaitsResults` or `isIdle` may have changed. */
@@ -224,12 +225,16 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     move(batch, "running");
     for (const { name } of batch) inHandler.add(name);
     if (batch[0]!.isIsolated) holds.isolation = { task: batch[0]!, until: startedAt + ISOLATION_MS };
-    const limit = setTimeout(
-      () =>
-        abandon(new Error(`The handler ran longer than maxLeaseMs (${maxLeaseMs} ms), and is abandoned.`)),
-      Math.min(maxLeaseMs, MAX_TIMER_MS),
-    );
     let state = "running" as "running" | "abandoned" | "interrupted" | "returned";
+    let limit: Timer | undefined;
+    function startClock(): void {
+      if (state !== "running") return;
+      limit ??= setTimeout(
+        () =>
+          abandon(new Error(`The handler ran longer than maxLeaseMs (${maxLeaseMs} ms), and is abandoned.`)),
+        Math.min(maxLeaseMs, MAX_TIMER_MS),
+      );
+    }
     function abandon(reason: Error): void {
       state = "abandoned";
       calls.delete(call);
@@ -247,7 +252,8 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       for (const { lease } of batch) lease.interrupt(reason);
       call.abandon(reason);
     }
-    const call = options.call(batch);
+    if (!options.hasInbox) startClock();
+    const call = options.call(batch, startClock);
     calls.set(call, interrupt);
 
     const result = await call.run();

@@ -11,7 +11,9 @@ export interface CallResult {
     | { readonly kind: "threw"; readonly error: unknown }
     /** Their work was undone, only because of those that have failed by name. */
     | { readonly kind: "rolledBack" }
-    /** The handler was not called, for a reason that has nothing to do with the events. */
+    /** The handler has not begun, and nothing has gone wrong. */
+    | { readonly kind: "notStarted" }
+    /** The handler was not called or was rolled back, because of trouble that has nothing to do with the events. */
     | { readonly kind: "notCalled"; readonly error: unknown };
 }
 
@@ -20,7 +22,7 @@ export interface Verdicts {
   readonly ack: readonly Task[];
   /** Each gets its error as a failed attempt, a rejection or a postponement. */
   readonly fail: ReadonlyMap<Task, unknown>;
-  /** Given back without an attempt, because an earlier event of the same key has failed, or because the consumer stops. */
+  /** Given back without an attempt, because an earlier event of the same key has failed, or because the handler has not begun or was stopped. */
   readonly release: readonly Task[];
   /** Given back without an attempt, so that they do not return at once. */
   readonly backOff: readonly Task[];
@@ -45,6 +47,7 @@ export function judge(tasks: readonly Task[], { failed, rest }: CallResult, wasA
   }
   const verdicts = { ack: [], fail, release: [...release], backOff: [], retry: [], expire: [] };
   if (rest.kind === "succeeded") return { ...verdicts, ack: others };
+  if (rest.kind === "notStarted") return { ...verdicts, release: others };
   if (rest.kind === "notCalled") return { ...verdicts, backOff: others };
   if (rest.kind === "threw" && (tasks.length === 1 || isWholeBatchPostponement(rest.error))) {
     for (const task of others) fail.set(task, rest.error);

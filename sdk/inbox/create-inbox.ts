@@ -1,5 +1,6 @@
 import { checkKeys } from "../checks.ts";
 import { type OutboxOptions, readLimits } from "../outbox/checker.ts";
+import { connectionLimitOf } from "./connection-limit.ts";
 import type { Inbox } from "./inbox.ts";
 import { driverFor, type Run } from "./libraries.ts";
 import { createTransactionRunner } from "./transaction.ts";
@@ -11,6 +12,12 @@ export interface InboxOptions extends Pick<OutboxOptions, "limits"> {
    * name, and use that name in every instance of your service.
    */
   readonly name: string;
+  /**
+   * The pg pool behind Kysely, Prisma or a transaction function. With it, the inbox knows the pool's size, and gives an
+   * exhausted pool one more connection instead of rolling a handler back. Inboxes that name the same pool share one
+   * connection limit.
+   */
+  readonly pool?: { readonly idleCount: number; connect(): unknown } | undefined;
 }
 
 /** The databases that the inbox can tell by their types. Each is matched with the last overload of its method. */
@@ -19,7 +26,7 @@ type Database =
   | { $transaction(...args: never[]): unknown }
   | { transaction(...args: never[]): unknown };
 
-/** The type of a database's transactions: that of pg, Prisma, Kysely, or Drizzle and the libraries like it. */
+/** The type of a database's transactions: that of pg, Prisma, Kysely, TypeORM, or Drizzle and the libraries like it. */
 type TransactionOf<Db> = Db extends {
   readonly idleCount: number;
   connect(callback: (error: never, client: infer Client, done: never) => void): void;
@@ -29,18 +36,19 @@ type TransactionOf<Db> = Db extends {
     ? Tx
     : Db extends { transaction(): { execute(run: (tx: infer Tx) => never): unknown } }
       ? Tx
-      : Db extends { transaction(run: (tx: infer Tx) => never, ...rest: never[]): unknown }
+      : Db extends { readonly manager: infer Tx; createQueryRunner(): unknown }
         ? Tx
-        : unknown;
+        : Db extends { transaction(run: (tx: infer Tx) => never, ...rest: never[]): unknown }
+          ? Tx
+          : unknown;
 
 /**
  * Creates the option `inbox` for `consume` and `consumeBatch`. The inbox makes a consumer idempotent: each call of the
  * handler runs in a transaction that also inserts an inbox row for each event, and duplicates are skipped. A delivery
  * is acknowledged only after the transaction has committed. `markHandled` uses the same inbox rows.
  *
- * `database` is a pg pool, or a client of Drizzle, Prisma or Kysely. Throws a TypeError for a single connection, or a
- * driver without transactions. Kysely does not expose its pg pool, so give that pool and its clients a listener for
- * "error". Otherwise, a closed connection crashes the process.
+ * `database` is a pg pool, or a client of Drizzle, Prisma, Kysely or TypeORM. Throws a TypeError for a single
+ * connection, or a driver without transactions. With Kysely or Prisma, also pass the option `pool`.
  *
  * @example
  * ```ts
@@ -58,8 +66,8 @@ export function createInbox<Db extends Database>(
 /**
  * With another library, pass a function that calls `run` in a new transaction on a dedicated connection. The function
  * must commit if `run` resolves, and roll back if `run` rejects. It must settle only after the commit or rollback. If
- * the library uses a pg pool of yours, that pool needs the same listeners as with Kysely. Pass the same function to all
- * inboxes on one pool, so that they share a connection limit.
+ * the library uses a pg pool of yours, pass that as the option `pool`. Otherwise, pass the same function to all inboxes
+ * on one pool, so that they share a connection limit.
  *
  * @example
  * ```ts
@@ -75,8 +83,13 @@ export function createInbox(database: unknown, options: InboxOptions): Inbox {
     throw new TypeError(
       'createInbox takes the database, and then the name of the consumer: createInbox(pool, { name: "billing" }).',
     );
-  checkKeys(options, ["name", "limits"]);
+  checkKeys(options, ["name", "limits", "pool"]);
   const { name } = options;
   const limits = readLimits({ limits: options.limits });
-  return { name, run: createTransactionRunner(driverFor(database), name, limits) };
+  const driver = driverFor(database, options.pool);
+  return {
+    name,
+    run: createTransactionRunner(driver, name, limits),
+    join: (consumer) => connectionLimitOf(driver).join(consumer),
+  };
 }

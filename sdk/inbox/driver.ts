@@ -11,10 +11,23 @@ export interface Driver {
   readonly warnings?: readonly string[];
   /** Set if the application's code may keep statements out of the transaction. It is the error for that case. */
   readonly noTransactionError?: string;
+  /** Only a pg pool can exceed its size. */
+  readonly extraConnection?: ExtraConnection;
   /** Commits if `work` resolves, and otherwise rolls back. */
-  transact(work: (connection: Connection) => Promise<void>, limits: TransactionLimits): Promise<unknown>;
-  /** Runs a statement on another connection, and returns its value. */
+  readonly transact: (
+    work: (connection: Connection) => Promise<void>,
+    limits: TransactionLimits,
+  ) => Promise<unknown>;
+  /** Runs a statement on another connection, and returns its value. It may never settle, so limit the wait. */
   runElsewhere(statement: Statement): Promise<string>;
+}
+
+/** One connection beyond a pool's size. */
+export interface ExtraConnection {
+  /** Adds it to the pool, unless the pool has it. Resolves with false if the database refuses it, or does not answer in time. */
+  open(waitMs: number): Promise<boolean>;
+  /** Shrinks the pool to its size again, once the callers that are waiting have had their turn. */
+  close(): void;
 }
 
 export interface TransactionLimits {

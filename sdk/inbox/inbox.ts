@@ -13,6 +13,8 @@ export interface Inbox<Tx = unknown> {
    * a duplicate, and resolves after the transaction has committed.
    */
   run(call: InboxCall, work: (transaction: OpenTransaction<Tx>) => Promise<void>): Promise<void>;
+  /** Only the SDK calls this method. It keeps a share of the pool for a consumer, until the returned function is called. */
+  join?(consumer: object): () => void;
 }
 
 /** One call of a handler, as the inbox sees it. */
@@ -26,6 +28,12 @@ export interface InboxCall {
   readonly maxLeaseMs: number;
   /** How many handlers the consumer runs at once. */
   readonly concurrency?: number | undefined;
+  /** Identifies the consumer, as in `join`. */
+  readonly consumer?: object | undefined;
+  /** Called once the call has its permit from the connection limit. Only `signal` ends the wait for that. */
+  readonly onPermit?: () => void;
+  /** Called if the inbox decides to roll back before `work` has settled. */
+  readonly onRollback?: (reason: unknown) => void;
 }
 
 /** A transaction in which events are marked. */

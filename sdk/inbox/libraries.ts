@@ -1,3 +1,4 @@
+import { hasSqlState } from "../deliveries/describe-error.ts";
 import { queryText, rejectUnusableDrizzle, type Transaction } from "../outbox-transaction.ts";
 import type { Driver } from "./driver.ts";
 import {
@@ -19,6 +20,8 @@ interface AnyDatabase extends Partial<PgPool> {
   readonly executeQuery?: unknown;
   readonly begin?: unknown;
   getExecutor?(): { readonly adapter?: object };
+  /** TypeORM's driver, which has its pg pool once the data source is initialised. */
+  readonly driver?: { readonly master?: object };
   /** Prisma's internals. The inbox also works without them. */
   readonly _engineConfig?: {
     readonly adapter?: {
@@ -28,6 +31,7 @@ interface AnyDatabase extends Partial<PgPool> {
     };
   };
   readonly _extensions?: { getAllQueryCallbacks?(model: string, operation: string): unknown[] };
+  $queryRawUnsafe?(text: string, ...values: unknown[]): Promise<unknown>;
   $transaction?(run: Run<object>, options: { maxWait: number; timeout: number }): PromiseLike<unknown>;
   transaction?(run?: Run<object>): PromiseLike<unknown> & { execute(run: Run<object>): Promise<unknown> };
 }
@@ -35,8 +39,27 @@ interface AnyDatabase extends Partial<PgPool> {
 /** The largest time that Prisma accepts. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
-/** Returns the driver for the first argument of `createInbox`. Throws a TypeError if the inbox cannot work with it. */
-export function driverFor(database: unknown): Driver {
+/**
+ * Returns the driver for the first argument of `createInbox`, and its option `pool`. Throws a TypeError if the inbox cannot
+ * work with them.
+ */
+export function driverFor(database: unknown, namedPool: unknown): Driver {
+  const db = Object(database) as AnyDatabase;
+  const driver = createLibraryDriver(database);
+  const ownPool = [driver.pool, db.driver?.master].find(isPgPool);
+  if (namedPool !== undefined && !isPgPool(namedPool))
+    throw new TypeError("The option pool must be the pg pool that your database library uses.");
+  if (namedPool && ownPool && namedPool !== ownPool)
+    throw new TypeError("The option pool is not the pool that this database client uses. Remove the option.");
+  const pool = namedPool ?? ownPool;
+  if (pool === undefined || driver.extraConnection) return driver;
+  // The library runs the transactions, and the inbox does everything else on the pool.
+  const direct = createPgDriver(pool);
+  const warnings = [...(driver.warnings ?? []), ...direct.warnings!];
+  return { ...driver, ...direct, transact: driver.transact, warnings };
+}
+
+function createLibraryDriver(database: unknown): Driver {
   const db = Object(database) as AnyDatabase;
   rejectUnusableDrizzle(db, "createInbox");
   const connection = db.$client ?? db;
@@ -61,7 +84,7 @@ export function driverFor(database: unknown): Driver {
       noTransactionError: "The function that was passed to createInbox has not begun a transaction.",
     };
   throw new TypeError(
-    "createInbox takes a pg pool, or a client of Drizzle, Prisma or Kysely. With another library, pass a function such as (run) => sql.begin(run).",
+    "createInbox takes a pg pool, or a client of Drizzle, Prisma, Kysely or TypeORM. With another library, pass a function such as (run) => sql.begin(run).",
   );
 }
 
@@ -86,6 +109,9 @@ function createPrismaDriver(db: AnyDatabase): Driver {
       const timeout = Math.min(timeoutMs, MAX_TIMEOUT_MS);
       return db.$transaction!(run, { maxWait: timeout, timeout });
     }),
+    // Prisma 6 loses a connection that closes during a transaction.
+    runElsewhere: (statement) =>
+      queryText({ query: (text, values) => db.$queryRawUnsafe!(text, ...values) }, statement, "The inbox"),
     pool: engine?.adapter?.externalPool ?? engine ?? db,
     poolSize: pgOptions && (pgOptions.max ?? 10),
     warnings,
@@ -93,8 +119,9 @@ function createPrismaDriver(db: AnyDatabase): Driver {
   };
 }
 
-function isPgPool(db: AnyDatabase): db is PgPool & AnyDatabase {
-  return typeof db.idleCount === "number" && typeof db.connect === "function";
+function isPgPool(value: unknown): value is PgPool {
+  const { idleCount, connect } = Object(value) as Record<string, unknown>;
+  return typeof idleCount === "number" && typeof connect === "function";
 }
 
 function isTransaction(db: AnyDatabase): boolean {
@@ -113,11 +140,18 @@ function createDriver(
       ),
     async runElsewhere(statement) {
       let value = "";
-      await transact(
-        async (tx) => void (value = await queryText(tx as Transaction, statement, "The inbox")),
-        60_000,
-      );
+      await transact(async (tx) => {
+        value = await queryText(tx as Transaction, statement, "The inbox").catch(stallIfPostgresJsClosed);
+      }, 60_000);
       return value;
     },
   };
+}
+
+/** Once a callback settles, postgres.js 3 sends ROLLBACK even on a closed connection, which ends the process. */
+function stallIfPostgresJsClosed(error: Error): Promise<never> {
+  const { name } = (error.cause ?? error) as Error;
+  const isClosed =
+    hasSqlState(error, "CONNECTION_CLOSED") || (name === "PostgresError" && hasSqlState(error, "57P01"));
+  return isClosed ? new Promise(() => {}) : Promise.reject(error);
 }

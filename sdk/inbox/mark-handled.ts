@@ -1,8 +1,10 @@
 import { type ReceivedEvent } from "../cloudevents/received-event.ts";
+import { hasSqlState } from "../deliveries/describe-error.ts";
 import { warnOnce } from "../logger.ts";
 import { queryText, type Transaction } from "../outbox-transaction.ts";
-import { identify, markAllSql } from "./marks.ts";
+import { COMMIT_DURABLY, identify, markAllSql } from "./marks.ts";
 import { handlerOf, noteMark, sharesConnection } from "./running-handlers.ts";
+import { READ_ONLY } from "./statements.ts";
 
 /** The process id tells apart the transactions of different servers. */
 const CONNECTION = "txid_current()::text || '/' || pg_backend_pid()::text";
@@ -13,7 +15,8 @@ const NO_TRANSACTION = "no transaction";
  * The result is text, so that a driver's own type parsers cannot change its meaning.
  */
 const MARK_ALL = `select case when ${CONNECTION} = $1::text
-  then ${markAllSql("$2::text", "$3::text")}::text else '${NO_TRANSACTION}' end as positions`;
+  then ${markAllSql("$2::text", "$3::text")}::text else '${NO_TRANSACTION}' end as positions,
+  ${COMMIT_DURABLY} as synchronous_commit`;
 
 const HAVE_COMMITTED = `select bool_and(txid_status(id::bigint) is not distinct from 'committed')::text as committed
   from json_array_elements_text($1::text::json) as id`;
@@ -92,9 +95,14 @@ async function mark<Event extends ReceivedEvent>(
     throw new TypeError(
       `The option inbox has already marked this event, so ${caller} would take it for a repeat. Remove the call of ${caller}.`,
     );
+  const query = (text: string, values: string[]): Promise<string> =>
+    queryText(tx, { text, values }, caller).catch((error: unknown) => {
+      if (handler && hasSqlState(error, READ_ONLY)) handler.wasReadOnly = true;
+      throw error;
+    });
   // A mark that committed on its own would make the retry of a failed handler skip its work. Only PostgreSQL can rule
   // that out: a driver that reports an open transaction may already have another handler's COMMIT in its queue.
-  const connection = await queryText(tx, { text: `select ${CONNECTION} as id`, values: [] }, caller);
+  const connection = await query(`select ${CONNECTION} as id`, []);
   // The second condition finds handlers that `consume` does not run, such as those of webhooks.
   if ((handler && sharesConnection(handler, connection)) || (marking.get(connection) ?? tx) !== tx)
     warnOnce(
@@ -104,9 +112,7 @@ async function mark<Event extends ReceivedEvent>(
     );
   marking.set(connection, tx);
   const values = [connection, consumer, JSON.stringify(identities)];
-  const result = await queryText(tx, { text: MARK_ALL, values }, caller).finally(() =>
-    marking.delete(connection),
-  );
+  const result = await query(MARK_ALL, values).finally(() => marking.delete(connection));
   if (result === NO_TRANSACTION)
     throw new TypeError(
       `${caller} needs a transaction, but none is open. Run BEGIN on a connection that only this handler uses, or pass the argument of your library's transaction callback.`,
@@ -119,8 +125,8 @@ async function mark<Event extends ReceivedEvent>(
     const key = JSON.stringify([consumer, identities[index]]);
     const earlier = noteMark(event, { key, transactionId, isNew: positions.has(index) });
     if (earlier === undefined) continue;
-    const statement = { text: HAVE_COMMITTED, values: [JSON.stringify(earlier)] };
-    if (!haveCommitted.has(earlier)) haveCommitted.set(earlier, await queryText(tx, statement, caller));
+    if (!haveCommitted.has(earlier))
+      haveCommitted.set(earlier, await query(HAVE_COMMITTED, [JSON.stringify(earlier)]));
     if (haveCommitted.get(earlier) === "true") handlerOf(event)?.skipped.add(event);
   }
   return events.filter((_, index) => positions.has(index));

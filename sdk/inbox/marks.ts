@@ -9,6 +9,13 @@ export interface EventIdentity {
 }
 
 /**
+ * SQL: makes this transaction's commit wait for the disk, because a crash must not undo work whose delivery has been
+ * acknowledged. Every level but "off" waits already. An older installation's `weir.mark_handled` leaves the setting alone.
+ */
+export const COMMIT_DURABLY =
+  "set_config('synchronous_commit', coalesce(nullif(current_setting('synchronous_commit'), 'off'), 'on'), true)";
+
+/**
  * SQL: marks events, and returns the positions of the new ones, from 0, as a JSON array. `consumer` is SQL of the type text,
  * and so is `events`, which has a JSON array of identities.
  *

@@ -1,6 +1,9 @@
+import { hasSqlState } from "../deliveries/describe-error.ts";
 import { queryText } from "../outbox-transaction.ts";
-import type { Driver } from "./driver.ts";
+import { within } from "../timers.ts";
+import type { Driver, ExtraConnection } from "./driver.ts";
 import type { Guard } from "./guard.ts";
+import { READ_ONLY } from "./statements.ts";
 
 /** What the inbox reads of a pg pool's options. */
 export interface PgOptions {
@@ -11,10 +14,12 @@ export interface PgOptions {
 /** What the inbox uses of a pg pool. */
 export interface PgPool {
   readonly idleCount: number;
+  readonly totalCount: number;
   readonly options?: PgOptions;
   connect(): Promise<PgClient>;
   query(text: string, values: unknown[]): Promise<unknown>;
   on(event: "error", listener: (error: Error) => void): unknown;
+  on(event: "acquire", listener: (client: PgClient) => void): unknown;
 }
 
 interface PgClient {
@@ -43,6 +48,8 @@ export function checkPgOptions(options: PgOptions | undefined): string[] {
 
 /** Runs transactions on connections of a pg pool. With a `session` of Drizzle, the handler's `tx` is Drizzle's. */
 export function createPgDriver(pool: PgPool, session?: DrizzleSession): Driver {
+  // Another library may take the connections from the pool.
+  if (!firstErrors.has(pool)) pool.on("acquire", listenForErrors);
   listenForErrors(pool);
 
   const transact: Driver["transact"] = async (work, { closing }) => {
@@ -61,6 +68,7 @@ export function createPgDriver(pool: PgPool, session?: DrizzleSession): Driver {
       });
       await client.query("commit");
     } catch (error) {
+      isReusable = !hasSqlState(error, READ_ONLY);
       await client.query("rollback").catch(() => (isReusable = false));
       throw error;
     } finally {
@@ -73,9 +81,48 @@ export function createPgDriver(pool: PgPool, session?: DrizzleSession): Driver {
     pool,
     poolSize: pool.options?.max,
     warnings: checkPgOptions(pool.options),
+    extraConnection: extraConnectionOf(pool),
     transact,
     runElsewhere: (statement) =>
       queryText({ query: (text, values) => pool.query(text, values) }, statement, "The inbox"),
+  };
+}
+
+function extraConnectionOf(pool: PgPool): ExtraConnection {
+  const { options = {} } = pool;
+  const isOverfull = (): boolean => pool.totalCount > (options.max ?? Infinity);
+  let hasAnswered = false;
+
+  /** pg reads `max` as soon as `connect` is called, so no other caller sees the higher value. Another pool makes this call wait. */
+  async function connectBeyondSize(): Promise<PgClient> {
+    const { max = 0 } = options;
+    Reflect.set(options, "max", max + 1);
+    try {
+      return pool.connect();
+    } finally {
+      Reflect.set(options, "max", max);
+    }
+  }
+
+  return {
+    async open(waitMs) {
+      if (isOverfull()) return hasAnswered;
+      hasAnswered = false;
+      const connecting = connectBeyondSize();
+      // A pooler such as PgBouncer accepts a connection even if it has none left to the database.
+      const answering = connecting.then((client) => client.query("select 1"));
+      const isUsable = (await within(waitMs, answering).catch(() => {})) !== undefined;
+      // The pool passes it to the caller that has waited longest.
+      connecting.then((client) => client.release(!isUsable)).catch(() => {});
+      return (hasAnswered = isUsable);
+    },
+    close() {
+      if (!hasAnswered || !isOverfull()) return;
+      pool
+        .connect()
+        .then((client) => client.release(isOverfull()))
+        .catch(() => {});
+    },
   };
 }
 
@@ -113,5 +160,7 @@ async function toDrizzleTx(shared: DrizzleSession, client: PgClient): Promise<ob
 function listenForErrors(emitter: PgPool | PgClient): void {
   if (firstErrors.has(emitter)) return;
   firstErrors.set(emitter, undefined);
-  emitter.on("error", (error) => firstErrors.set(emitter, firstErrors.get(emitter) ?? error));
+  (emitter as Pick<PgClient, "on">).on("error", (error) =>
+    firstErrors.set(emitter, firstErrors.get(emitter) ?? error),
+  );
 }

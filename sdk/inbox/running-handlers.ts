@@ -27,6 +27,8 @@ export interface RunningHandler {
   readonly skipped: Set<object>;
   /** The transaction and the connection with which it last marked an event. */
   connection?: string;
+  /** Whether it could not mark an event, because its transaction was read-only. */
+  wasReadOnly?: boolean;
 }
 
 /** The running handlers that have marked an event. */

@@ -1,12 +1,14 @@
 import type { ReceivedEvent } from "../cloudevents/received-event.ts";
 import type { Statement } from "../outbox-transaction.ts";
-import { identify, markAllSql } from "./marks.ts";
+import { COMMIT_DURABLY, identify, markAllSql } from "./marks.ts";
 
 // The statements that the inbox adds to a handler's transaction. Each returns one text, so that a driver's own type parsers
 // cannot change its meaning. Each placeholder appears once and in order, because Knex replaces them with question marks.
 
 /** The longest wait for another transaction that has marked the same event. */
 export const MARK_WAIT_MS = 2_000;
+/** The SQLSTATE of a write in a read-only transaction. */
+export const READ_ONLY = "25006";
 /** PostgreSQL's largest timeout. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
@@ -14,9 +16,15 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 export interface Begun {
   readonly transactionId: string;
   readonly processId: string;
+  /** Identifies the server, until it restarts. Another server may use the same transaction id for something else. */
+  readonly server: string;
   /** The positions of the events that are new. */
   readonly positions: readonly number[];
 }
+
+const SERVER = "extract(epoch from pg_postmaster_start_time())::text";
+const IS_SESSION_READ_ONLY =
+  "(pg_is_in_recovery() or current_setting('default_transaction_read_only')::bool)";
 
 /** SQL: lowers a timeout for this transaction, unless the application has set a lower one. */
 const lower = (setting: string, ms: string): string => `set_config('${setting}',
@@ -34,10 +42,11 @@ with given as materialized (
   select lock_timeout, ${markAllSql("limited.consumer", "limited.events")} as positions from limited
 )
 select json_build_object('transactionId', txid_current()::text, 'processId', pg_backend_pid()::text, 'positions', positions,
+  'server', ${SERVER}, 'synchronousCommit', ${COMMIT_DURABLY},
   'lockTimeout', set_config('lock_timeout', lock_timeout, true))::text as begun
 from done`;
 
-/** Sets the transaction's timeouts and marks events, in one round trip. It returns {@link Begun} as JSON. */
+/** Sets the transaction's timeouts, makes its commit durable and marks events, in one round trip. It returns {@link Begun} as JSON. */
 export function beginStatement(
   consumer: string,
   events: readonly ReceivedEvent[],
@@ -53,12 +62,40 @@ export function beginStatement(
 /** Returns the id of the transaction in which it runs. */
 export const TRANSACTION_ID: Statement = { text: "select txid_current()::text as id", values: [] };
 
-/** Returns "open" if it runs in this transaction, and otherwise what has become of that. It fails if the transaction has had an error. */
+/**
+ * Returns "open" if it runs in this transaction, and otherwise what has become of that. It fails if the transaction has had an
+ * error. It makes the commit durable again, because the handler may have changed the setting.
+ */
 export function statusStatement(transactionId: string): Statement {
-  const text = `select case when txid_current_if_assigned() = id then 'open' else txid_status(id) end as status
+  const text = `select case when txid_current_if_assigned() = id then 'open' else txid_status(id) end as status,
+    ${COMMIT_DURABLY} as synchronous_commit from (select $1::text::bigint as id) as given`;
+  return { text, values: [transactionId] };
+}
+
+/** The result of {@link inquiryStatement}. */
+export interface Inquiry extends Pick<Begun, "server"> {
+  readonly isReadOnly: boolean;
+  /** Whether the server that answers has committed a transaction with this id. */
+  readonly hasCommitted: boolean | null;
+}
+
+/** Asks about a transaction whose own connection cannot answer. It returns {@link Inquiry} as JSON. */
+export function inquiryStatement({ transactionId }: Begun): Statement {
+  // txid_status fails for an id that the server has not reached.
+  const text = `select json_build_object('server', ${SERVER}, 'isReadOnly', ${IS_SESSION_READ_ONLY}, 'hasCommitted',
+      case when id < txid_snapshot_xmax(txid_current_snapshot()) then txid_status(id) = 'committed' end)::text as inquiry
     from (select $1::text::bigint as id) as given`;
   return { text, values: [transactionId] };
 }
+
+/**
+ * Ends its own session if that is read-only, which it may stay after the database accepts writes again. The server has to
+ * end it, because most libraries cannot discard a connection, and a pooler would keep its own.
+ */
+export const END_READ_ONLY_SESSION: Statement = {
+  text: `select (case when ${IS_SESSION_READ_ONLY} then pg_terminate_backend(pg_backend_pid()) end)::text as ended`,
+  values: [],
+};
 
 /** Cancels the statement that a transaction is running, which frees its locks. A role may do that to its own connections. */
 export function cancelStatement({ processId, transactionId }: Begun): Statement {

@@ -1,5 +1,5 @@
 import { describeErrorForLog, hasSqlState } from "../deliveries/describe-error.ts";
-import { isDeliveryOutcome, MarkedWithoutWork } from "../deliveries/errors.ts";
+import { isDeliveryOutcome, MarkedWithoutWork, ReleaseDelivery } from "../deliveries/errors.ts";
 import { log, warnOnce } from "../logger.ts";
 import { queryText, type Statement } from "../outbox-transaction.ts";
 import type { OutboxOptions } from "../outbox/checker.ts";
@@ -10,10 +10,29 @@ import type { Connection, Driver } from "./driver.ts";
 import { createGuard } from "./guard.ts";
 import { type Inbox, type InboxCall, InboxError, type OpenTransaction } from "./inbox.ts";
 import {
+  AWAITED_BUILDER,
+  CAUGHT_ERROR,
+  CONNECTION_LOST,
+  describeLateQuery,
+  explainFailedBegin,
+  explainFailedRecord,
+  FAILED_AFTER_COMMIT,
+  NAME_THE_POOL,
+  NO_SPARE_CONNECTION,
+  OWN_COMMIT,
+  OWN_ROLLBACK,
+  RAISE_THE_LIMIT,
+  SERVER_CHANGED,
+  UNUSED_BUILDER,
+} from "./messages.ts";
+import {
   type Begun,
   beginStatement,
   cancelStatement,
-  MARK_WAIT_MS,
+  END_READ_ONLY_SESSION,
+  type Inquiry,
+  inquiryStatement,
+  READ_ONLY,
   statusStatement,
   TRANSACTION_ID,
 } from "./statements.ts";
@@ -35,6 +54,8 @@ interface Progress {
   begun?: Begun;
   /** What the transaction's status was after the handler. It is "unknown" from the handler's start until that has been read. */
   status?: string;
+  /** Whether PostgreSQL has answered that the transaction has had an SQL error. */
+  hasSqlError?: boolean;
   /** Whether only the commit is left. */
   isComplete?: boolean;
   isHandling?: boolean;
@@ -59,9 +80,11 @@ export function createTransactionRunner(
   limits: OutboxOptions["limits"],
 ): Inbox["run"] {
   const connectionLimit = connectionLimitOf(driver);
+  const evictionMessage = `${NO_SPARE_CONNECTION} ${driver.extraConnection ? RAISE_THE_LIMIT : NAME_THE_POOL}`;
   let isTrusted = driver.noTransactionError === undefined;
   /** The open transactions, by which a function that shares one connection is found out. */
   const open = new Set<string>();
+  const keyOf = ({ server, transactionId }: Begun): string => `${server}/${transactionId}`;
 
   async function begin({ own }: Connection, { events, maxLeaseMs }: InboxCall): Promise<Begun> {
     const query = (statement: Statement): Promise<string> => queryText(own, statement, "The inbox");
@@ -71,7 +94,7 @@ export function createTransactionRunner(
     const begun = JSON.parse(
       await query(beginStatement(name, events, maxLeaseMs + TIMEOUT_MARGIN_MS)),
     ) as Begun;
-    if (open.has(begun.transactionId))
+    if (open.has(keyOf(begun)))
       throw new TypeError(
         "The function that was passed to createInbox gives several handlers one connection. Use a pool.",
       );
@@ -91,7 +114,7 @@ export function createTransactionRunner(
     throwIfFailed();
     progress.limitWait("begin");
     const { positions, transactionId } = (progress.begun = await begin(connection, call));
-    open.add(transactionId);
+    open.add(keyOf(progress.begun));
     if (positions.length === 0) return;
 
     const records: Promise<string>[] = [];
@@ -103,8 +126,8 @@ export function createTransactionRunner(
         "The handler used tx or record after its call had ended. Await every query and every record before you return.",
       );
       // Some of its work is missing, and it may not be too late to roll the rest back.
-      if (progress.isComplete)
-        log(call.options, "error", `${describeLoss(call.events)} ${describeErrorForLog(error)}`);
+      if (progress.isComplete && !progress.failure)
+        log(call.options, "error", `${describeLateQuery(call.events)} ${describeErrorForLog(error)}`);
       else progress.fail(error);
       throw error;
     }
@@ -155,8 +178,9 @@ export function createTransactionRunner(
       progress.status = await queryText(connection.own, statusStatement(transactionId), "The inbox");
     } catch (cause) {
       // After an SQL error, even one that the handler has caught, COMMIT would roll back and report success.
+      progress.hasSqlError = hasSqlState(cause, "25P02");
       progress.fail(
-        hasSqlState(cause, "25P02")
+        progress.hasSqlError
           ? new InboxError("NOT_COMMITTED", CAUGHT_ERROR, { cause })
           : new InboxError("CONNECTION_LOST", CONNECTION_LOST, {
               cause: connection.closeReason?.() ?? cause,
@@ -168,19 +192,43 @@ export function createTransactionRunner(
     throwIfFailed();
   }
 
-  /** Whether a handler that has failed had committed its marks. If its own connection could not say, another one is asked. */
-  async function hasCommittedEarly({
-    begun,
-    status,
-    isComplete,
-    isClosed,
-    isInCallback,
-  }: Progress): Promise<boolean> {
-    if (status !== "unknown") return status === "committed" && !isComplete;
+  /** Whether the database has the marks that a transaction made. Undefined if it does not answer. */
+  async function hasMarks(call: InboxCall, { positions }: Begun): Promise<boolean | undefined> {
+    let missing: readonly number[] | undefined;
+    // The application's role cannot read the marks, so this tries to make them again.
+    async function markAndRollBack(connection: Connection): Promise<void> {
+      missing = (await begin(connection, call)).positions;
+      throw new Error("The inbox rolls back a transaction that only looked for its rows.");
+    }
+    const closing = new AbortController();
+    const marking = driver.transact(markAndRollBack, { timeoutMs: REPLY_WAIT_MS, closing: closing.signal });
+    await within(CONNECTION_WAIT_MS, marking).catch(() => {});
+    closing.abort();
+    return missing?.every((position) => !positions.includes(position));
+  }
+
+  /** The error with which a failed call ends. If the transaction's own connection could not say what happened, another one is asked. */
+  async function explainFailure(call: InboxCall, progress: Progress): Promise<unknown> {
+    const { begun, status, isComplete } = progress;
+    const { error } = progress.failure!;
+    const hadCommitted = (): Error => new MarkedWithoutWork(FAILED_AFTER_COMMIT, { cause: error });
+    if (status === "committed") return isComplete ? error : hadCommitted();
+    if (status !== "unknown" && !isComplete) return error;
     // If postgres.js 3 gets a query for a connection that is closing, later queries on that connection fail or hang.
-    if (isClosed && isInCallback) await pause(CLOSE_WAIT_MS);
-    const asking = driver.runElsewhere(statusStatement(begun!.transactionId)).catch(() => undefined);
-    return (await within(CONNECTION_WAIT_MS, asking)) === "committed";
+    if (progress.isClosed) await pause(CLOSE_WAIT_MS);
+    const answer = await within(CONNECTION_WAIT_MS, driver.runElsewhere(inquiryStatement(begun!))).catch(
+      () => {},
+    );
+    const inquiry = answer ? (JSON.parse(answer) as Inquiry) : undefined;
+    const isSameServer = inquiry?.server === begun!.server;
+    // After a switch or a crash, the id may belong to another transaction, so the marks decide.
+    if (!isComplete && inquiry?.hasCommitted && ((await hasMarks(call, begun!)) ?? isSameServer))
+      return hadCommitted();
+    // A session that ends on a healthy server may be the handler's fault, and must not be retried without limit.
+    const isServerAtFault = inquiry ? inquiry.isReadOnly || !isSameServer : !call.signal.aborted;
+    return isServerAtFault && !progress.hasSqlError && !isDeliveryOutcome(error)
+      ? new InboxError("DATABASE_ERROR", SERVER_CHANGED, { cause: error })
+      : error;
   }
 
   return async (call, work) => {
@@ -190,7 +238,11 @@ export function createTransactionRunner(
     let waitLimit: Timer | undefined;
     const progress: Progress = {
       failed: new Promise((resolve) => (onFailed = resolve)),
-      fail: (error) => ((progress.failure ??= { error }), onFailed()),
+      fail(error) {
+        progress.failure ??= { error };
+        if (progress.isHandling) call.onRollback?.(error);
+        onFailed();
+      },
       limitWait(wait) {
         timers.clear(waitLimit);
         if (wait === undefined || progress.failure) return;
@@ -199,12 +251,15 @@ export function createTransactionRunner(
       },
     };
     const holder: Holder = {
+      consumer: call.consumer,
       isHandling: () => progress.isHandling === true,
-      evict: () => progress.fail(new InboxError("CONNECTION_TIMEOUT", NO_SPARE_CONNECTION)),
+      evict: () =>
+        progress.fail(
+          progress.isHandling ? new InboxError("CONNECTION_TIMEOUT", evictionMessage) : new ReleaseDelivery(),
+        ),
     };
     const onAbort = (): void => progress.fail(call.signal.reason);
     call.signal.addEventListener("abort", onAbort);
-    progress.limitWait("connection");
 
     async function transact(): Promise<"committed" | "failed"> {
       const run = async (connection: Connection): Promise<void> => {
@@ -216,7 +271,7 @@ export function createTransactionRunner(
           await inTransaction(connection, call, work, progress);
           progress.isComplete = true;
         } finally {
-          if (progress.begun) open.delete(progress.begun.transactionId);
+          if (progress.begun) open.delete(keyOf(progress.begun));
           await stallIfClosed(progress);
           progress.isInCallback = false;
         }
@@ -224,6 +279,8 @@ export function createTransactionRunner(
       try {
         await Promise.race([connectionLimit.acquire(holder, call.concurrency ?? 1), progress.failed]);
         if (progress.failure) return "failed";
+        call.onPermit?.();
+        progress.limitWait("connection");
         const timeoutMs = call.maxLeaseMs + TIMEOUT_MARGIN_MS + CONNECTION_WAIT_MS;
         await driver.transact(run, { timeoutMs, closing: closing.signal }).catch((error: unknown) => {
           progress.isClosed = true;
@@ -246,7 +303,7 @@ export function createTransactionRunner(
     const outcome = await Promise.race([ended, isStuck]);
     call.signal.removeEventListener("abort", onAbort);
     timers.clearAll();
-    if (progress.begun) open.delete(progress.begun.transactionId);
+    if (progress.begun) open.delete(keyOf(progress.begun));
     if (outcome === "stuck") closing.abort();
     // A commit is left alone: whatever holds it up would also hold up the connection that cancels it.
     if (outcome === "stuck" && progress.begun && !progress.isComplete) {
@@ -257,10 +314,9 @@ export function createTransactionRunner(
     }
     await connectionLimit.release(holder);
     if (outcome === "committed") return;
-    const { error } = progress.failure!;
-    throw (await hasCommittedEarly(progress))
-      ? new MarkedWithoutWork(FAILED_AFTER_COMMIT, { cause: error })
-      : error;
+    if (!progress.begun && hasSqlState(progress.failure!.error, READ_ONLY))
+      await within(ROLLBACK_WAIT_MS, driver.runElsewhere(END_READ_ONLY_SESSION)).catch(() => {});
+    throw await explainFailure(call, progress);
   };
 }
 
@@ -274,7 +330,7 @@ async function stallIfClosed(progress: Progress): Promise<void> {
   if (progress.isClosed) await new Promise(() => {});
 }
 
-const NO_CONNECTION = `The inbox got no database connection within ${CONNECTION_WAIT_MS / 1_000} s. If other handlers are using the connections, enlarge the pool or lower the concurrency. Otherwise, check the database.`;
+const NO_CONNECTION = `The inbox got no database connection within ${CONNECTION_WAIT_MS / 1_000} s. If the application is using all connections, enlarge the pool or lower the concurrency. Otherwise, check the database.`;
 const NO_REPLY = `The database did not answer within ${REPLY_WAIT_MS / 1_000} s`;
 const WAITS = {
   connection: [CONNECTION_WAIT_MS, "CONNECTION_TIMEOUT", NO_CONNECTION],
@@ -289,54 +345,3 @@ const WAITS = {
     `${NO_REPLY} when the inbox tried to commit. If the work was committed, the retry will skip it. Check the database and the network.`,
   ],
 } as const;
-const NO_SPARE_CONNECTION =
-  "The database pool had no connection left for other queries, so the inbox rolled this transaction back, and now runs fewer handlers at once. Check the database, enlarge the pool, or lower the concurrency.";
-const CONNECTION_LOST =
-  "The database connection failed before the inbox could commit. The cause or PostgreSQL's log says why.";
-const AWAITED_BUILDER =
-  "The handler awaited a query builder, which does not run the query. Call .execute() on it.";
-const UNUSED_BUILDER =
-  "built a query, but never ran it. Unless that is intended, await the query. With Kysely or TypeORM, call .execute() on it first.";
-const CAUGHT_ERROR =
-  "The transaction was rolled back, because one of its statements failed and the handler went on. Await every query, and catch an SQL error only around a savepoint.";
-const OWN_ROLLBACK =
-  "The handler rolled back the inbox's transaction. Throw an error instead, or return to commit.";
-const OWN_COMMIT =
-  "a handler committed the inbox's transaction itself, so what it did afterwards is not part of it. Remove its BEGIN and COMMIT.";
-const FAILED_AFTER_COMMIT =
-  "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT.";
-
-function describeLoss(events: InboxCall["events"]): string {
-  const { source, id } = events[0]!;
-  const others =
-    events.length > 1 ? `, or for one of the ${events.length - 1} other events of its batch,` : "";
-  return (
-    `some work for the event ${JSON.stringify(id)} from ${JSON.stringify(source)}${others} came after the commit, and was not done. ` +
-    "To handle the event again, delete its row from weir.handled, and then recover it."
-  );
-}
-
-function explainFailedRecord(cause: unknown): never {
-  if (!hasSqlState(cause, "42501")) throw cause;
-  throw new Error("record needs a grant: give its role execute on the function weir.record_event_bytes.", {
-    cause,
-  });
-}
-
-function explainFailedBegin(cause: unknown): InboxError {
-  if (hasSqlState(cause, "55P03"))
-    return new InboxError(
-      "EVENT_LOCKED",
-      `Another transaction is handling the same event, and did not end within ${MARK_WAIT_MS / 1_000} s. If this goes on, look for a consumer that hangs.`,
-    );
-  const remedy = ["3F000", "42883"].some((code) => hasSqlState(cause, code))
-    ? " Run `weir outbox install` on this database."
-    : hasSqlState(cause, "42501")
-      ? " Grant its role usage on the schema weir, and execute on the function weir.mark_handled."
-      : "";
-  return new InboxError(
-    "DATABASE_ERROR",
-    `The inbox could not begin its database transaction, so the handler was not called.${remedy}`,
-    { cause },
-  );
-}

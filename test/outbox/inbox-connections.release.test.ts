@@ -57,14 +57,14 @@ function startCalls(library: InboxLibrary, concurrency: number) {
 test.concurrent("a deadlock in which no transaction waits for a connection clears, and does not return", async ({
   expect,
 }) => {
-  await using calls = startCalls(connectLibrary("Kysely on pg", shop.appUrl, 3), 3);
+  await using calls = startCalls(await connectLibrary("Kysely on pg", shop.appUrl, { max: 3 }), 3);
   // These take longer than the inbox waits before it tries to raise its limit.
   await expect.poll(() => calls.counts.committed, { timeout: 100_000 }).toBeGreaterThan(80);
   expect(calls.counts.rolledBack).toBe(1);
 }, 120_000);
 
 test.concurrent("the limit recovers when the application gives its connections back", async ({ expect }) => {
-  const library = connectLibrary("Kysely on pg", shop.appUrl);
+  const library = await connectLibrary("Kysely on pg", shop.appUrl);
   const db = library.client as Kysely<unknown>;
   const taken = await Promise.all(Array.from({ length: 7 }, () => db.startTransaction().execute()));
   await using calls = startCalls(library, 9);
@@ -74,6 +74,6 @@ test.concurrent("the limit recovers when the application gives its connections b
 }, 120_000);
 
 test.concurrent("an explicit concurrency raises the limit", async ({ expect }) => {
-  await using calls = startCalls(connectLibrary("Kysely on pg", shop.appUrl, 15), 14);
+  await using calls = startCalls(await connectLibrary("Kysely on pg", shop.appUrl, { max: 15 }), 14);
   await expect.poll(() => calls.counts.running).toBe(14);
 });

@@ -35,8 +35,8 @@ beforeAll(async () => {
 afterAll(() => shop[Symbol.asyncDispose]());
 beforeEach(() => shop.owner.query("delete from work; delete from weir.handled; delete from weir.outbox"));
 
-function connect(kind: LibraryName, max?: number, url = shop.appUrl): InboxLibrary {
-  const library = connectLibrary(kind, url, max);
+async function connect(kind: LibraryName, max?: number, url = shop.appUrl): Promise<InboxLibrary> {
+  const library = await connectLibrary(kind, url, { max });
   onTestFinished(async () => void (await library.close()));
   return library;
 }
@@ -52,7 +52,7 @@ const rowsOf = async (table: string): Promise<unknown[]> => (await shop.owner.qu
 it.each(INSTALLED_LIBRARIES)(
   "with %s, an error's SQLSTATE is its code, and not a part of its text",
   async (kind) => {
-    const inbox = connect(kind, 2, shop.otherUrl).createInbox(name);
+    const inbox = (await connect(kind, 2, shop.otherUrl)).createInbox(name);
     const error = await run(inbox, () => {}).catch((thrown: unknown) => thrown);
     expect([hasSqlState(error, "42501"), hasSqlState(error, "22021")]).toEqual([true, false]);
   },
@@ -61,7 +61,7 @@ it.each(INSTALLED_LIBRARIES)(
 it.each(INSTALLED_LIBRARIES)(
   "with %s, a query after the commit is logged, and rejects instead of throwing",
   async (kind) => {
-    const [library, logger] = [connect(kind), { warn() {}, error: vi.fn<() => void>() }];
+    const [library, logger] = [await connect(kind), { warn() {}, error: vi.fn<() => void>() }];
     let insert!: (row: Row) => PromiseLike<unknown>;
     await run(library.createInbox(name), (tx) => (insert = library.prepareInsert(tx)), { logger });
     expect(await insert(ROW).then(undefined, (error: Error) => error.cause ?? error)).toMatchObject(ENDED);
@@ -72,7 +72,7 @@ it.each(INSTALLED_LIBRARIES)(
 it.each(["Drizzle on pg", "Drizzle on postgres.js", "a function of Drizzle", "Prisma"] as const)(
   "with %s, a savepoint that outlasts its handler does not touch the next transaction",
   async (kind) => {
-    const library = connect(kind, 1);
+    const library = await connect(kind, 1);
     const inbox = library.createInbox(name);
     const nest = (tx: object, callback: (nested: object) => unknown): Promise<unknown> =>
       Reflect.get(tx, kind === "Prisma" ? "$transaction" : "transaction").call(tx, callback);
@@ -98,7 +98,9 @@ it.each(["Drizzle on pg", "Drizzle on postgres.js", "a function of Drizzle", "Pr
 );
 
 it("runs Drizzle's subqueries and relational queries, and returns plain rows", async () => {
-  const db = drizzle(connect("a function of postgres.js").client as postgres.Sql, { schema: { work } });
+  const db = drizzle((await connect("a function of postgres.js")).client as postgres.Sql, {
+    schema: { work },
+  });
   await run(createInbox(db, { name }), async (tx) => {
     const [subquery, common] = [tx.select().from(work).as("s"), tx.$with("c").as(tx.select().from(work))];
     const results = [
@@ -122,19 +124,22 @@ it("runs Drizzle's subqueries and relational queries, and returns plain rows", a
 });
 
 it("runs Kysely's subqueries and compiled queries", async () => {
-  await run(createInbox(connect("Kysely on pg").client as Kysely<{ work: Row }>, { name }), async (tx) => {
-    await tx.executeQuery(tx.insertInto("work").values(ROW).compile());
-    const ids = tx.selectFrom("work").select("id");
-    const query = tx
-      .with("c", () => ids)
-      .selectFrom(["c", ids.as("s")])
-      .where("c.id", "in", ids);
-    expect(await query.select([tx.fn.countAll().as("count")]).execute()).toEqual([{ count: "1" }]);
-  });
+  await run(
+    createInbox((await connect("Kysely on pg")).client as Kysely<{ work: Row }>, { name }),
+    async (tx) => {
+      await tx.executeQuery(tx.insertInto("work").values(ROW).compile());
+      const ids = tx.selectFrom("work").select("id");
+      const query = tx
+        .with("c", () => ids)
+        .selectFrom(["c", ids.as("s")])
+        .where("c.id", "in", ids);
+      expect(await query.select([tx.fn.countAll().as("count")]).execute()).toEqual([{ count: "1" }]);
+    },
+  );
 });
 
 it("guards the builder that Kysely passes to a callback", async () => {
-  const inbox = createInbox(connect("Kysely on pg").client as Kysely<{ work: Row }>, { name });
+  const inbox = createInbox((await connect("Kysely on pg")).client as Kysely<{ work: Row }>, { name });
   let insert!: () => Promise<unknown>;
   const failing = run(inbox, (tx) => {
     tx.insertInto("work").$call((builder) => (insert = () => builder.values(ROW).execute()));
@@ -145,7 +150,7 @@ it("guards the builder that Kysely passes to a callback", async () => {
 });
 
 it("fails a handler that awaits a write without running it, unless it runs the write later", async () => {
-  const inbox = createInbox(connect("Kysely on pg").client as Kysely<{ work: Row }>, { name });
+  const inbox = createInbox((await connect("Kysely on pg")).client as Kysely<{ work: Row }>, { name });
   const build = async (tx: Kysely<{ work: Row }>) =>
     tx.insertInto("work").$if(true, (builder) => builder.values(ROW));
   await expect(run(inbox, async (tx) => void (await build(tx)))).rejects.toThrow(".execute()");
@@ -157,7 +162,7 @@ it("fails a handler that awaits a write without running it, unless it runs the w
 it.each(["Drizzle on pg", "Drizzle on postgres.js", "Prisma"] as const)(
   "with %s, warns of a write that is built and then ignored",
   async (kind) => {
-    const [library, logger] = [connect(kind), { warn: vi.fn<() => void>(), error() {} }];
+    const [library, logger] = [await connect(kind), { warn: vi.fn<() => void>(), error() {} }];
     await run(library.createInbox("careful"), (tx) => library.prepareInsert(tx)(ROW), { logger });
     expect(logger.warn.mock.calls).toEqual([]);
     await run(library.createInbox(name), (tx) => ({ saved: library.prepareInsert(tx)(ROW) }), { logger });
@@ -172,12 +177,12 @@ it.each<[string, (tx: PrismaTx) => unknown, number, number]>([
   ["a create with catch", (tx) => tx.work.create({ data: ROW }).catch(() => {}), 1, 0],
 ])("with Prisma, warns only if a query never runs: %s", async (_, handle, rows, warnings) => {
   const logger = { warn: vi.fn<() => void>(), error() {} };
-  await run(connect("Prisma").createInbox(name) as Inbox<PrismaTx>, handle, { logger });
+  await run((await connect("Prisma")).createInbox(name) as Inbox<PrismaTx>, handle, { logger });
   expect([(await rowsOf("work")).length, logger.warn.mock.calls.length]).toEqual([rows, warnings]);
 });
 
 it("with Prisma, commits after the handler has rolled back to a savepoint", async () => {
-  await run(connect("Prisma").createInbox(name) as Inbox<PrismaTx>, async (tx) => {
+  await run((await connect("Prisma")).createInbox(name) as Inbox<PrismaTx>, async (tx) => {
     await tx.work.create({ data: ROW });
     await tx.$executeRaw`savepoint before_insert`;
     await expect(Promise.resolve(tx.$executeRaw`select 1 / 0`)).rejects.toThrow("division by zero");
@@ -188,7 +193,7 @@ it("with Prisma, commits after the handler has rolled back to a savepoint", asyn
 
 it("runs the fragments, helpers and cursors of postgres.js", async () => {
   await run(
-    connect("a function of postgres.js").createInbox(name) as Inbox<postgres.TransactionSql>,
+    (await connect("a function of postgres.js")).createInbox(name) as Inbox<postgres.TransactionSql>,
     async (tx) => {
       await tx.savepoint((nested) => [
         nested`insert into ${tx("work")} ${tx({ ...ROW, id: tx`lower('A')` })}`,
@@ -211,7 +216,7 @@ it.each(["Knex", "TypeORM"])("takes a function of %s", async (kind) => {
 });
 
 it("rejects a Prisma extension that moves all queries to other transactions, and warns if it moves the models' queries", async () => {
-  const prisma = connect("Prisma").client as InstanceType<ReturnType<typeof generatePrismaClient>>;
+  const prisma = (await connect("Prisma")).client as InstanceType<ReturnType<typeof generatePrismaClient>>;
   const hooks = {
     async $allOperations({ args, query }: { args: unknown; query: (args: unknown) => unknown }) {
       const setTenant = prisma.$executeRawUnsafe("select set_config('app.tenant', 'acme', true)");
@@ -230,7 +235,7 @@ it("rejects a Prisma extension that moves all queries to other transactions, and
 });
 
 it("after postgres.js has lost a connection, gives the pool time to notice other closed connections", async () => {
-  const client = connect("a function of postgres.js").client as postgres.Sql;
+  const client = (await connect("a function of postgres.js")).client as postgres.Sql;
   const [starts, ends]: [number[], number[]] = [[], []];
   function transact(callback: (tx: postgres.TransactionSql) => Promise<void>): Promise<unknown> {
     starts.push(performance.now());

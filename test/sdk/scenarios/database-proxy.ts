@@ -8,17 +8,20 @@ type DatabaseStep = "hangConnections" | "loseCommitReplies" | "repairDatabase";
 export interface DatabaseProxy extends Disposable {
   readonly url: string;
   take(step: DatabaseStep): void;
+  /** Closes the open connections, and sends new ones to the database at `url`. */
+  switchServer(): void;
   /** Sends the replies that were withheld, so that the pool can close. */
   resume(): Promise<void>;
 }
 
-/** Starts a proxy for the database at `url`. */
-export async function startDatabaseProxy(url: string): Promise<DatabaseProxy> {
+/** Starts a proxy for the database at `url`. With `oldPort`, it leads to that server until `switchServer`. */
+export async function startDatabaseProxy(url: string, oldPort?: number): Promise<DatabaseProxy> {
   const { hostname, port } = new URL(url);
   const upstreams: Socket[] = [];
   let state: DatabaseStep = "repairDatabase";
+  let target = oldPort ?? Number(port);
   const server = createServer({ noDelay: true }, (client) => {
-    const upstream = connect({ port: Number(port), host: hostname, noDelay: true });
+    const upstream = connect({ port: target, host: hostname, noDelay: true });
     upstreams.push(upstream);
     for (const socket of [client, upstream])
       socket.on("error", () => {}).on("close", () => (client.destroy(), upstream.destroy()));
@@ -35,6 +38,10 @@ export async function startDatabaseProxy(url: string): Promise<DatabaseProxy> {
   return {
     url: Object.assign(new URL(url), { host: `127.0.0.1:${(server.address() as AddressInfo).port}` }).href,
     take: (step) => void (state = step),
+    switchServer() {
+      target = Number(port);
+      for (const upstream of upstreams) upstream.destroy();
+    },
     async resume() {
       for (const upstream of upstreams) upstream.resume();
       // A stream emits its buffered data only in the next tick.

@@ -14,10 +14,15 @@ export interface Start extends Consumer {
   readonly baseUrl: string;
   readonly token: string;
   readonly databaseUrl: string;
+  /** The subscription of the scenario's neighbours, once for each of them. */
+  readonly neighbours: readonly string[];
 }
 
 /** "close" closes the consumer's pool. "flush" does nothing, but its reply comes after all earlier entries. */
-export type Command = Start | { readonly command: "stop" | "endHangs" | "repair" | "close" | "flush" };
+export type Command =
+  | Start
+  | { readonly command: "queryElsewhere"; readonly seconds: number }
+  | { readonly command: "stop" | "stopAndEndHangs" | "listen" | "endHangs" | "repair" | "close" | "flush" };
 
 /** A line of a driver's input. `subscription` is the id of the scenario's subscription, and the name of its inbox. */
 export type Request = Command & { readonly subscription: string };

@@ -12,7 +12,7 @@ export type Entry =
   | { readonly kind: "began" | "done" | "failed"; readonly ids: readonly string[] }
   /** `onError` was called. */
   | { readonly kind: "error"; readonly text: string }
-  | { readonly kind: "hang" | "refusedWrite" | "repair" };
+  | { readonly kind: "hang" | "abort" | "queryElsewhere" | "refusedWrite" | "repair" };
 
 /** The committed rows of a scenario, as the ids of their events. */
 export interface Committed {
@@ -87,7 +87,8 @@ function judgeOrder(
   }
 }
 
-function overlapping(entries: readonly Entry[]): string[] {
+/** The events whose work began while earlier work on them was still running. */
+export function overlapping(entries: readonly Entry[]): string[] {
   const running = new Set<string>();
   const found: string[] = [];
   for (const entry of entries)

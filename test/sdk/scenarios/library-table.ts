@@ -1,9 +1,6 @@
-import { allWith, events, type Scenario } from "./scenario.ts";
+import { allWith, events, type Scenario, withInbox } from "./scenario.ts";
 
 // The inbox's scenarios whose results depend most on the database library. With inbox-table.ts, they are its conformance suite.
-
-const withInbox = (rows: readonly Omit<Scenario, "handler">[]): Scenario[] =>
-  rows.map((row) => ({ inbox: true, handler: "one", ...row, title: `with the inbox, ${row.title}` }));
 
 /** The scenarios that every library runs in the slow tier. */
 export const LIBRARY_SCENARIOS: readonly Scenario[] = withInbox([

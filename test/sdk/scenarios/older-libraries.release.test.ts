@@ -10,6 +10,7 @@ const folder = installForSuite([
   "drizzle-orm@0.44.7",
   "kysely@0.28.7",
   "kysely-postgres-js@3.0.0",
+  "typeorm@0.3.27",
   "@prisma/client@6.19.0",
   "@prisma/adapter-pg@6.19.0",
 ]);

@@ -4,7 +4,7 @@ import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type SubscriptionHealth } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type Channel } from "./driver.ts";
-import { callsOf, type Entry } from "./ledger.ts";
+import { callsOf, type Entry, overlapping } from "./ledger.ts";
 import { type Proxy } from "./proxy.ts";
 import { type Outcome, type Scenario } from "./scenario.ts";
 
@@ -16,6 +16,7 @@ export interface Observer {
   /** By the ids of their events. */
   deliveries(): Promise<Map<string, Delivery>>;
   health(): Promise<SubscriptionHealth>;
+  countConnections(): Promise<number>;
 }
 
 /** Throws unless the outcome holds now. What costs no request is checked first, because this is polled. */
@@ -31,6 +32,8 @@ export async function expectOutcome(outcome: Outcome, observer: Observer): Promi
   if (states !== undefined) expect(countStates(deliveries.values(), states)).toEqual(states);
   for (const [id, pattern] of Object.entries(attemptErrors))
     expect(deliveries.get(id)!.lastAttempt?.error, `the error of ${id}`).toMatch(pattern);
+  if (outcome.maxConnections !== undefined)
+    expect(await observer.countConnections(), "connections").toBeLessThanOrEqual(outcome.maxConnections);
   if (late !== undefined) expect(Number((await observer.health()).late), "late deliveries").toBe(late);
   if (consumers !== undefined) expect((await observer.health()).consumers).toHaveLength(consumers);
 }
@@ -47,6 +50,9 @@ function expectInDriver(outcome: Outcome, { scenario: { always = {} }, channel }
     largestCall: Math.max(...callsOf(sinceRepair).map(({ length }) => length)),
     errors: errors.length,
     hangs: count("hang"),
+    aborts: count("abort"),
+    overlaps: overlapping(entries).length,
+    queriesElsewhere: count("queryElsewhere"),
     refusedWrites: count("refusedWrite"),
   };
   for (const key of Object.keys(exact) as (keyof typeof exact)[])

@@ -2,14 +2,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { beforeAll, expect, test, vi } from "vitest";
 
+import { startPgBouncer } from "../../postgres/compatibility/pgbouncer.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { type Application, begin, createApplication } from "../../support/outbox/application.ts";
 import { startDatabaseProxy } from "./database-proxy.ts";
 import { type Driver, startDriver } from "./driver.ts";
 import { type Committed, judge } from "./ledger.ts";
+import { type OldServer, startOldServer, WORK_TABLES } from "./old-server.ts";
 import { expectOutcome, type Observer } from "./outcome.ts";
 import { startProxy } from "./proxy.ts";
-import { type Consumer, HOUR_MS, type Scenario, type Step, type TestEvent } from "./scenario.ts";
+import { type Consumer, events, HOUR_MS, type Scenario, type Step, type TestEvent } from "./scenario.ts";
 
 /** The limits only end a scenario that hangs. Scenarios share the CPU, so each can take long on a busy machine. */
 const WAIT_MS = 120_000;
@@ -24,6 +26,8 @@ interface Stage {
   readonly weirDatabase: pg.Pool;
   /** The handlers' database. */
   readonly application: Application;
+  /** Only if a scenario has the step "switchServer". */
+  readonly oldServer: OldServer | undefined;
   /** The time of every event. */
   readonly time: string;
 }
@@ -47,16 +51,18 @@ export function testScenarios(variants: readonly Variant[], concurrency: number 
     const fixture = stack.use(await startDeliveryFixture({ serve: true, workers: false }));
     const application = stack.use(await createApplication());
     await application.owner.query(`
-      create table work (seq bigint generated always as identity, source text, id text);
-      grant insert on work to ${application.appRole};
+      ${WORK_TABLES};
+      grant select, insert, update on work, counter to ${application.appRole};
       grant execute on function weir.mark_handled to ${application.appRole}`);
     const weirDatabase = new pg.Pool({ connectionString: fixture.weir.databaseUrl });
     stack.defer(() => weirDatabase.end());
+    const switches = variants.some(({ scenarios }) => scenarios.some(hasSwitch));
     stage = {
       fixture,
       token: await fixture.weir.token(),
       weirDatabase,
       application,
+      oldServer: switches ? stack.use(await startOldServer(application)) : undefined,
       time: new Date().toISOString(),
     };
     drivers = await Promise.all(variants.map(async ({ command }) => stack.use(await startDriver(command))));
@@ -75,6 +81,9 @@ export function testScenarios(variants: readonly Variant[], concurrency: number 
     );
 }
 
+const hasSwitch = ({ steps = [] }: Scenario): boolean => steps.includes("switchServer");
+let roleCount = 0;
+
 async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): Promise<void> {
   const { fixture, application, token, time } = stage;
   const { clients } = fixture;
@@ -90,9 +99,24 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
   const channel = driver.open(id);
   const published: TestEvent[] = [];
   using proxy = await startProxy(fixture.weir.baseUrl);
-  using database = scenario.steps?.includes("repairDatabase")
-    ? await startDatabaseProxy(application.appUrl)
-    : undefined;
+  await using servers = new AsyncDisposableStack();
+  const login = new URL(application.appUrl);
+  if (scenario.steps?.some((step) => typeof step === "object" && "alterRole" in step)) {
+    const role = (login.username = `${application.appRole}_${++roleCount}`);
+    await application.superuser.query(
+      `create role ${role} login password '${login.password}' in role ${application.appRole}`,
+    );
+    servers.defer(async () => void (await application.superuser.query(`drop role ${role}`)));
+  }
+  const { poolerSize, neighbours } = scenario;
+  const pooling = { pool_mode: "transaction", default_pool_size: poolerSize ?? 0 };
+  const pooler = poolerSize ? servers.use(await startPgBouncer(login.href, pooling)) : undefined;
+  using database =
+    scenario.steps?.includes("repairDatabase") || hasSwitch(scenario)
+      ? await startDatabaseProxy(login.href, hasSwitch(scenario) ? stage.oldServer!.port : undefined)
+      : undefined;
+  const other = neighbours && (await fixture.pull({ lease }));
+  if (neighbours?.events) await other!.publish(...events(neighbours.events).map((event) => event.id));
   using locks = new DisposableStack();
 
   const observer: Observer = {
@@ -102,28 +126,50 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
     deliveries: async () =>
       new Map((await subscription.deliveries()).map((each) => [each.event.split(":").at(-1)!, each])),
     health: async () => (await clients.subscriptions.getSubscription({ name })).subscription!.health!,
+    countConnections: async () =>
+      (await application.superuser.query(`select ${connections}`, [id])).rowCount!,
   };
   const connections = "from pg_stat_activity where application_name = $1";
 
-  function start({ handler, options, inbox, consumers, poolSize, always, once }: Consumer): Promise<void> {
-    const databaseUrl = `${database?.url ?? application.appUrl}?application_name=${id}`;
-    const consumer = { handler, options, inbox, consumers, poolSize, always, once } as Consumer;
-    return channel.send({ command: "start", ...consumer, baseUrl: proxy.baseUrl, token, databaseUrl });
+  function start({
+    handler,
+    options,
+    inbox,
+    consumers,
+    poolSize,
+    namesPool,
+    always,
+    once,
+  }: Consumer): Promise<void> {
+    return channel.send({
+      command: "start",
+      ...({ handler, options, inbox, consumers, poolSize, namesPool, always, once } as Consumer),
+      baseUrl: proxy.baseUrl,
+      token,
+      databaseUrl: `${(database ?? pooler)?.url ?? login.href}?application_name=${id}`,
+      neighbours: Array.from({ length: neighbours?.count ?? 0 }, () => other!.name.split("/")[1]!),
+    });
   }
 
   async function take(step: Step): Promise<unknown> {
     if (typeof step === "object") {
       if ("until" in step) return waitFor(() => expectOutcome(step.until, observer));
       if ("start" in step) return start(step.start);
+      if ("queryElsewhere" in step)
+        return channel.send({ command: "queryElsewhere", seconds: step.queryElsewhere });
+      if ("alterRole" in step)
+        return application.superuser.query(`alter role ${login.username} ${step.alterRole}`);
       if ("lockMark" in step) {
-        const other = locks.use(await begin(application.app));
-        return other.query("select weir.mark_handled($1, $2, $3, $4)", [id, source, step.lockMark, time]);
+        const locker = locks.use(await begin(application.app));
+        return locker.query("select weir.mark_handled($1, $2, $3, $4)", [id, source, step.lockMark, time]);
       }
       published.push(...step.publish);
       return subscription.publish(...step.publish.map((event) => ({ ...event, time })));
     }
     switch (step) {
       case "stop":
+      case "stopAndEndHangs":
+      case "listen":
       case "endHangs":
       case "repair":
         return channel.send({ command: step });
@@ -134,6 +180,8 @@ async function expectToPass(scenario: Scenario, driver: Driver, stage: Stage): P
       case "loseCommitReplies":
       case "repairDatabase":
         return database!.take(step);
+      case "switchServer":
+        return database!.switchServer();
       case "unlockMark":
         return locks.dispose();
       case "pause":

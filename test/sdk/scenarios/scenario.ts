@@ -35,6 +35,8 @@ export type Fault =
   | "beSlow"
   /** Lasts until the step "endHangs". */
   | "hang"
+  /** Also notes when the handler's signal aborts, but does not obey it. */
+  | "hangWatchingSignal"
   | "hangInSql"
   | "runBadSql"
   | "catchSqlError"
@@ -42,6 +44,10 @@ export type Fault =
   | "commitAndThrow"
   | "rollBack"
   | "queryPool"
+  /** First gives the other handlers time to take their connections. */
+  | "queryFullPool"
+  /** Holds a lock on a row that all handlers share meanwhile. */
+  | "lockAndQueryFullPool"
   /** Leaves a task behind, which uses `tx` and `record` after the step "endHangs". */
   | "writeLater"
   | "hangAndWriteLater"
@@ -76,6 +82,8 @@ export interface Consumer {
   readonly consumers?: number;
   /** Default 10. */
   readonly poolSize?: number;
+  /** Whether the inbox gets the option `pool`, if the library hides its pg pool. */
+  readonly namesPool?: boolean;
   /** The faults that happen in all work on an event, by its id. */
   readonly always?: Readonly<Record<string, Fault>>;
   /** The faults that happen only the first time. */
@@ -105,6 +113,14 @@ export interface Outcome {
   readonly log?: RegExp;
   /** How many hangs have begun. */
   readonly hangs?: number;
+  /** How many signals of the fault "hangWatchingSignal" have aborted. */
+  readonly aborts?: number;
+  /** How often the work on an event began while earlier work on it was still running. */
+  readonly overlaps?: number;
+  /** How many steps "queryElsewhere" have finished. */
+  readonly queriesElsewhere?: number;
+  /** The most sessions that the consumer's pool has in the database. */
+  readonly maxConnections?: number;
   /** How many uses of `tx` or `record` by the fault "writeLater" have thrown. */
   readonly refusedWrites?: number;
   /** The fewest requests, by the name of the method. */
@@ -125,6 +141,14 @@ export type Step =
   /** Another transaction marks an event as handled, and stays open. */
   | { readonly lockMark: string }
   | "unlockMark"
+  /** The application starts a query of this many seconds on the consumer's pool. */
+  | { readonly queryElsewhere: number }
+  /** The application takes a connection from its pg pool for LISTEN, and keeps it. */
+  | "listen"
+  /** The end of an ALTER ROLE statement for the consumer's role, which no other scenario has. */
+  | { readonly alterRole: string }
+  /** The consumer has begun on another server. Its connections to that close, and new ones reach the application's. */
+  | "switchServer"
   | "endHangs"
   /** No more faults happen. */
   | "repair"
@@ -143,6 +167,8 @@ export type Step =
   /** Ends those two faults. The connections that hang stay so. */
   | "repairDatabase"
   | "stop"
+  /** Ends the hangs as soon as the stop has begun. */
+  | "stopAndEndHangs"
   /** Weir cannot be reached until 300 ms after the consumer has first tried to report its stop. */
   | "stopDuringOutage";
 
@@ -158,6 +184,12 @@ export interface Scenario extends Consumer {
     /** Whether it makes five retries at once. Default: one after an hour. */
     readonly retriesAtOnce?: boolean;
   };
+  /** Consumers of another subscription on the same pool, which has this many events. Their handlers hang, and are not in the ledger. */
+  readonly neighbours?: { readonly count: number; readonly events: number };
+  /** The number of connections of a PgBouncer in transaction mode between the pool and the database. */
+  readonly poolerSize?: number;
+  /** Whether the slow tier leaves this row of pool-table.ts out, because it waits long and varies another row. */
+  readonly isReleaseOnly?: boolean;
   readonly events: readonly TestEvent[];
   readonly steps?: readonly Step[];
   readonly outcome: Outcome;
@@ -186,3 +218,7 @@ export const eventsOf = (subjects: readonly string[], each: number): TestEvent[]
 /** Gives all these events the same fault. */
 export const allWith = (fault: Fault, list: readonly TestEvent[]): Record<string, Fault> =>
   Object.fromEntries(list.map(({ id }) => [id, fault]));
+
+/** Gives these rows the option `inbox` and the handler "one". */
+export const withInbox = (rows: readonly Omit<Scenario, "handler">[]): Scenario[] =>
+  rows.map((row) => ({ inbox: true, handler: "one", ...row, title: `with the inbox, ${row.title}` }));

@@ -1,4 +1,5 @@
 import { createInterface } from "node:readline";
+import type pg from "pg";
 
 import { createWeirClient, type PlainEvent } from "../../../sdk/index.ts";
 import { connectLibrary, type LibraryName } from "../../support/outbox/inbox-libraries.ts";
@@ -15,15 +16,19 @@ type Delivery = Item["delivery"] & Partial<Database> & { readonly attempt: numbe
 
 const consumers = new Map<
   string,
-  { readonly work: Work; stop(): Promise<unknown>; close(): Promise<unknown> }
+  { readonly work: Work; listen(): Promise<unknown>; stop(): Promise<unknown>; close(): Promise<unknown> }
 >();
 const print = (line: Line): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 
-function start(subscription: string, consumer: Start): void {
-  const { baseUrl, token, databaseUrl, inbox = false, poolSize = 10 } = consumer;
+async function start(subscription: string, consumer: Start): Promise<void> {
+  const { baseUrl, token, databaseUrl, inbox = false, poolSize = 10, namesPool, neighbours } = consumer;
   const weir = createWeirClient({ baseUrl, token });
   // A handler that marks events itself uses pg.
-  const library = connectLibrary(inbox ? (libraryName as LibraryName) : "pg", databaseUrl, poolSize, folder);
+  const library = await connectLibrary(inbox ? (libraryName as LibraryName) : "pg", databaseUrl, {
+    max: poolSize,
+    folder,
+    namesPool,
+  });
   const work = new Work(consumer, library, (entry) => print({ ...entry, subscription }));
   const stopping = new AbortController();
   const shared = {
@@ -58,18 +63,32 @@ function start(subscription: string, consumer: Start): void {
   }
 
   const handler = createHandlers(work, subscription)[consumer.handler];
-  const ended = Promise.all(Array.from({ length: consumer.consumers ?? 1 }, () => consume(handler)));
+  const ended = Promise.all([
+    ...Array.from({ length: consumer.consumers ?? 1 }, () => consume(handler)),
+    ...neighbours.map((id) =>
+      weir.consume(id, () => work.hang(), { inbox: library.createInbox(id), signal: stopping.signal }),
+    ),
+  ]);
+  let listener: pg.PoolClient | undefined;
+  const listen = async (): Promise<unknown> =>
+    (listener = await library.pool!.connect()).query("listen changes");
   let closed: Promise<unknown> | undefined;
-  const close = (): Promise<unknown> => (closed ??= library.close());
+  const close = (): Promise<unknown> => (closed ??= (listener?.release(true), library.close()));
   const stopped = consumer.options?.stopTimeoutMs === undefined ? ended : ended.then(close);
-  consumers.set(subscription, { work, close, stop: () => (stopping.abort(), stopped) });
+  consumers.set(subscription, { work, listen, close, stop: () => (stopping.abort(), stopped) });
 }
 
 async function obey(request: Request): Promise<void> {
   const { command, subscription } = request;
   const consumer = consumers.get(subscription)!;
-  if (command === "start") start(subscription, request);
+  if (command === "start") await start(subscription, request);
   else if (command === "stop") await consumer.stop();
+  else if (command === "stopAndEndHangs") {
+    const stopped = consumer.stop();
+    consumer.work.endHangs();
+    await stopped;
+  } else if (command === "listen") await consumer.listen();
+  else if (command === "queryElsewhere") void consumer.work.queryElsewhere(request.seconds);
   else if (command === "close") await consumer.close();
   else if (command !== "flush") consumer.work[command]();
   print({ kind: "reply", subscription });

@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll } from "vitest";
 
+import { isSkipped as lacksPgBouncer } from "../../postgres/compatibility/pgbouncer.ts";
 import { type LibraryName } from "../../support/outbox/inbox-libraries.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
 import { createProject } from "../../support/sdk/installed.ts";
@@ -12,8 +13,18 @@ import {
   SHUTDOWN_SCENARIOS,
   UNRUN_QUERY_SCENARIOS,
 } from "./library-table.ts";
+import {
+  FAILOVER_SCENARIOS,
+  OWN_TRANSACTION_SCENARIOS,
+  PERMIT_SCENARIOS,
+  PG_POOL_SCENARIOS,
+  POOLER_SCENARIOS,
+  RECOVERY_SCENARIOS,
+  ROLLBACK_SCENARIOS,
+  SHARING_SCENARIOS,
+} from "./pool-table.ts";
 import { type Variant } from "./runner.suite.ts";
-import { type Scenario, type Step } from "./scenario.ts";
+import { type Scenario } from "./scenario.ts";
 
 /** The TypeScript SDK with a library from `folder`. It runs the library's own scenarios, and these others. */
 export function variantOf(
@@ -27,32 +38,44 @@ export function variantOf(
     scenarios: [
       ...LIBRARY_SCENARIOS,
       ...others,
-      ...(/Kysely|Drizzle/.test(library) ? UNRUN_QUERY_SCENARIOS : []),
+      ...(/Kysely|Drizzle|TypeORM/.test(library) ? UNRUN_QUERY_SCENARIOS : []),
       ...(["pg", "Drizzle on pg"].includes(library) ? SESSION_END_SCENARIOS : []),
     ],
   };
 }
 
+/** The scenarios about a library's pool and its database server. */
+export function poolScenariosOf(library: LibraryName): Scenario[] {
+  const hasPgPool = !library.endsWith("postgres.js");
+  // The kinds of deadlock do not depend on the library, so one pool that is passed directly and one that is named are enough.
+  const hasAllKinds = library === "pg" || library === "a function of Drizzle";
+  const exhausted = [...PG_POOL_SCENARIOS, ...(lacksPgBouncer ? [] : POOLER_SCENARIOS)];
+  return [
+    ...SHARING_SCENARIOS,
+    ...(hasPgPool ? exhausted.filter(({ isReleaseOnly }) => hasAllKinds || !isReleaseOnly) : []),
+    ...(hasPgPool || library === "Drizzle on postgres.js" ? PERMIT_SCENARIOS : []),
+    ...ROLLBACK_SCENARIOS,
+    ...RECOVERY_SCENARIOS,
+    ...(library === "pg" ? OWN_TRANSACTION_SCENARIOS : []),
+    ...(survivesClosedConnection(library) ? FAILOVER_SCENARIOS : []),
+  ];
+}
+
+/** A reserved connection of postgres.js 3 ends the process if it is used after it has closed. The guide warns of that. */
+const survivesClosedConnection = (library: LibraryName): boolean => library !== "Kysely on postgres.js";
+
 /** The inbox's whole conformance suite for a library. */
 export function conformanceOf(library: LibraryName, folder?: string): Variant {
   // The inbox finds the size of these pools by waiting, as a scenario of OUTAGE_SCENARIOS shows.
   const hidesPoolSize = /Kysely|function/.test(library);
-  const rows = INBOX_SCENARIOS.filter(({ poolSize }) => !hidesPoolSize || poolSize === undefined)
-    // A reserved connection of postgres.js 3 ends the process if it is used after it has closed. The guide warns of that.
-    .filter(({ steps }) => library !== "Kysely on postgres.js" || !steps?.includes("killConnections"))
-    .map((row) => (library.endsWith("postgres.js") ? withOutcomeAfterKill(row) : row));
-  return variantOf(library, [...OUTAGE_SCENARIOS, ...rows, ...SHUTDOWN_SCENARIOS], folder);
-}
-
-/**
- * postgres.js reports a closed connection while the handler still hangs, so the scenario can wait for its outcome there. If the
- * handler went on sooner, a query could fail on the closing connection, and `end` of postgres.js 3 would wait for that query for ever.
- */
-function withOutcomeAfterKill(row: Scenario): Scenario {
-  const steps = (row.steps ?? []).flatMap((step): Step[] =>
-    step === "killConnections" ? [step, { until: row.outcome }] : [step],
+  const rows = INBOX_SCENARIOS.filter(({ poolSize }) => !hidesPoolSize || poolSize === undefined).filter(
+    ({ steps }) => survivesClosedConnection(library) || !steps?.includes("killConnections"),
   );
-  return { ...row, steps };
+  return variantOf(
+    library,
+    [...OUTAGE_SCENARIOS, ...poolScenariosOf(library), ...rows, ...SHUTDOWN_SCENARIOS],
+    folder,
+  );
 }
 
 /** Installs packages before the current suite, and returns their folder. */

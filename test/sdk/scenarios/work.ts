@@ -15,6 +15,7 @@ export interface Database {
 export interface Job {
   readonly event: PlainEvent;
   readonly database?: Database | undefined;
+  readonly delivery?: { readonly signal: AbortSignal };
 }
 
 /** The application behind a scenario's handler. It does the work, suffers the faults, and writes the ledger. */
@@ -34,6 +35,18 @@ export class Work {
 
   endHangs(): void {
     this.#hangs.resolve();
+  }
+
+  /** Lasts until `endHangs`. */
+  hang(): Promise<void> {
+    this.write({ kind: "hang" });
+    return this.#hangs.promise;
+  }
+
+  /** A slow query that belongs to no handler. */
+  async queryElsewhere(seconds: number): Promise<void> {
+    await this.library.query(this.library.client, `select pg_sleep(${seconds})::text`);
+    this.write({ kind: "queryElsewhere" });
   }
 
   repair(): void {
@@ -92,8 +105,10 @@ export class Work {
       case "beSlow":
         return sleep(300);
       case "hang":
-        this.write({ kind: "hang" });
-        return this.#hangs.promise;
+        return this.hang();
+      case "hangWatchingSignal":
+        job.delivery!.signal.addEventListener("abort", () => this.write({ kind: "abort" }));
+        return this.hang();
       case "hangInSql":
         this.write({ kind: "hang" });
         return query("select pg_sleep(3600)::text");
@@ -110,6 +125,14 @@ export class Work {
         return query("rollback");
       case "queryPool":
         return this.library.query(this.library.client, "select 1");
+      case "queryFullPool":
+      case "lockAndQueryFullPool":
+        await sleep(1_000);
+        if (fault === "lockAndQueryFullPool")
+          await query(
+            `insert into counter values ('${job.event.source}') on conflict (source) do update set source = counter.source`,
+          );
+        return this.#suffer("queryPool", job);
       case "writeLater":
         return void this.#writeLater(job);
       case "hangAndWriteLater":

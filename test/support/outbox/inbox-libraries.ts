@@ -5,6 +5,7 @@ import type { PgTable } from "drizzle-orm/pg-core";
 import type { Kysely } from "kysely";
 import type pg from "pg";
 import type postgres from "postgres";
+import type { DataSource, EntityManager } from "typeorm";
 
 import { createInbox, type Inbox } from "../../../sdk/outbox.ts";
 import { within } from "../../../sdk/timers.ts";
@@ -17,6 +18,8 @@ export type Row = { source: string; id: string };
 export interface InboxLibrary<Tx = object> {
   /** The application's main client. */
   readonly client: object;
+  /** Its pg pool, unless the library has created that and hides it. */
+  readonly pool?: pg.Pool | undefined;
   createInbox(name: string): Inbox<Tx>;
   /** Runs SQL in a transaction, or with the main client. */
   query(tx: Tx, text: string): PromiseLike<unknown>;
@@ -35,6 +38,7 @@ export const LIBRARY_NAMES = [
   "Kysely on pg",
   "Kysely on postgres.js",
   "Prisma",
+  "TypeORM",
   "a function of Drizzle",
   "a function of postgres.js",
 ] as const;
@@ -55,18 +59,30 @@ export interface PrismaTx {
 const INSERT = "insert into work (source, id) values ($1, $2)";
 const library = <Tx extends object>(made: InboxLibrary<Tx>): InboxLibrary => made;
 
-/** Connects a library with a pool of `max` connections. It loads the version that is installed in `folder`. */
-export function connectLibrary(
+/** Options for {@link connectLibrary}. */
+export interface LibraryOptions {
+  /** The size of the pool. Default 10. */
+  readonly max?: number | undefined;
+  /** Where the library is installed. Default: with the tests. */
+  readonly folder?: string | undefined;
+  /** Whether the inbox gets the option `pool` where the guide advises it. Default false. */
+  readonly namesPool?: boolean | undefined;
+}
+
+/** Connects a library. */
+export async function connectLibrary(
   kind: LibraryName,
   url: string,
-  max = 10,
-  folder: string = import.meta.dirname,
-): InboxLibrary {
+  { max = 10, folder = import.meta.dirname, namesPool = false }: LibraryOptions = {},
+): Promise<InboxLibrary> {
   const require = createRequire(join(folder, "index.js"));
   const pgOptions = { connectionString: url, max, connectionTimeoutMillis: 10_000 };
   // It has no listener for errors, which the inbox must not need if it can reach the pool.
   const createPool = (): pg.Pool => new (require("pg").Pool)(pgOptions);
+  const namedPool =
+    namesPool && /^(Kysely on pg|Prisma|a function of Drizzle)$/.test(kind) ? createPool() : undefined;
   const createHiddenPool = (): pg.Pool =>
+    namedPool ??
     createPool()
       .on("error", () => {})
       .on("connect", (client) => client.on("error", () => {}));
@@ -75,6 +91,10 @@ export function connectLibrary(
     return (loaded.default ?? loaded)(url, { max, connect_timeout: 10, onnotice() {} });
   }
 
+  // postgres.js 3 waits for ever for a query whose connection has closed, so the guide advises a timeout.
+  const end = (pool: pg.Pool | postgres.Sql): Promise<void> =>
+    "idleCount" in pool ? pool.end() : pool.end({ timeout: 5 });
+
   function drizzle(driver: string, pool: pg.Pool | postgres.Sql): InboxLibrary {
     const db: NodePgDatabase = require(`drizzle-orm/${driver}`).drizzle(pool);
     const { pgTable, text: column } = require("drizzle-orm/pg-core");
@@ -82,31 +102,36 @@ export function connectLibrary(
     const transact = (run: (tx: NodePgDatabase) => Promise<void>): Promise<void> => db.transaction(run);
     return library<NodePgDatabase>({
       client: db,
+      pool: "idleCount" in pool ? pool : undefined,
       createInbox: (name) =>
-        kind === "a function of Drizzle" ? createInbox(transact, { name }) : createInbox(db, { name }),
+        // Functions that name their pool share its connection limit, although each is a new object.
+        kind === "a function of Drizzle"
+          ? createInbox(namedPool ? transact.bind(db) : transact, { name, pool: namedPool })
+          : createInbox(db, { name }),
       query: (tx, text) => tx.execute(text),
       prepareInsert(tx) {
         const builder = tx.insert(work);
         return (row) => builder.values(row);
       },
       buildInsert: (tx, row) => tx.insert(work).values(row).prepare(""),
-      close: () => pool.end(),
+      close: () => end(pool),
     });
   }
 
-  function kysely(dialect: unknown): InboxLibrary {
+  function kysely(dialect: unknown, sql?: postgres.Sql): InboxLibrary {
     const db: Kysely<{ work: Row }> = new (require("kysely").Kysely)({ dialect });
     return library<typeof db>({
       client: db,
+      pool: namedPool,
       // A copy of the client must share its connection limit.
-      createInbox: (name) => createInbox(db.withSchema("public"), { name }),
+      createInbox: (name) => createInbox(db.withSchema("public"), { name, pool: namedPool }),
       query: (tx, text) => require("kysely").sql.raw(text).execute(tx),
       prepareInsert(tx) {
         const builder = tx.insertInto("work");
         return (row) => builder.values(row).execute();
       },
       buildInsert: (tx, row) => tx.insertInto("work").values(row),
-      close: () => db.destroy(),
+      close: () => (sql ? end(sql) : db.destroy()),
     });
   }
 
@@ -115,6 +140,7 @@ export function connectLibrary(
       const pool = createPool();
       return library<pg.PoolClient>({
         client: pool,
+        pool,
         createInbox: (name) => createInbox(pool, { name }),
         query: (tx, text) => tx.query(text),
         prepareInsert(tx) {
@@ -132,14 +158,49 @@ export function connectLibrary(
       return drizzle("node-postgres", createHiddenPool());
     case "Kysely on pg":
       return kysely(new (require("kysely").PostgresDialect)({ pool: createHiddenPool() }));
-    case "Kysely on postgres.js":
-      return kysely(new (require("kysely-postgres-js").PostgresJSDialect)({ postgres: createSql() }));
+    case "Kysely on postgres.js": {
+      const sql = createSql();
+      return kysely(new (require("kysely-postgres-js").PostgresJSDialect)({ postgres: sql }), sql);
+    }
+    case "TypeORM": {
+      const typeOrm = require("typeorm");
+      const columns = { source: { type: "text", primary: true }, id: { type: "text", primary: true } };
+      const entities = [new typeOrm.EntitySchema({ name: "work", columns })];
+      const options = {
+        type: "postgres",
+        driver: require("pg"),
+        url,
+        poolSize: max,
+        connectTimeoutMS: 10_000,
+        entities,
+      };
+      const db: DataSource = await new typeOrm.DataSource(options).initialize();
+      const pool: pg.Pool = Reflect.get(db.driver, "master");
+      // TypeORM has connected already, and a scenario may yet change the role's settings.
+      (await pool.connect()).release(true);
+      return library<EntityManager>({
+        client: db,
+        pool,
+        createInbox: (name) => createInbox(db, { name }),
+        query: (tx, text) => tx.query(text),
+        prepareInsert(tx) {
+          const repository = tx.getRepository<Row>("work");
+          return (row) => repository.insert(row);
+        },
+        buildInsert: (tx, row) => tx.createQueryBuilder().insert().into("work").values(row),
+        close: () => db.destroy(),
+      });
+    }
     case "Prisma": {
-      const adapter = new (require("@prisma/adapter-pg").PrismaPg)(pgOptions);
+      const adapter = new (require("@prisma/adapter-pg").PrismaPg)(namedPool ?? pgOptions, {
+        disposeExternalPool: true,
+      });
       const prisma = new (generatePrismaClient(require))({ adapter });
       return library<PrismaTx>({
         client: prisma,
-        createInbox: (name) => createInbox(prisma.$extends({}) as typeof prisma, { name }) as Inbox<PrismaTx>,
+        pool: namedPool,
+        createInbox: (name) =>
+          createInbox(prisma.$extends({}) as typeof prisma, { name, pool: namedPool }) as Inbox<PrismaTx>,
         query: (tx, text) => tx.$executeRawUnsafe(text),
         prepareInsert:
           ({ work }) =>
@@ -164,7 +225,7 @@ export function connectLibrary(
           const query = tx.unsafe(INSERT, values);
           return ({ source, id }) => (values.splice(0, 2, source, id), query);
         },
-        close: () => sql.end(),
+        close: () => end(sql),
       });
     }
   }
