@@ -5,7 +5,7 @@ type Method = (...args: unknown[]) => unknown;
 
 /** Stops a handler's queries once its transaction has ended. */
 export interface Guard {
-  /** Returns a proxy for a transaction. It also guards the objects that are made from the transaction, but never a query's rows. */
+  /** Returns a proxy for a transaction. It also guards the objects that are made from the transaction, but never rows, entities or classes. */
   readonly protect: <T extends object>(tx: T) => T;
   /** Fails the savepoints that are still open, and resolves once the library has rolled them back. Call it when `check` throws. */
   endSavepoints(): Promise<unknown>;
@@ -17,14 +17,13 @@ export interface Guard {
 const SAVEPOINT_METHODS = new Set<PropertyKey>(["transaction", "$transaction", "savepoint"]);
 /** Kysely's methods that pass their builder to a callback. */
 const BUILDER_CALLBACK_METHODS = new Set<PropertyKey>(["$call", "$if"]);
-/** TypeORM's methods that return the application's entities at once. Prisma's `create` returns a query, which has `then`. */
-const ENTITY_METHODS = new Set<PropertyKey>(["create", "merge"]);
 
 /** Creates the guard of one transaction. It calls `check` before each method. If `check` throws, the method's result rejects. */
 export function createGuard(check: () => void): Guard {
   const targets = new WeakMap<object, object>();
   const unusedWrites = new Map<unknown, "built" | "awaited">();
   const savepoints: Promise<unknown>[] = [];
+  let canQuery: (result: object) => boolean = hasMethods;
   let end: () => void;
   const ended = new Promise<void>((resolve) => (end = resolve));
 
@@ -44,7 +43,9 @@ export function createGuard(check: () => void): Guard {
         // `await` looks for `then`, and does nothing if the builder has no such method.
         if (unusedWrites.delete(target) && key === "then" && value === undefined)
           unusedWrites.set(target, "awaited");
-        if (isData(value) || isFixed(target, key)) return value;
+        if (isData(value) || isFixed(target, key) || isClass(value as object)) return value;
+        if (canQuery === canTypeOrmQuery && typeof value === "object")
+          return canQuery(value!) ? wrap(value!, isBuilder) : value;
         const isField = typeof value !== "function" && !(key in Object(Object.getPrototypeOf(target)));
         return isBuilder && isField ? value : wrap(value as object, isBuilder, target, key);
       },
@@ -66,11 +67,10 @@ export function createGuard(check: () => void): Guard {
     const guardArgument = isSavepoint ? guardSavepoint : BUILDER_CALLBACK_METHODS.has(name) && guardBuilder;
     const result: unknown = Reflect.apply(method, self, guardArgument ? args.map(guardArgument) : args);
     if (isSavepoint) savepoints.push(Promise.allSettled([result]).then(() => {}));
-    if (isData(result) || args.includes(result) || !hasMethods(result as object)) return result;
+    if (isData(result) || args.includes(result) || isClass(result as object) || !canQuery(result as object))
+      return result;
     if (isLazyWrite(result as object)) unusedWrites.set(result, "built");
-    return ENTITY_METHODS.has(name) && !("then" in (result as object))
-      ? result
-      : wrap(result as object, true);
+    return wrap(result as object, true);
   }
 
   function guardBuilder(callback: unknown): unknown {
@@ -91,9 +91,32 @@ export function createGuard(check: () => void): Guard {
   }
 
   return {
-    protect: (tx) => wrap(tx, false),
+    protect(tx) {
+      // A custom repository of TypeORM or an extension of Prisma can return the application's own objects.
+      if (canTypeOrmQuery(tx)) canQuery = canTypeOrmQuery;
+      else if ("$queryRawUnsafe" in tx) canQuery = canPrismaQuery;
+      if (canQuery === canTypeOrmQuery) guardRollback(tx, check);
+      return wrap(tx, false);
+    },
     endSavepoints: () => (end(), Promise.all(savepoints)),
     unusedWrites: () => [...unusedWrites.values()],
+  };
+}
+
+/**
+ * One call of TypeORM, such as `save` or a custom repository's method, can send several statements past the proxies. One
+ * that waited behind ROLLBACK would commit on its own.
+ */
+function guardRollback(tx: object, check: () => void): void {
+  const runner = ((tx as { queryRunner?: object }).queryRunner ?? tx) as { query: Method };
+  if (Object.hasOwn(runner, "query")) return;
+  const query = runner.query.bind(runner);
+  let isRollingBack = false;
+  runner.query = async (text, ...rest) => {
+    if (isRollingBack) check();
+    if (text !== "ROLLBACK") return await query(text, ...rest);
+    isRollingBack = true;
+    return await Promise.resolve(query(text, ...rest)).finally(() => (isRollingBack = false));
   };
 }
 
@@ -138,6 +161,23 @@ function isFixed(target: object, key: PropertyKey): boolean {
   if (key === "prototype" || key in (typeof target === "function" ? Function : Object).prototype) return true;
   const descriptor = Reflect.getOwnPropertyDescriptor(target, key);
   return descriptor?.configurable === false && descriptor.writable === false;
+}
+
+/** Only a class has a prototype that cannot be replaced. */
+function isClass(value: object): boolean {
+  return (
+    typeof value === "function" && Reflect.getOwnPropertyDescriptor(value, "prototype")?.writable === false
+  );
+}
+
+/** Whether a value is TypeORM's entity manager, repository, query builder or query runner. A data source is outside the transaction. */
+function canTypeOrmQuery(value: object): boolean {
+  return ("createQueryBuilder" in value && !("isInitialized" in value)) || "isTransactionActive" in value;
+}
+
+/** Whether a value is a query of Prisma, or is no instance of a class and has methods that may make one. */
+function canPrismaQuery(value: object): boolean {
+  return "then" in value || (value.constructor?.name === "Object" && hasMethods(value));
 }
 
 function hasMethods(value: object): boolean {
