@@ -241,7 +241,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/guides/inbox.md": [
     {
-      has: "createInbox",
+      has: "insert into invoices",
       before: `psql "$DATABASE_URL" -c "create table invoices (order_id text)"
         weir subscriptions create invoicing --pull --filter 'source = "/till" AND subject = order-71'
         weir publish --source /till --type com.acme.order.placed --subject order-71 --wait
@@ -250,6 +250,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /"causationid"/,
     },
     { has: "grant usage", replace: { billing_app: "current_user" }, prints: /GRANT\nGRANT/ },
+    {
+      has: "new Kysely",
+      before: `psql "$DATABASE_URL" -c "create table shipments (order_id text)"
+        weir subscriptions create shipping --pull --filter 'source = "/till" AND subject = order-79'
+        weir publish --source /till --type com.acme.order.placed --subject order-79 --wait`,
+      isEndless: true,
+      prints: /shipped order-79/,
+    },
     ...notRun(
       "It needs a generated client. test/outbox/inbox-libraries.test.ts uses the same savepoint.",
       "savepoint before_insert",
