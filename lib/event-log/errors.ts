@@ -8,6 +8,13 @@ export class EventLogError extends Error {
 /** The log does not allow a request, so repeating it will not help until someone grants the right. */
 export class RequestRefusedError extends EventLogError {}
 
+/** The brokers returned no records, because reading them would exceed this client's quota. */
+export class ThrottledError extends EventLogError {
+  constructor(throttleMs: number) {
+    super(`the brokers throttle this client for ${throttleMs} ms, because the read would exceed its quota`);
+  }
+}
+
 /** A topic differs from the configuration in a way that cannot be repaired, so the process must not start. */
 export class TopicMismatchError extends EventLogError {}
 

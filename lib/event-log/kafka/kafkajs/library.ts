@@ -5,6 +5,7 @@ import type { Batch, Kafka } from "kafkajs";
 import { createAbortedFilter } from "../aborted-transactions.ts";
 import { type OutgoingHeader } from "../../log.ts";
 import { addCodecs } from "./codecs.ts";
+import { adaptFetchSize, type FetchingBroker } from "./fetch-size.ts";
 
 const VERSION = "2.2.4";
 const PATCHED = Symbol.for("weir.kafkajs.patched");
@@ -40,6 +41,7 @@ function loadPatched(): typeof import("kafkajs") {
     keepCreateTopicReasons();
     keepOffsetOutOfRange();
     deliverFilteredBatches();
+    adaptFetchSize(load<PatchedClass<FetchingBroker>>("broker/index.js").prototype);
     queue[PATCHED] = true;
   }
   const library = require("kafkajs") as typeof import("kafkajs");
@@ -123,6 +125,7 @@ export function framed(bytes: Buffer): Frame {
 }
 
 interface FetchResponse {
+  readonly clientSideThrottleTime?: number;
   readonly responses: readonly { readonly partitions: readonly unknown[] }[];
 }
 

@@ -2,6 +2,7 @@ import type { Kafka } from "kafkajs";
 
 import { TopicMissingError } from "../adapter.ts";
 import { type Fetched } from "../../consumer/partition-reader.ts";
+import { ThrottledError } from "../../errors.ts";
 import { type LogRange, type TopicPartition } from "../../log.ts";
 import { protocolError } from "./errors.ts";
 import { toFetched } from "./fetched.ts";
@@ -71,14 +72,16 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
   ): Promise<Fetched | undefined> {
     const broker = await leaderOf({ topic, partition });
     const fetchOffset = String(offset);
-    const { responses } = await broker.fetch({
+    const { responses, clientSideThrottleTime: throttleMs = 0 } = await broker.fetch({
       isolationLevel: READ_COMMITTED,
       maxWaitTime: 0,
       minBytes: 1,
       maxBytes,
       topics: [{ topic, partitions: [{ partition, fetchOffset, maxBytes }] }],
     });
-    const batch = toBatch(topic, fetchOffset, responses[0]?.partitions[0]);
+    const found = responses[0]?.partitions[0];
+    if (found === undefined && throttleMs > 0) throw new ThrottledError(throttleMs);
+    const batch = toBatch(topic, fetchOffset, found);
     return batch.isEmpty() ? undefined : toFetched(batch);
   }
 

@@ -29,6 +29,8 @@ export interface FetchedPartition {
 
 /** A Fetch response for one topic. */
 export interface FetchResponse {
+  /** How long the broker ignores this connection, because the client has reached a quota. Kafka then sends no partitions. */
+  readonly throttleMs: number;
   readonly errorCode: number;
   readonly partitions: readonly FetchedPartition[];
 }
@@ -119,14 +121,14 @@ export async function fetchFrom(
 
 /** Kafka protocol guide, Fetch, versions 12 to 17. The library's parser would also decode the records. */
 function parseResponse(_correlationId: number, _key: number, version: number, reader: Reader): FetchResponse {
-  // The throttle time comes before the error code, and the session id after it.
-  const errorCode = reader.skip(4).readInt16();
+  const [throttleMs, errorCode] = [reader.readInt32(), reader.readInt16()];
+  // Skips the session id.
   const topics = reader.skip(4).readArray(() => {
     if (version >= TOPIC_IDS) reader.readUUID();
     else reader.readString();
     return reader.readArray(readPartition);
   });
-  return { errorCode, partitions: topics.flat() };
+  return { throttleMs, errorCode, partitions: topics.flat() };
 }
 
 function readPartition(reader: Reader): FetchedPartition {

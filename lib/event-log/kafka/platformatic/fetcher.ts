@@ -2,8 +2,9 @@ import { type Base } from "@platformatic/kafka";
 
 import { MEMBERSHIP, type MemberOptions, TopicMissingError } from "../adapter.ts";
 import { KafkaError } from "../errors.ts";
+import { nextFetchBytes } from "../fetch-size.ts";
 import { backoff, pause } from "../../waiting.ts";
-import { clientOptions, openPool } from "./client.ts";
+import { clientOptions, openPool, shuffled } from "./client.ts";
 import {
   type FetchApi,
   fetchFrom,
@@ -52,8 +53,8 @@ export function createFetcher(options: FetcherOptions): Fetcher {
   let states = new Map<number, FetchState>();
   /** The brokers with a fetch in flight. Contains undefined while a metadata lookup is in flight. */
   const busy = new Set<number | undefined>();
-  /** By broker: the index of the partition that its next fetch names first. */
-  const turns = new Map<number, number>();
+  /** By broker: the size limit of its next fetch. */
+  const limits = new Map<number, number>();
   /** When a partition was last paused, by `performance.now()`. */
   let pausedAt = -Infinity;
   let isStale = false;
@@ -102,21 +103,22 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     try {
       const broker = described.cluster.brokers.get(leader);
       if (broker === undefined) throw new Error(`a partition of ${topic.name} has no leader`);
-      // The broker exceeds the partition limit only for the first partition with records, so they take turns at that.
-      const first = (turns.get(leader) ?? 0) % partitions.length;
-      turns.set(leader, first + 1);
-      const rotated = [...partitions.slice(first), ...partitions.slice(0, first)];
-      const requested = new Map(rotated.map((partition) => [partition, states.get(partition)!.offset]));
+      // The broker exceeds the partition limit only for the first partition with records, so each must get that chance.
+      const requested = new Map(shuffled(partitions).map((each) => [each, states.get(each)!.offset]));
+      const maxBytes = limits.get(leader) ?? MEMBERSHIP.fetchBytes;
       // A partition that is paused for its buffer resumes shortly, and must not wait for a long poll of the others.
       const isResumeDue = performance.now() - pausedAt < MEMBERSHIP.maxWaitMs;
       const response = await fetchFrom(fetchApi, await pool.get(broker), described.topic, {
         topic: topic.name,
         offsets: requested,
         maxWaitMs: isResumeDue ? SHORT_WAIT_MS : MEMBERSHIP.maxWaitMs,
-        maxBytes: MEMBERSHIP.fetchBytes,
+        maxBytes,
         partitionMaxBytes: MEMBERSHIP.partitionFetchBytes,
       });
+      limits.set(leader, nextFetchBytes(maxBytes, response.throttleMs));
       if (!ended.signal.aborted) await deliver(response, requested);
+      // An earlier request would only wait at the broker, and could time out.
+      if (response.throttleMs > 0) await pause(response.throttleMs, ended.signal);
     } catch (error) {
       await retryLater(error);
     } finally {

@@ -3,6 +3,7 @@ import { type Base, protocolErrorsCodesById } from "@platformatic/kafka";
 import { MEMBERSHIP } from "../adapter.ts";
 import { type ConnectionOptions } from "../connection.ts";
 import { type Fetched } from "../../consumer/partition-reader.ts";
+import { ThrottledError } from "../../errors.ts";
 import { type TopicPartition } from "../../log.ts";
 import { KafkaError } from "../errors.ts";
 import { clientOptions, openPool } from "./client.ts";
@@ -36,6 +37,7 @@ export function createReader(client: Base, connection: ConnectionOptions): Reade
           partitionMaxBytes: maxBytes,
         });
         const found = response.partitions[0];
+        if (found === undefined && response.throttleMs > 0) throw new ThrottledError(response.throttleMs);
         const errorCode = found?.errorCode ?? response.errorCode;
         if (errorCode === OFFSET_OUT_OF_RANGE) return undefined;
         if (errorCode === 0 && found !== undefined) return toFetched(of, offset, found);
