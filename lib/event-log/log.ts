@@ -44,8 +44,8 @@ export interface EventLog extends AsyncDisposable {
 
 /** What the database knows about an events topic that its workers have read. */
 export interface UsedLog {
-  /** Whether the topic with this {@link LogRange.topicId} is not the one that they read. */
-  readonly isReplacedBy: (topicId: string | undefined) => boolean;
+  /** Whether the partition with this {@link LogRange.topicId} is not the one that they read. */
+  readonly isReplacedBy: (partition: number, topicId: string | undefined) => boolean;
 }
 
 export type { RecordHeader };
@@ -237,7 +237,10 @@ export interface Consumer {
   readonly memberId: string | undefined;
 }
 
-/** Requests about topics, groups and single records. Each completes within a time limit or rejects with an EventLogError. */
+/**
+ * Requests about topics, groups and single records. Each completes within a time limit or rejects with an EventLogError. That
+ * is a RequestRefusedError if the login lacks a permission, and has a ThrottledError as its cause if a read exceeds a quota.
+ */
 export interface Admin {
   /** Returns the offset range of every partition of a topic. */
   logRanges(topic: string): Promise<ReadonlyMap<number, Omit<LogRange, "committed">>>;
@@ -257,6 +260,8 @@ export interface Admin {
   offsetAt(partition: TopicPartition, timestamp: number): Promise<bigint | undefined>;
   /** Whether a topic exists. Rejects if the log does not respond. */
   hasTopic(name: string): Promise<boolean>;
+  /** The number of partitions of a topic. Rejects if it does not exist. */
+  partitionCount(topic: string): Promise<number>;
   /**
    * Whether compaction is turned on for a topic right now. Undefined if the topic does not exist, or if this login may not
    * read its settings.

@@ -25,7 +25,16 @@ export const WATCH_INTERVAL_MS = 30_000;
 const MAX_AGE_MS = { near: 2 * WATCH_INTERVAL_MS, distant: 3 * WATCH_INTERVAL_MS };
 
 /** An alert is an event, so it needs everything that these checks cover. */
-const NEEDED = ["dependencies", "restore", "consumers", "storing", "deliver role", "webhooks", "workers"];
+const NEEDED = [
+  "dependencies",
+  "restore",
+  "consumers",
+  "storing",
+  "partitions",
+  "deliver role",
+  "webhooks",
+  "workers",
+];
 /** Added to the level of a problem, which is worse than any warning. */
 const PROBLEM_LEVEL = 1_000_000;
 

@@ -17,7 +17,12 @@ export async function checkConsumers(sources: SnapshotSources, signal: AbortSign
     const lag = toConsumerMessage(snapshot).lag?.toLocaleString("en") ?? "unknown";
     const lastError = [...new Set(live.flatMap(({ error }) => error || []))].join(". ");
     if (state === "RUNNING" && lastError === "")
-      summaries.push({ part: resource, detail: `running, workers: ${live.length}, lag: ${lag}` });
+      // The check of storing reports it as a problem if the lag stays unknown.
+      summaries.push({
+        part: resource,
+        detail: `running, workers: ${live.length}, lag: ${lag}`,
+        skipped: lag === "unknown",
+      });
     else
       findings.push({
         code: "CONSUMER_NOT_RUNNING",

@@ -90,7 +90,7 @@ export function findForeignMembers<T extends Pick<JoinedMember, "id" | "clientId
 
 /** Converts a snapshot to its protobuf message. */
 export function toConsumerMessage(snapshot: GroupSnapshot): MessageInitShape<typeof ConsumerSchema> {
-  const { group, control, members, restart, checkpoints, log, unknown } = snapshot;
+  const { group, control, members, restart, checkpoints, log } = snapshot;
   const { desired, changedBy, changedAt } = control;
   const state = observedState(members, desired);
   const partitions = toPartitionMessages(snapshot);
@@ -115,9 +115,16 @@ export function toConsumerMessage(snapshot: GroupSnapshot): MessageInitShape<typ
     ...(changedAt !== undefined && { changeTime: fromMicros(changedAt) }),
     ...(log !== undefined && lag !== undefined && { lag }),
     ...(ageMs !== undefined && { oldestAge: toDuration(ageMs) }),
-    unknown,
+    unknown: describeUnknown(snapshot),
     strangers: findForeignMembers(log?.joined ?? [], members, snapshot.clientId).map(describeForeignMember),
   };
+}
+
+function describeUnknown({ log, logError }: GroupSnapshot): string {
+  if (logError)
+    return `Could not read the group's offsets and members from the event log: ${logError.message}.`;
+  const error = [...(log?.unreadable.values() ?? [])].find((each) => each.error)?.error;
+  return error ? `Could not read the oldest unprocessed record: ${error.message}.` : "";
 }
 
 function toMemberMessage(member: GroupMember): MessageInitShape<typeof ConsumerMemberSchema> {

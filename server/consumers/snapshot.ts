@@ -38,9 +38,9 @@ export interface GroupSnapshot extends GroupRecord, Pick<SnapshotSources, "clien
   readonly checkpoints: readonly Checkpoint[];
   /** If undefined, the log is not queried. */
   readonly topic: string | undefined;
-  /** Undefined if the log is unavailable; `unknown` then gives the reason. */
+  /** Undefined if the log is unavailable; `logError` then gives the reason. */
   readonly log: GroupLog | undefined;
-  readonly unknown: string;
+  readonly logError?: Error;
 }
 
 /** The state of a group and its topic in the log. */
@@ -53,10 +53,14 @@ export interface GroupLog {
    * none, and absent if it is unknown.
    */
   readonly oldestByPartition: ReadonlyMap<number, number>;
+  /** The partitions whose oldest unprocessed record could not be read. There is no error if an open transaction blocks it. */
+  readonly unreadable: ReadonlyMap<number, { readonly offset: bigint; readonly error?: Error }>;
 }
 
-/** After this, the snapshot is returned without the log's part. */
-const LOG_TIMEOUT_MS = 3_000;
+/** How long a check waits for the log. A distant database needs longer, for a login and a round trip for each partition. */
+export function logTimeoutMs(database: Database): number {
+  return 3_000 + 1_000 * Math.floor((4 * database.loginMs()) / 1_000);
+}
 
 /** A group's state in PostgreSQL. */
 export async function readGroup(database: Database, group: string): Promise<GroupRecord> {
@@ -81,24 +85,29 @@ export async function takeSnapshot(
   ]);
   const topic = topicOf(sources, group, checkpoints);
   const known = { ...record, group, checkpoints, topic, clientId: sources.clientId };
-  if (topic === undefined) return { ...known, log: undefined, unknown: "" };
-  // A distant database needs longer, for a login and a round trip for each partition.
-  const timeoutMs = LOG_TIMEOUT_MS + 1_000 * Math.floor((4 * database.loginMs()) / 1_000);
+  if (topic === undefined) return { ...known, log: undefined };
+  const timeoutMs = logTimeoutMs(database);
   const limit = AbortSignal.timeout(timeoutMs);
-  try {
-    const offsets = await abortable(readOffsets(sources, group, topic), AbortSignal.any([signal, limit]));
-    return { ...known, ...offsets, unknown: "" };
-  } catch (error) {
-    signal.throwIfAborted();
-    if (!limit.aborted && !(error instanceof EventLogError)) throw error;
-    const why = limit.aborted ? `it did not respond within ${timeoutMs / 1_000} s` : (error as Error).message;
-    return {
-      ...known,
-      log: undefined,
-      unknown: `Could not read the group's offsets and members from the event log: ${why}.`,
-    };
-  }
+  const ask: Ask = (request) =>
+    abortable(request, AbortSignal.any([signal, limit])).catch((error: unknown) => {
+      signal.throwIfAborted();
+      if (error instanceof EventLogError) return error;
+      if (limit.aborted) return new EventLogError(`the log did not respond within ${timeoutMs / 1_000} s`);
+      throw error;
+    });
+  const offsets = await ask(readOffsets(sources, group, topic));
+  if (offsets instanceof Error) return { ...known, log: undefined, logError: offsets };
+  const { checkpoints: current, ...log } = offsets;
+  return {
+    ...known,
+    checkpoints: current,
+    log: { ...log, ...(await readOldest(sources, topic, offsets, ask)) },
+  };
 }
+
+/** Returns the result of a request to the log, or its error if the log fails or the snapshot's time is up. */
+type Ask = <T>(request: Promise<T>) => Promise<T | EventLogError>;
+type Offsets = Pick<GroupSnapshot, "checkpoints"> & Pick<GroupLog, "ranges" | "committed" | "joined">;
 
 /** The topic that a group consumes: the configured topic for our own group, otherwise that of its last checkpoint. */
 export function topicOf(
@@ -117,19 +126,32 @@ async function readOffsets(
   { admin, database }: SnapshotSources,
   group: string,
   topic: string,
-): Promise<Pick<GroupSnapshot, "checkpoints" | "log">> {
+): Promise<Offsets> {
   const committed = await admin.committedOffsets(group, topic);
-  const checkpoints = await listCheckpoints(database, group);
+  const all = await listCheckpoints(database, group);
   const [ranges, joined] = await Promise.all([admin.logRanges(topic), admin.groupMembers(group)]);
+  // A topic can be recreated with fewer partitions, and the checkpoints of the others remain.
+  const checkpoints = all.filter((each) => each.topic !== topic || ranges.has(each.partition));
+  return { checkpoints, ranges, committed, joined };
+}
+
+async function readOldest(
+  { admin }: SnapshotSources,
+  topic: string,
+  { checkpoints, ranges, committed }: Offsets,
+  ask: Ask,
+): Promise<Pick<GroupLog, "oldestByPartition" | "unreadable">> {
   const oldestByPartition = new Map<number, number>();
+  const unreadable = new Map<number, { readonly offset: bigint; readonly error?: Error }>();
   await Promise.all(
     Array.from(ranges, async ([partition, range]) => {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
       const from = resumeOffset(checkpoint, range, committed.get(partition));
       if (from === undefined) return;
-      const time = await firstTimestamp(admin, { topic, partition }, { from, end: range.end });
-      if (time !== undefined) oldestByPartition.set(partition, time);
+      const time = await ask(firstTimestamp(admin, { topic, partition }, { from, end: range.end }));
+      if (typeof time === "number") oldestByPartition.set(partition, time);
+      else unreadable.set(partition, { offset: from, ...(time && { error: time }) });
     }),
   );
-  return { checkpoints, log: { ranges, committed, joined, oldestByPartition } };
+  return { oldestByPartition, unreadable };
 }

@@ -51,7 +51,7 @@ export function createDeadLetterAdmin(
           limit,
           until,
         });
-        const retentionMs = await options.readRetention();
+        const { retentionMs } = await options.readRetention();
         return {
           deadLetters: page.deadLetters.map((letter) => toDeadLetterMessage(letter, retentionMs)),
           scanned: BigInt(page.scanned),
@@ -68,7 +68,8 @@ export function createDeadLetterAdmin(
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(options, letter);
         if (typeof record === "string") throw goneFromTopic(letter, record);
-        return { deadLetter: toDeadLetterMessage(letter, await options.readRetention(), record) };
+        const { retentionMs } = await options.readRetention();
+        return { deadLetter: toDeadLetterMessage(letter, retentionMs, record) };
       });
     },
 

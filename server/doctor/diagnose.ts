@@ -154,7 +154,10 @@ async function findUsedLog(): Promise<UsedLog | undefined> {
     const all = await listCheckpoints(db, workers.persistGroup).catch(() => []);
     const own = all.filter(({ topic }) => topic === events.name);
     if (own.length === 0) return undefined;
-    return { isReplacedBy: (topicId) => own.some(({ logId }) => isDifferentLog(logId, topicId)) };
+    return {
+      isReplacedBy: (partition, topicId) =>
+        own.some((each) => each.partition === partition && isDifferentLog(each.logId, topicId)),
+    };
   } catch (error) {
     if (error instanceof ConfigError) return undefined;
     throw error;

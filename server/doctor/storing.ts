@@ -21,9 +21,17 @@ export async function checkStoring(
     const persist = { group: config.workers.persistGroup, topic: log.topics[0].name };
     const sources = { ...persist, database, admin: log.admin, clientId: log.clientId };
     const snapshot = await takeSnapshot(sources, persist.group, signal);
-    return findStalls(snapshot, await createCheckpointAges(database, persist)(signal)).map(
-      ({ title, detail }) => ({ check: "Storing", status: "problem", message: `${title}.`, remedy: detail }),
+    const { findings } = await findStalls(
+      sources,
+      snapshot,
+      await createCheckpointAges(database, persist)(signal),
     );
+    return findings.map(({ title, detail }) => ({
+      check: "Storing",
+      status: "problem",
+      message: `${title}.`,
+      remedy: detail,
+    }));
   } catch {
     // The other checks report a database or a log that is unavailable or not set up.
     return [];

@@ -1,5 +1,6 @@
 import { checkCapacity } from "../accounting/capacity.ts";
 import { checkConsumers } from "../consumers/check.ts";
+import { logTimeoutMs } from "../consumers/snapshot.ts";
 import { type ServerContext } from "../context.ts";
 import { checkDeadLetters } from "../dead-letters/check.ts";
 import { checkDeadLetterExpiry, createReadRetention } from "../dead-letters/expiry.ts";
@@ -14,6 +15,7 @@ import { type Finding, type Report } from "./finding.ts";
 import { checkNode } from "./node.ts";
 import { checkIndices, checkStoring } from "./storing.ts";
 import { checkSubscriptions, checkTenants } from "./subscriptions.ts";
+import { checkCompaction, checkPartitions } from "./topics.ts";
 import { checkVacuum } from "./vacuum.ts";
 import { checkWebhooks } from "./webhooks.ts";
 import { checkFaults, checkMaintainRole, checkWorkers } from "./workers.ts";
@@ -52,6 +54,8 @@ export function listChecks(
   return [
     { name: "restore", isProgress: true, run: () => checkHold(database) },
     { name: "storing", isProgress: true, run: (signal) => checkStoring(storing, signal) },
+    { name: "partitions", isProgress: true, run: () => checkPartitions(eventLog, logTimeoutMs(database)) },
+    { name: "compaction", isProgress: true, run: () => checkCompaction(eventLog, logTimeoutMs(database)) },
     { name: "indices", isProgress: true, run: () => checkIndices(database, context.findIndexProblem) },
     { name: "webhooks", isProgress: true, run: (signal) => checkWebhooks(queueDatabase, signal) },
     { name: "workers", isProgress: true, run: (signal) => checkWorkers(database, signal) },

@@ -13,6 +13,7 @@ import { createCheckpointAges } from "./checkpoint-ages.ts";
 import { listChecks } from "./checks.ts";
 import { createJudge } from "./judge.ts";
 import { createStatusService } from "./service.ts";
+import { createEscalate } from "./unchecked.ts";
 
 /** Alerts follow more findings of a check than the status lists, so that a long list does not hide a new one. */
 const MAX_WATCHED = 500;
@@ -21,11 +22,12 @@ const MAX_WATCHED = 500;
 export function statusFeature(context: ServerContext, readiness: () => Readiness): FeatureParts {
   const { adminDatabase: database, persist } = context;
   const checkpointAges = createCheckpointAges(database, persist);
-  const checks = listChecks(context, checkpointAges);
+  const escalate = createEscalate();
+  const checks = listChecks(context, checkpointAges).map(escalate);
   const judge = createJudge(context, readiness, checks);
   const service = createStatusService(context, judge, checks);
 
-  const watched = listChecks(context, checkpointAges, MAX_WATCHED);
+  const watched = listChecks(context, checkpointAges, MAX_WATCHED).map(escalate);
   const watch = createAlertWatch(database, createJudge(context, readiness, watched));
   const task = createPeriodicTask(
     "Looking for problems",

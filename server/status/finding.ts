@@ -42,8 +42,18 @@ export interface Report {
   readonly summaries: readonly Summary[];
   /** False if it may have left out or missed a problem or warning. None of its alerts is then resolved. The default is true. */
   readonly isComplete?: boolean;
+  /**
+   * Why part of the check could not be made, such as a log that does not respond. The check is then incomplete and shows as
+   * skipped. After a minute it is a problem, unless the error is a RequestRefusedError, which means a missing permission.
+   */
+  readonly unchecked?: Error | undefined;
   /** The ids of the sources that seem to reject their providers' requests. That alone is too little for a finding. */
   readonly rejectingSources?: readonly string[];
+}
+
+/** The result of a check in its longer form. */
+export function toReport(result: Finding[] | Report): Report {
+  return Array.isArray(result) ? { findings: result, summaries: [] } : result;
 }
 
 /** What the checks found. */

@@ -8,7 +8,8 @@ import { type Readiness } from "../health/readiness.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type Check } from "./checks.ts";
 import { checkDependencies, checkPrimary, rejectsWrites } from "./dependencies.ts";
-import { type Finding, type Judgement, type Report, type Summary } from "./finding.ts";
+import { type Finding, type Judgement, type Report, type Summary, toReport } from "./finding.ts";
+import { describeFailure } from "./unchecked.ts";
 
 /** A judgement, and the parts that have no finding. */
 export interface Status extends Judgement {
@@ -44,7 +45,10 @@ export function createJudge(
       const timeout = AbortSignal.timeout(timeoutS * 1_000);
       const limit = AbortSignal.any([signal, timeout]);
       try {
-        return toReport(await abortable(check.run(limit), limit));
+        const report = toReport(await abortable(check.run(limit), limit));
+        if (primary.findings.length + dependencies.length === 0) return report;
+        // The finding about the outage names the cause.
+        return { ...report, findings: report.findings.filter(({ code }) => code !== "CHECK_FAILED") };
       } catch (error) {
         signal.throwIfAborted();
         if (primary.findings.length > 0) return { skipped: NEEDS_POSTGRES };
@@ -68,11 +72,6 @@ export function createJudge(
   };
 }
 
-/** The result of a check in its longer form. */
-export function toReport(result: Finding[] | Report): Report {
-  return Array.isArray(result) ? { findings: result, summaries: [] } : result;
-}
-
 function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
   const findings = new Map<string, readonly Finding[]>();
   const complete = new Set(["checks"]);
@@ -89,12 +88,19 @@ function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
       complete.delete("checks");
       continue;
     }
-    if ("failure" in outcome || outcome.findings.length > 0) summaries.delete(part);
+    if (("failure" in outcome || outcome.findings.length > 0) && !summaries.get(part)?.skipped)
+      summaries.delete(part);
     if ("failure" in outcome) failures.push({ ...describeFailure(name, outcome.failure), part });
     else {
       findings.set(name, outcome.findings);
-      if (outcome.isComplete !== false) complete.add(name);
       for (const summary of outcome.summaries) summaries.set(summary.part, summary);
+      if (outcome.unchecked !== undefined)
+        summaries.set(part, {
+          part,
+          detail: `${name} not checked: ${outcome.unchecked.message}`,
+          skipped: true,
+        });
+      else if (outcome.isComplete !== false) complete.add(name);
     }
   }
   const rejecting = outcomes.flatMap(([, outcome]) =>
@@ -104,16 +110,5 @@ function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
     findings: withLikelyCauses(findings.set("checks", failures), rejecting),
     complete,
     summaries: [...summaries.values()],
-  };
-}
-
-function describeFailure(check: string, lastError: string): Finding {
-  return {
-    code: "CHECK_FAILED",
-    severity: "problem",
-    resource: `checks/${check.replaceAll(" ", "-")}`,
-    title: `${check[0]!.toUpperCase()}${check.slice(1)} could not be checked`,
-    detail: "Until that is fixed, a problem there goes unnoticed.",
-    lastError,
   };
 }

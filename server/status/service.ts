@@ -10,8 +10,8 @@ import { capacityReached, createLimiter } from "../rpc/admin-limiter.ts";
 import { fromOptionalMicros } from "../rpc/mappers.ts";
 import { type Check } from "./checks.ts";
 import { rejectsWrites } from "./dependencies.ts";
-import { type Finding } from "./finding.ts";
-import { type Judge, NEEDS_POSTGRES, toReport } from "./judge.ts";
+import { type Finding, toReport } from "./finding.ts";
+import { type Judge, NEEDS_POSTGRES } from "./judge.ts";
 import { checkPostgres } from "./postgresql.ts";
 
 const SEVERITIES = {

@@ -158,7 +158,16 @@ test("the status names a task that is stuck in another process, until it continu
 
 test("/statusz does not rely on an old result, or on a process with a stuck task", async () => {
   await using database = openDatabase(fixture.weir.databaseUrl);
-  const checks = ["dependencies", "restore", "consumers", "storing", "deliver role", "webhooks", "workers"];
+  const checks = [
+    "dependencies",
+    "restore",
+    "consumers",
+    "storing",
+    "partitions",
+    "deliver role",
+    "webhooks",
+    "workers",
+  ];
   const findings = new Map<string, Finding[]>(checks.map((check) => [check, []]));
   const watch = createAlertWatch(database, async () => ({ findings, complete: new Set() }));
   await watch.step(signal);

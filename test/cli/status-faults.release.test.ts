@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 
+import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { checkVacuum } from "../../server/status/vacuum.ts";
 import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
@@ -13,7 +14,8 @@ import { untilConsuming } from "../support/sdk/running-consumer.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
 import { doctor, GREEN, problem, soon } from "../support/cli/faults.ts";
-import { readStatus } from "../support/cli/status.ts";
+import { readRows, readStatus } from "../support/cli/status.ts";
+import { startWeir } from "../support/weir.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 
@@ -56,6 +58,37 @@ test("a read-only database and a standby are named as the cause, and searches st
   await expect(fixture.clients.subscriptions.pauseSubscription({ name: pulled.name })).rejects.toThrow(
     "The database is read-only",
   );
+});
+
+test("offsets that cannot be read are skipped at first, and a problem after a minute", async () => {
+  await using weir = await startWeir({ eventLog: "postgres" });
+  const { status } = createWeirAdminClient({ baseUrl: weir.baseUrl, token: await weir.token() });
+  await queryOnce(weir.databaseUrl, "alter table event_log.assignment rename to hidden");
+  expect(await readRows(weir)).toMatchObject({
+    progress: expect.stringMatching(/^skipped: storing not checked/),
+  });
+  expect((await status.listProblems({})).problems).toEqual([]);
+
+  await expect
+    .poll(async () => (await readStatus(weir)).problems["storing"], soon)
+    .toMatch(/^Storing could not be checked\. Last error: Fetching the offsets/);
+  expect((await status.listProblems({})).problems).toMatchObject([{ part: "storing" }]);
+  await queryOnce(weir.databaseUrl, "alter table event_log.hidden rename to assignment");
+  expect(await readRows(weir)).toMatchObject({ progress: "ok: no work has stopped" });
+});
+
+test("a transaction that has blocked a partition for a minute is named as the cause", async () => {
+  await using broker = await openBroker();
+  await using weir = await startWeir({ workers: true });
+  await untilConsuming(weir);
+  const transaction = await broker.openTransaction(weir.topic, "open", 120_000);
+  await queryOnce(weir.databaseUrl, "update consumer.checkpoint set updated_at = now() - interval '1 hour'");
+  expect((await readStatus(weir)).problems).not.toHaveProperty("storing");
+  await expect
+    .poll(async () => (await readStatus(weir)).problems["storing"], soon)
+    .toMatch(/in partition \d\. Another producer's open transaction/);
+  await transaction.abort();
+  await expect.poll(() => readStatus(weir), soon).toEqual(GREEN);
 });
 
 test("missing delivery topics are a problem until they are created", async () => {

@@ -362,6 +362,7 @@ describe("every page", () => {
     const page = await suite.open("", { scope: "events.read admin.read" });
     await expectText(page.getByRole("list", { name: "Subscriptions" }), "subscriptions.read");
     expect(await figure(page, "Delivered").count()).toBe(0);
+    await expectText(page, "Skipped checks: sources (needs the scope sources.read)");
     await goTo(page, "Dead letters");
     await expectNeedsScope(page, "Start redrive…", "admin.write");
     await expectNeedsScope(page, "Resolve all matching…", "admin.write");

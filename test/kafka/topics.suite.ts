@@ -140,7 +140,7 @@ export function describeKafkaTopics(broker: Broker): void {
       expect(await broker.admin.hasTopic(topics.events)).toBe(false);
       await broker.topic(3, { "cleanup.policy": "compact", "retention.bytes": "1000000" }, topics.events);
       expect(await problems({})).toMatchObject([
-        { remedy: "Set WEIR_TOPIC_EVENTS_PARTITIONS=3." },
+        { remedy: expect.stringMatching(/^Set WEIR_TOPIC_EVENTS_PARTITIONS=3, or add .* --partitions 4`/) },
         { remedy: expect.stringContaining("cleanup.policy=delete") },
         {
           remedy: `Run \`kafka-configs.sh --bootstrap-server ${broker.connection.brokers[0]} --alter --topic ${topics.events} --add-config 'retention.bytes=-1'\`.`,

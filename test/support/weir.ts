@@ -53,8 +53,8 @@ export interface Weir extends AsyncDisposable {
   readonly server: Child;
   /** Starts another worker process, which is stopped with the rest. `env` overrides the suite's settings, and `root` its checkout. */
   startWorker(env?: Readonly<Record<string, string>>, root?: string): Promise<Child>;
-  /** Kills the server and restarts it at the same URL. Resolves once it is ready. */
-  restartServer(): Promise<void>;
+  /** Kills the server and restarts it at the same URL. Resolves once it is ready. `env` overrides the suite's settings. */
+  restartServer(env?: Readonly<Record<string, string>>): Promise<void>;
   /** Signs a token that the server accepts. By default it is for alice, with every scope, for an hour. */
   token(claims?: {
     readonly scope?: string;
@@ -156,10 +156,10 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     get server() {
       return server;
     },
-    async restartServer() {
+    async restartServer(own = {}) {
       server.kill();
       await server.exited;
-      server = await run(kind, { WEIR_PORT: new URL(baseUrl).port });
+      server = await run(kind, { ...own, WEIR_PORT: new URL(baseUrl).port });
       await untilServing();
     },
     startWorker,

@@ -2,7 +2,13 @@ import { create } from "@bufbuild/protobuf";
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "wouter";
 
-import { type Finding, FindingSchema, FindingSeverity, StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import {
+  type Finding,
+  FindingSchema,
+  FindingSeverity,
+  type PartSummary,
+  StatusService,
+} from "#gen/weir/admin/v1/status_pb.ts";
 import { idOf } from "../admin/values.tsx";
 import { messageOf } from "../api/errors.ts";
 import { useMissingScope } from "../auth/session.ts";
@@ -33,8 +39,15 @@ const PAGES: Readonly<Record<string, string>> = {
   apiKeys: "/keys",
 };
 
-/** The server's findings, most urgent first. `isClear` means that it has answered, with nothing worse than notes. */
-export function useFindings(): { readonly findings: readonly Finding[]; readonly isClear: boolean } {
+/**
+ * The server's findings, most urgent first, and the checks that it skipped. `isClear` means that it has made every check,
+ * and found nothing worse than notes.
+ */
+export function useFindings(): {
+  readonly findings: readonly Finding[];
+  readonly skipped: readonly PartSummary[];
+  readonly isClear: boolean;
+} {
   const missing = [
     useMissingScope("admin.read"),
     useMissingScope("subscriptions.read"),
@@ -45,7 +58,12 @@ export function useFindings(): { readonly findings: readonly Finding[]; readonly
   const findings = error
     ? [create(FindingSchema, { title: "The status could not be checked", detail: messageOf(error) })]
     : data?.findings;
-  return { findings: findings ?? [], isClear: findings?.every(isNote) ?? false };
+  const skipped = data?.summaries.filter((each) => each.skipped) ?? [];
+  return {
+    findings: findings ?? [],
+    skipped,
+    isClear: skipped.length === 0 && (findings?.every(isNote) ?? false),
+  };
 }
 
 /** The problems and warnings that have a page. */
@@ -91,6 +109,23 @@ export function Notes({ findings }: { readonly findings: readonly Finding[] }) {
         );
       })}
       {notes.length > MAX_NOTES && `${plural(notes.length - MAX_NOTES, "more note")} not shown`}
+    </Notice>
+  );
+}
+
+/** The checks that were skipped, with one line for each reason. */
+export function Skipped({ parts }: { readonly parts: readonly PartSummary[] }) {
+  if (parts.length === 0) return null;
+  return (
+    <Notice>
+      {Array.from(
+        Map.groupBy(parts, ({ detail }) => detail),
+        ([detail, alike]) => (
+          <div key={detail}>
+            <strong>Skipped checks:</strong> {alike.map(({ part }) => part).join(", ")} ({detail})
+          </div>
+        ),
+      )}
     </Notice>
   );
 }

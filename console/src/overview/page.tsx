@@ -15,7 +15,7 @@ import { Panel } from "../ui/panel.tsx";
 import { Attention } from "./attention.tsx";
 import { useBreakdown } from "./breakdown.ts";
 import { type Figure, useFigures } from "./figures.ts";
-import { Banners, Notes, problemsOf, useFindings } from "./findings.tsx";
+import { Banners, Notes, problemsOf, Skipped, useFindings } from "./findings.tsx";
 import { FlowPanel } from "./flow/panel.tsx";
 import { Storage } from "./storage.tsx";
 import { useOwnSubscriptions } from "./subscriptions.ts";
@@ -33,7 +33,7 @@ export default function OverviewPage() {
   const breakdown = useBreakdown(range.hours, query.data);
   const own = useOwnSubscriptions();
   const { figures, isComplete } = useFigures(range.hours, period, query, own);
-  const { findings, isClear } = useFindings();
+  const { findings, skipped, isClear } = useFindings();
   const problems = problemsOf(findings);
   // The flow already marks the subscriptions that have a problem.
   const toneOf = ({ href }: Figure): Tone | undefined =>
@@ -72,6 +72,7 @@ export default function OverviewPage() {
         ))}
       </div>
       <Notes findings={findings} />
+      <Skipped parts={skipped} />
       {!isNew && query.data?.caveat !== undefined && <Notice>{query.data.caveat}</Notice>}
       <Suspense>{breakdown && breakdown.count > 0 && <Charts events={breakdown} />}</Suspense>
       {!isNew && <Storage />}

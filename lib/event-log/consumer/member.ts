@@ -13,10 +13,8 @@ export interface ConsumerBackend {
 }
 
 /** The requests that a consumer makes outside its membership. */
-export interface ConsumerAdmin extends Pick<Admin, "logRanges" | "committedOffsets">, AsyncDisposable {
-  /** Rejects if the topic does not exist. */
-  partitionCount(topic: string): Promise<number>;
-}
+export type ConsumerAdmin = Pick<Admin, "logRanges" | "committedOffsets" | "partitionCount"> &
+  AsyncDisposable;
 
 /** What a consumer asks of a membership, and how it is told what happens. */
 export interface MembershipOptions {

@@ -204,8 +204,9 @@ async function checkLoss(
       remedy: `Check WEIR_KAFKA_BROKERS. If it is right, create the topic with \`${weirCommand("migrate")}\`, and run ${restart}. ${audit}`,
     };
   // The check of the rights explains why it cannot be read.
-  const [range] = (await admin.logRanges(name).catch(() => undefined))?.values() ?? [];
-  if (range === undefined || !used.isReplacedBy(range.topicId)) return undefined;
+  const ranges = await admin.logRanges(name).catch(() => []);
+  if (![...ranges].some(([partition, { topicId }]) => used.isReplacedBy(partition, topicId)))
+    return undefined;
   return {
     check,
     status: "problem",
@@ -291,7 +292,10 @@ async function checkSettings(
   const configured = topicTable(topics).find((each) => each.name === name)!.partitions;
   if (partitions !== configured) {
     const message = `It has ${partitions} partitions and ${configured} are configured, so Weir will not start.`;
-    const remedy = `Set ${settingPrefix(topic)}_PARTITIONS=${partitions}.`;
+    const setting = `${settingPrefix(topic)}_PARTITIONS=${partitions}`;
+    const add = `${script("kafka-topics.sh", kafka)} --alter --topic ${name} --partitions ${configured}`;
+    const remedy =
+      partitions < configured ? `Set ${setting}, or add the partitions with \`${add}\`.` : `Set ${setting}.`;
     findings.push({ check, status: "problem", message, remedy });
   }
   if (configRefusal !== undefined) {

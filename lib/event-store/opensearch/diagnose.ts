@@ -5,7 +5,6 @@ import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { type Cluster, openCluster } from "./cluster.ts";
 import { checkClusterSettings, checkShardSize } from "./diagnose-limits.ts";
-import { ClusterUnavailableError } from "./errors.ts";
 import { readHealth } from "./health.ts";
 import { compareIndices } from "./indices.ts";
 import { readSizes } from "./maintenance/usage.ts";
@@ -48,13 +47,14 @@ export async function diagnoseOpenSearch(
   ];
 }
 
-/** Finds indices that are lost, blocked or another installation's. It finds nothing while the cluster does not answer at once. */
+/**
+ * Finds indices that are lost, blocked or another installation's.
+ *
+ * @throws ClusterUnavailableError if the cluster does not answer at once.
+ */
 export async function findIndexProblem(cluster: Cluster, db: Database): Promise<IndexProblem | undefined> {
-  const finding = await checkIndices(withTimeout(cluster, 2_000), db).catch((error: unknown) => {
-    if (error instanceof ClusterUnavailableError) return undefined;
-    throw error;
-  });
-  return finding?.status === "problem" ? finding : undefined;
+  const finding = await checkIndices(withTimeout(cluster, 2_000), db);
+  return finding.status === "problem" ? finding : undefined;
 }
 
 function withTimeout(cluster: Cluster, timeoutMs: number): Cluster {

@@ -2,6 +2,7 @@ import { expect, test, vi } from "vitest";
 
 import { ReplayOutcome, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
+import { readRows, readStatus } from "../../support/cli/status.ts";
 import { millis, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { startReceiver } from "../../support/deliveries/receiver.ts";
 import { createApplication, record } from "../../support/outbox/application.ts";
@@ -99,5 +100,17 @@ export function describeLeastRights(suite: Suite, management: "manage" | "verify
       expect((await clients.consumers.getConsumer({ name })).consumer?.lag).toBe(0n);
       await auditClean(clients);
     }, SOON);
+
+    // The rejected webhook and the dead letter of the last replay are the only problems.
+    await expect
+      .poll(async () => Object.keys((await readStatus(weir)).problems), SOON)
+      .toEqual([hook.name, "dead letters"]);
+    await expect
+      .poll(() => readRows(weir), SOON)
+      .toMatchObject({
+        progress: "ok: no work has stopped",
+        compaction: expect.stringMatching(/^skipped: .*DescribeConfigs/),
+        "dead-letter expiry": expect.stringMatching(/^skipped: .*DescribeConfigs/),
+      });
   }, 120_000);
 }

@@ -10,8 +10,19 @@ export async function runCli(weir: Weir, ...args: readonly string[]): Promise<Ru
 export async function readStatus(
   weir: Weir,
 ): Promise<{ readonly code: number | null; readonly problems: Readonly<Record<string, string>> }> {
-  const { code, stdout } = await runCli(weir, "status", "--json");
-  const { checks } = JSON.parse(stdout) as { checks: Record<"name" | "status" | "detail", string>[] };
+  const { code, checks } = await runStatus(weir);
   const problems = checks.filter(({ status }) => status === "problem");
   return { code, problems: Object.fromEntries(problems.map(({ name, detail }) => [name, detail])) };
+}
+
+/** Each row of `weir status` as "status: detail", by its part. */
+export async function readRows(weir: Weir): Promise<Readonly<Record<string, string>>> {
+  const { checks } = await runStatus(weir);
+  return Object.fromEntries(checks.map(({ name, status, detail }) => [name, `${status}: ${detail}`]));
+}
+
+async function runStatus(weir: Weir) {
+  const { code, stdout } = await runCli(weir, "status", "--json");
+  const { checks } = JSON.parse(stdout) as { checks: Record<"name" | "status" | "detail", string>[] };
+  return { code, checks };
 }

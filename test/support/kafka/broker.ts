@@ -84,10 +84,11 @@ export interface Broker extends AsyncDisposable {
     topic: string,
     texts: readonly (readonly [end: "commit" | "abort", text: string])[],
   ): Promise<void>;
-  /** Begins a transaction and writes one record in it. */
+  /** Begins a transaction and writes one record in it. The broker aborts it after `timeoutMs`, by default a minute. */
   openTransaction(
     topic: string,
     text: string,
+    timeoutMs?: number,
   ): Promise<Readonly<Record<"commit" | "abort", () => Promise<void>>>>;
   /** Writes gzip-compressed records, as a third-party producer might. */
   gzip(topic: string, texts: readonly string[]): Promise<void>;
@@ -172,8 +173,12 @@ export async function openBroker(
       await producer.disconnect();
       await untilEnded(settings);
     },
-    async openTransaction(topic, text) {
-      const settings = { transactionalId: uniqueName("transactions"), maxInFlightRequests: 1 };
+    async openTransaction(topic, text, transactionTimeout = 60_000) {
+      const settings = {
+        transactionalId: uniqueName("transactions"),
+        maxInFlightRequests: 1,
+        transactionTimeout,
+      };
       const producer = kafka.producer(settings);
       await producer.connect();
       const transaction = await producer.transaction();

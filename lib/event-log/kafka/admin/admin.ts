@@ -1,8 +1,8 @@
 import { withPublicText } from "#core/public-text.ts";
 
 import { type Adapter, type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
-import { errorText, publicErrorText } from "../../errors.ts";
-import { KafkaError } from "../errors.ts";
+import { errorText, publicErrorText, RequestRefusedError, ThrottledError } from "../../errors.ts";
+import { isDenial, KafkaError } from "../errors.ts";
 import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
 import { within } from "../../waiting.ts";
@@ -25,6 +25,8 @@ export function createAdmin(
 ): KafkaAdmin {
   const log = parent.scope("kafka.admin");
   let open: OpenSession | undefined;
+  /** Rejects each call of `readFrom` that is in flight. */
+  const reading = new Set<(error: ThrottledError) => void>();
 
   /**
    * Retries once if a reused connection turns out to be closed, since it may have been dead long before this request.
@@ -61,13 +63,28 @@ export function createAdmin(
       if (open === current) open = undefined;
       const brokers = connection.brokers.join(", ");
       const failed = `${what} failed at Kafka ${brokers}`;
+      const Failure = isDenial(error) ? RequestRefusedError : KafkaError;
       throw withPublicText(
-        new KafkaError(`${failed}: ${errorText(error)}`, { cause: error }),
+        new Failure(`${failed}: ${errorText(error)}`, { cause: error }),
         `${failed}: ${publicErrorText(error)}`,
       );
     } finally {
       current.inFlight -= 1;
       if (open !== current && current.inFlight === 0) current.session.destroy();
+    }
+  }
+
+  /** A broker ignores a throttled connection for a while, so the other reads on it would time out without a reason. */
+  async function failTogetherIfThrottled<T>(read: Promise<T>): Promise<T> {
+    const { promise: throttled, reject } = Promise.withResolvers<never>();
+    reading.add(reject);
+    try {
+      return await Promise.race([read, throttled]);
+    } catch (error) {
+      if (error instanceof ThrottledError) for (const fail of reading) fail(error);
+      throw error;
+    } finally {
+      reading.delete(reject);
     }
   }
 
@@ -116,7 +133,7 @@ export function createAdmin(
     },
     readFrom(partition, offset, maxBytes) {
       return request(`Reading ${formatPartition(partition)} from offset ${offset}`, (session) =>
-        session.readFrom(partition, offset, maxBytes),
+        failTogetherIfThrottled(session.readFrom(partition, offset, maxBytes)),
       );
     },
     brokerCount: () => request("Describing the cluster", (session) => session.brokerCount()),

@@ -2,8 +2,6 @@ import { type Admin } from "../../log.ts";
 
 /** The log's requests, and those with which Kafka's own code manages topics. */
 export interface KafkaAdmin extends Admin, AsyncDisposable {
-  /** The number of partitions of a topic. Rejects if it does not exist. */
-  partitionCount(name: string): Promise<number>;
   /** Topics by name; one that does not exist is absent. */
   describeTopics(names: readonly string[]): Promise<ReadonlyMap<string, TopicDescription>>;
   /** The current number of brokers in the cluster. */

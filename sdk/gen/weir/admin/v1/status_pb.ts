@@ -151,7 +151,7 @@ export type PartSummary = Message<"weir.admin.v1.PartSummary"> & {
   detail: string;
 
   /**
-   * True if the part was not checked.
+   * True if the part was not checked, or not completely. That says nothing about its health.
    *
    * @generated from field: bool skipped = 3;
    */
@@ -209,7 +209,7 @@ export const ListProblemsResponseSchema: GenMessage<ListProblemsResponse> = /*@_
 export type Problem = Message<"weir.admin.v1.Problem"> & {
   /**
    * The part of Weir: "postgresql", "restore", "events topic", "storing", "indices", "webhooks", "secret keys", "clock",
-   * or a worker's role, such as "maintain role". More may be added.
+   * a topic, such as "topics/weir.events.v1", or a worker's role, such as "maintain role". More may be added.
    *
    * @generated from field: string part = 1;
    */
@@ -296,7 +296,8 @@ export const StatusService: GenService<{
    * sources need sources.read, and the rest needs admin.read. Any of these scopes is enough to see the server's
    * dependencies.
    *
-   * An unavailable dependency is a finding, and not an error. A call can take a few seconds.
+   * An unavailable dependency is a finding, and not an error. A check that could not be made is a skipped summary or a
+   * finding, and never a healthy summary. A call can take a few seconds.
    *
    * Errors:
    * - UNAVAILABLE with RetryInfo if there are too many concurrent calls (ADMIN_CAPACITY), or if PostgreSQL is
@@ -316,6 +317,8 @@ export const StatusService: GenService<{
    * - The database is read-only.
    * - `weir restore` has put tenants' access, webhooks, pulls and retention on hold.
    * - The events topic was deleted or replaced, until AccountingService.AcknowledgeLoss is called.
+   * - The events topic is compacted, or a topic has fewer partitions than are configured.
+   * - The event log or OpenSearch has not answered one of these checks for a minute.
    * - A partition has an event that has waited for a minute, and has stored nothing in that time. A paused or stopped
    *   group does not count.
    * - An OpenSearch index is lost, rejects writes, or is marked as another installation's.

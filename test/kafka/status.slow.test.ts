@@ -1,0 +1,4 @@
+/** @module-tag kafka */
+import { describeStatus } from "./status.suite.ts";
+
+describeStatus("platformatic");
