@@ -13,6 +13,8 @@ export interface ConnectionFacts {
   readonly pooling: Pooling;
   /** The backend's process id. Behind a pooler, pg's `processID` is a random number instead. */
   readonly pid: number;
+  /** Changes when the URL leads to another server or database, and when the server restarts. */
+  readonly instance: string;
   /** The major version, such as 18. */
   readonly version: number;
   /** The minor release, such as 7 for 18.7. */
@@ -26,6 +28,7 @@ export interface ConnectionFacts {
 const READ_FACTS = `
 select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_version_num')::int / 10000 as version,
   pg_catalog.current_setting('server_version_num')::int % 10000 as minor,
+  pg_catalog.concat(pg_catalog.current_database(), ' ', extract(epoch from pg_catalog.pg_postmaster_start_time())) as instance,
   pg_catalog.current_setting('server_encoding') as encoding,
   pg_catalog.current_setting('synchronous_commit') as "synchronousCommit",
   (select coalesce(pg_catalog.json_object_agg(name, count), '{}') from (

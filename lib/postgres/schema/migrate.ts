@@ -15,7 +15,7 @@ import { describeUnsupportedProcesses } from "../db/version-gate.ts";
 import { checkChosenDatabase } from "./chosen-database.ts";
 import { watchMigration } from "./migration-watch.ts";
 import { describeTooOld, TOO_OLD_REMEDY } from "./minimum-version.ts";
-import { advanceSequences } from "./sequences.ts";
+import { repairSequences } from "./sequences.ts";
 
 /** Options for {@link applyMigrations}. */
 export interface MigrationOptions {
@@ -113,9 +113,7 @@ export async function applyMigrations(
     if (pending === "newer") return [];
     if (pending.length > 0) await checkPreconditions(client, pending);
     await client.query(CREATE_HISTORY);
-    const sequences = await advanceSequences(client);
-    if (sequences.length > 0)
-      logger.warn("Sequences were behind their tables, and have been advanced", { sequences });
+    await repairSequences(client, logger);
     const { pid } = await queryRow<{ pid: number }>(
       client,
       "select pg_backend_pid() as pid",

@@ -1,4 +1,9 @@
-import type pg from "pg";
+import pg from "pg";
+
+import { type Logger } from "#runtime/log.ts";
+
+import { withTimeout } from "../db/connection.ts";
+import { factsOf } from "../db/session.ts";
 
 // Logical replication copies rows but not sequences. Ids then collide, and new deliveries overtake the waiting ones.
 
@@ -28,7 +33,16 @@ where relnamespace::regnamespace::text in ('admin', 'consumer', 'delivery', 'eve
   and pg_has_role(relowner, 'usage')
 order by attidentity, 1`;
 
+/** A sequence that is behind, and the highest value in its column. */
+interface Behind {
+  readonly sequence: string;
+  readonly highest: string;
+}
+
+const POSITION = 'delivery."position"';
 const SAMPLE_ROWS = 1_000;
+/** Reading a whole column can take much longer than a pool's statements may. */
+const SCAN_TIMEOUT_MS = 3_600_000;
 
 // If only the ids were repaired and storing went on, the newest deliveries have low positions. The subquery hides the
 // limit, so that a planner that expects a small backlog does not read and sort all of it.
@@ -45,18 +59,20 @@ export async function listSequences(client: pg.ClientBase): Promise<readonly Seq
 }
 
 /**
- * Names the sequences that are behind their column. The cost does not grow with the tables, because a column that does
- * not lead its primary key is only sampled.
+ * Names the sequences that are behind their column, in two round trips. The cost does not grow with the tables, because a
+ * column that does not lead its primary key is only sampled.
  */
 export async function findSequencesBehind(client: pg.ClientBase): Promise<readonly string[]> {
-  const behind: string[] = [];
-  for (const { sequence, table, column, backwards } of await listSequences(client)) {
-    const last = `select ${column} from ${table} order by ${backwards} limit ${SAMPLE_ROWS}`;
-    const sample = sequence === 'delivery."position"' ? `(${last}) union all (${WAITING_POSITIONS})` : last;
-    const highest = await readHighest(client, column, `(${sample}) as sample`);
-    if (await isBehind(client, sequence, highest)) behind.push(sequence);
-  }
-  return behind;
+  const uses = await listSequences(client);
+  const samples = uses.map((use) => {
+    const last = `select ${use.column} from ${use.table} order by ${use.backwards} limit ${SAMPLE_ROWS}`;
+    return selectIfBehind(
+      use,
+      `(${use.sequence === POSITION ? `(${last}) union all (${WAITING_POSITIONS})` : last})`,
+    );
+  });
+  if (samples.length === 0) return [];
+  return (await client.query<Behind>(samples.join(" union all "))).rows.map(({ sequence }) => sequence);
 }
 
 /**
@@ -66,28 +82,52 @@ export async function findSequencesBehind(client: pg.ClientBase): Promise<readon
 export async function advanceSequences(client: pg.ClientBase): Promise<readonly string[]> {
   if ((await findSequencesBehind(client)).length === 0) return [];
   const advanced: string[] = [];
-  for (const { sequence, table, column } of await listSequences(client)) {
-    const highest = await readHighest(client, column, table);
-    if (!(await isBehind(client, sequence, highest))) continue;
-    await client.query("begin");
-    // This changes nothing, but blocks nextval until the commit. LOCK does not accept a sequence.
-    await client.query(`alter sequence ${sequence} no cycle`);
-    await client.query(`select setval($1, greatest(last_value, $2)) from ${sequence}`, [
-      sequence,
-      highest + MARGIN,
-    ]);
+  for (const use of await listSequences(client)) {
+    await client.query(`begin; set local statement_timeout = ${SCAN_TIMEOUT_MS}`);
+    const { rows } = await client.query<Behind>(withTimeout(selectIfBehind(use, use.table), SCAN_TIMEOUT_MS));
+    for (const { sequence, highest } of rows) {
+      // This changes nothing, but blocks nextval until the commit. LOCK does not accept a sequence.
+      await client.query(`alter sequence ${sequence} no cycle`);
+      await client.query(`select setval($1, greatest(last_value, $2)) from ${sequence}`, [
+        sequence,
+        BigInt(highest) + MARGIN,
+      ]);
+      advanced.push(sequence);
+    }
     await client.query("commit");
-    advanced.push(sequence);
   }
   return advanced;
 }
 
-async function readHighest(client: pg.ClientBase, column: string, from: string): Promise<bigint> {
-  const { rows } = await client.query<{ max: string | null }>(`select max(${column})::text from ${from}`);
-  return BigInt(rows[0]!.max ?? 0);
+/** {@link advanceSequences}, with a warning if it advanced any. */
+export async function repairSequences(client: pg.ClientBase, logger: Logger): Promise<void> {
+  const sequences = await advanceSequences(client);
+  if (sequences.length > 0)
+    logger.warn("Sequences were behind their tables, and have been advanced", { sequences });
 }
 
-async function isBehind(client: pg.ClientBase, sequence: string, highest: bigint): Promise<boolean> {
-  const text = `select from ${sequence} where last_value + is_called::int <= $1`;
-  return (await client.query(text, [highest])).rowCount === 1;
+/**
+ * Returns a function that repairs the sequences before a connection is first used, because a new connection can lead to a
+ * database that has just been moved. It costs nothing while an earlier connection to the same database is open. If it
+ * rejects, close the client.
+ */
+export function createSequenceGuard(logger: Logger): (client: pg.ClientBase) => Promise<void> {
+  const instances = new Map<pg.ClientBase, string>();
+  return async (client) => {
+    if (instances.has(client)) return;
+    const { instance } = factsOf(client)!;
+    if (![...instances.values()].includes(instance)) await repairSequences(client, logger);
+    instances.set(client, instance);
+    client.once("end", () => instances.delete(client));
+  };
+}
+
+/** The SQL for one {@link Behind} if the sequence is behind the values in `rows`, and otherwise for no row. */
+function selectIfBehind({ sequence, column }: SequenceUse, rows: string): string {
+  // The deliveries of a catch-up have 2^52 subtracted from their positions (../deliveries/create.ts).
+  const value = sequence === POSITION ? `${column} & ((1::int8 << 52) - 1)` : column;
+  return `
+    select ${pg.escapeLiteral(sequence)} as sequence, highest::text
+    from ${sequence}, (select max(${value}) as highest from ${rows} as used) as found
+    where last_value + is_called::int <= highest`;
 }

@@ -2,9 +2,12 @@ import pg from "pg";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
+import { type Budget, createBudget } from "#postgres/db/budget/budget.ts";
+import { servePools } from "#postgres/db/budget/pools.ts";
 import { inspectConnection } from "#postgres/db/connection.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { advanceSequences, listSequences } from "#postgres/schema/sequences.ts";
+import { loadConfig } from "#runtime/config.ts";
 
 import { RESTORE_CHECKS } from "../../../server/restores/diagnose.ts";
 import { silentLogger } from "../../support/logger.ts";
@@ -18,11 +21,14 @@ beforeAll(async () => {
 });
 afterAll(() => client.end());
 
-const values = async (text: string): Promise<unknown[]> =>
-  (await suite.db.pool.query({ text, rowMode: "array" })).rows.flat();
-const addDeliveries = (count: number): Promise<unknown[]> =>
-  values(`insert into delivery.delivery (occurred_at, event_hash, subscription, order_key, data_size, source, event_id)
-    select now(), gen_random_uuid(), 1, 1, 0, '/', n from generate_series(1, ${count}) as n returning position::int`);
+const values = async (text: string, db = suite.db): Promise<unknown[]> =>
+  (await db.pool.query({ text, rowMode: "array" })).rows.flat();
+const addDeliveries = (count: number, db = suite.db): Promise<unknown[]> =>
+  values(
+    `insert into delivery.delivery (occurred_at, event_hash, subscription, order_key, data_size, source, event_id)
+    select now(), gen_random_uuid(), 1, 1, 0, '/', n from generate_series(1, ${count}) as n returning position::int`,
+    db,
+  );
 const doctor = async (): Promise<unknown> =>
   RESTORE_CHECKS.sequences!(client, await inspectConnection(client, suite.url, 10_000));
 
@@ -77,4 +83,52 @@ test("a sequence that another session takes further meanwhile is not moved back"
   });
   await advancing;
   expect(await addDeliveries(1)).toEqual([900_001]);
+});
+
+test("positions are advanced if only the deliveries of a catch-up are left", async () => {
+  await client.query("update delivery.delivery set position = position - (1::int8 << 52)");
+  await advanceSequences(client);
+  expect((await addDeliveries(1))[0]).toBeGreaterThan(50_003);
+});
+
+function openBudget(): Budget {
+  const groups = ["database", "kafka", "outbox", "admin", "search", "tail", "delivery"] as const;
+  const config = loadConfig(groups, { WEIR_DATABASE_URL: suite.url });
+  return createBudget({ kind: "serve", pools: servePools(config), config, settings: {}, log: silentLogger });
+}
+
+test.each(["write", "maintain", "deliver", "admin", "pull"] as const)(
+  "the pool %s advances the sequences before its first statement",
+  async (name) => {
+    await using budget = openBudget();
+    expect((await addDeliveries(1, budget.open(name)))[0]).toBeGreaterThan(50_003);
+  },
+);
+
+test("a running process advances the sequences when it has had to reconnect", async () => {
+  await using budget = openBudget();
+  const db = budget.open("write");
+  const [before] = await addDeliveries(1, db);
+  await client.query("select setval('delivery.position', 1)");
+  db.dropConnections();
+  await expect.poll(() => db.countConnections().idle).toBe(0);
+  expect((await addDeliveries(1, db))[0]).toBeGreaterThan(before as number);
+});
+
+test("a locked table delays neither ingest nor further connections to a database that has been checked", async () => {
+  await using running = openBudget();
+  const db = running.open("write");
+  using _busy = Object.assign(await db.pool.connect(), {
+    [Symbol.dispose](this: pg.PoolClient) {
+      this.release();
+    },
+  });
+  await transaction(suite.db, async (tx) => {
+    await tx.query({ text: "lock table delivery.delivery" });
+    await using starting = openBudget();
+    expect([await values("select 1", db), await values("select 1", starting.open("append"))]).toEqual([
+      [1],
+      [1],
+    ]);
+  });
 });

@@ -43,6 +43,8 @@ export interface AllocatorOptions {
   readonly createSource: () => pg.Pool;
   /** Returns how many connections the pools may have in all. It can ask PostgreSQL on `client`, the first one to open. */
   readonly findSize: (client: pg.ClientBase) => Promise<number>;
+  /** Must succeed before a pool that uses sequences gets a connection. */
+  readonly guardSequences: (client: pg.ClientBase) => Promise<void>;
   /** Opens the control connection. */
   readonly connectControl: () => Promise<void>;
   /** How long the last login took. */
@@ -79,6 +81,7 @@ const isFree = ({ user }: Connection): boolean => user === undefined;
 export function createAllocator({
   createSource,
   findSize,
+  guardSequences,
   connectControl,
   loginMs,
   reservations,
@@ -248,10 +251,13 @@ export function createAllocator({
   async function prepare(connection: Connection, borrower: Borrower): Promise<pg.PoolClient> {
     const client = await connect(connection);
     const release = client.release.bind(client);
-    await client.adopt(borrower.session, borrower.connectTimeoutMs).catch((error: unknown) => {
+    try {
+      await client.adopt(borrower.session, borrower.connectTimeoutMs);
+      if (borrower.usesSequences) await guardSequences(client);
+    } catch (error) {
       release(true);
       throw error;
-    });
+    }
     client.release = (error) => {
       release(error);
       giveBack(connection);

@@ -5,6 +5,7 @@ import { type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Observation, type Telemetry } from "#runtime/telemetry.ts";
 
+import { createSequenceGuard } from "../../schema/sequences.ts";
 import { listenOn } from "../listener.ts";
 import { createNotifiers } from "../notifier.ts";
 import {
@@ -88,6 +89,7 @@ function openServer(
       (await probes.connect()).release();
     },
     findSize: async (client) => (await findSize(client)) - CONTROL_CONNECTIONS,
+    guardSequences: createSequenceGuard(logger),
     loginMs,
     reservations: reservationsOf(Object.values(pools).filter(({ url }) => url === main.url)),
     logger,

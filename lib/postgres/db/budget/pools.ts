@@ -36,6 +36,8 @@ export interface PoolPlan extends Pick<
    * event need not also wait for settings to be changed and statements to be prepared.
    */
   readonly isUrgent?: boolean;
+  /** Whether its statements can take values from sequences, so that it must not run while those are behind. */
+  readonly usesSequences?: boolean;
   /** Whether the operator has set `poolSize`. */
   readonly isSizeSet?: boolean;
 }
@@ -59,7 +61,12 @@ const LOG_TIMEOUT_MS = 10_000;
 export function serverPools(config: ServerSettings): PoolPlans & Readonly<Record<ServerPool, PoolPlan>> {
   const { database, admin, search, tail } = config;
   const { url, connectTimeoutMs } = database;
-  const primary = { url, connectTimeoutMs, statementTimeoutMs: admin.statementTimeoutMs };
+  const primary = {
+    url,
+    connectTimeoutMs,
+    statementTimeoutMs: admin.statementTimeoutMs,
+    usesSequences: true,
+  };
   const reading = { url: search.databaseUrl ?? url, connectTimeoutMs };
   // Exports and lagging tails run long statements, and must always leave a connection for searches.
   const reads = Math.max(search.poolSize, search.exports + tail.reads + 1);
@@ -119,7 +126,7 @@ export function workerPools(config: WorkerSettings): PoolPlans {
   const { database, delivery, workers } = config;
   const { url, connectTimeoutMs, statementTimeoutMs, poolSize } = database;
   const applicationName = workers?.roles.includes("maintain") === false ? WITHOUT_MAINTAIN : "weir workers";
-  const primary = { url, connectTimeoutMs, statementTimeoutMs, applicationName };
+  const primary = { url, connectTimeoutMs, statementTimeoutMs, applicationName, usesSequences: true };
   return {
     write: {
       ...primary,
