@@ -14,7 +14,9 @@ export async function resend(context: Context<ResendOptions>, parent: string): P
   const plan = await resendAll(context, parent, true);
   const text =
     describe("Would resend", plan) + plan.warnings.map((warning) => `Warning: ${warning}\n`).join("");
-  return runPlan(context, { response: plan, text, isEmpty: plan.resent === 0n }, "resend", async () => {
+  // Even a resend of nothing clears the problem OUTBOX_EVENTS_LOST, which would otherwise stay for ever.
+  const isEmpty = plan.resent === 0n && !context.options.yes;
+  return runPlan(context, { response: plan, text, isEmpty }, "resend", async () => {
     const run = await resendAll(context, parent, false).catch((error: unknown) => {
       process.stderr.write(
         "Some entries may not have been resent. It is safe to run the command again with the same time.\n",

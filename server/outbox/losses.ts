@@ -60,7 +60,10 @@ export function describeLoss(id: string, since: bigint): { readonly title: strin
   return {
     title: `Weir has lost events that outbox ${id} published`,
     detail:
-      "That happens in a restore, or in a failover to a replica that was behind. To send them again, run: " +
+      "That happens in a restore, or in a failover to a replica that was behind. " +
+      "If the outbox's database is a copy, such as of production for staging, another Weir has these events and nothing is lost. " +
+      "In that case, first run `delete from weir.published` in the copy, and add --yes to the resend, which then only clears this problem. " +
+      "To send the events again, run: " +
       weirCommand(`outbox resend ${id} --since ${formatTime(since)}`),
   };
 }

@@ -316,6 +316,19 @@ test.each([
   expect(await lostSince()).toBeUndefined();
 });
 
+test("in a copy of another Weir's application database, the advice clears the problem and sends nothing", async () => {
+  using copying = await begin(shop.owner);
+  await record(copying, { id: "of-production" });
+  await markAsPublished(copying, { topic: weir.topic, partition: 0, offset: 1_000 });
+  await copying.query("commit");
+  const since = await lostSince();
+  const [, sql] = /is a copy[^]*?`(delete [^`]+)`/.exec((await cli("status")).stdout)!;
+  await shop.owner.query(sql!);
+  expect((await resend(since!)).code).toBe(0);
+  expect(await lostSince()).toBeUndefined();
+  expect([await idsOf("outbox"), await idsOf("published")]).toEqual([[], []]);
+});
+
 const clients = async () => createClients(weir.baseUrl, await weir.token());
 const deadLetters = async () =>
   (await (await clients()).deadLetters.listDeadLetters({ unresolved: true })).deadLetters;
