@@ -381,10 +381,12 @@ async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promi
       "full_page_writes is off, so a power failure can corrupt pages.",
       "Set full_page_writes = on, unless the storage writes pages atomically.",
     );
-  return ok(
+  const how =
     facts.synchronousCommit === "off"
-      ? "Commits are durable: synchronous_commit is off, but Weir turns it on for its own connections."
-      : "Commits are durable.",
+      ? ": synchronous_commit is off, but Weir turns it on for its own connections"
+      : "";
+  return ok(
+    `Commits are durable in Weir's own database${how}. This check does not cover your applications' databases, which hold outboxes and inboxes.`,
   );
 }
 

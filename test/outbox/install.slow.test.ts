@@ -11,6 +11,7 @@ import {
   type Application,
   begin,
   createApplication,
+  markAsPublished,
   record,
   untilRetryingLock,
 } from "../support/outbox/application.ts";
@@ -79,6 +80,19 @@ describe("installing", () => {
       { type: "day.created", version: 2 },
     ]);
   });
+
+  it.each(["delete from weir.published", "truncate weir.published"])(
+    "repairs the sequence after a move, although `%s` has left no entry",
+    async (removal) => {
+      await using moved = await createApplication();
+      await moved.owner.query(`create table orders (id int primary key);
+        select weir.watch_table('orders', '/shop', 'order'); insert into orders select generate_series(1, 5)`);
+      await markAsPublished(moved.owner, { topic: "t", partition: 0, offset: 0 });
+      await moved.owner.query(`${removal}; alter sequence weir.outbox_seq restart`);
+      await moved.owner.query(`${OUTBOX_INSTALL_SQL} delete from orders where id = 5`);
+      expect(Number((await moved.takeEntries())[0]!.extensions["sequence"])).toBeGreaterThan(5);
+    },
+  );
 
   it("refuses to downgrade", async () => {
     using tx = await begin(shop.owner);

@@ -45,8 +45,11 @@ async function take(from: OutboxDatabase = db): Promise<readonly ClaimedEntry[]>
   return value;
 }
 
-const drain = async (from?: OutboxDatabase): Promise<unknown[]> =>
-  (await take(from)).map(({ event }) => event?.id);
+/** Returns the ids of the next batch. That takes a second pass if the flush of the first has missed a key's oldest entry. */
+async function drain(from?: OutboxDatabase): Promise<unknown[]> {
+  const entries = await take(from);
+  return (entries.length > 0 ? entries : await take()).map(({ event }) => event?.id);
+}
 
 /** The outbox, on which `action` happens just before the statement with this name. */
 function interrupted(name: string, action: () => Promise<unknown>): OutboxDatabase {
@@ -114,6 +117,32 @@ it("does not overtake an entry that is committed between the scan and the claim"
   await record(slow, { id: "first" });
   await record(shop.app, { id: "second" });
   expect(await drain(interrupted("outbox.claim", () => slow.query("commit")))).toEqual(["first", "second"]);
+});
+
+it("leaves an entry that is committed after the flush to the next pass, because it may not be durable", async () => {
+  await relay("a");
+  await record(shop.app, { id: "flushed", subject: "k" });
+  const late = interrupted("outbox.claim", () => record(shop.app, { id: "late", subject: "k" }));
+  expect(await drain(late)).toEqual(["flushed"]);
+  expect(await drain()).toEqual(["late"]);
+});
+
+it("is not cut short by the timeouts of the application's database", async () => {
+  const timeouts = [
+    "statement_timeout",
+    "lock_timeout",
+    "transaction_timeout",
+    "idle_in_transaction_session_timeout",
+  ];
+  const options = timeouts.map((name) => `-c ${name}=7s`).join(" ");
+  await using impatient = openDatabase(`${shop.relayUrl}?options=${encodeURIComponent(options)}`);
+  const { value } = await withClaim(impatient, { firstBucket: 0, limit: 1, positions }, (tx) =>
+    tx.query({
+      text: "select current_setting(name) as value from unnest($1::text[]) as name",
+      values: [timeouts],
+    }),
+  );
+  expect(value.rows.map((row) => row["value"])).toEqual(["20s", "0", "0", "20s"]);
 });
 
 it("knows the age of an entry, also of one that is committed while the claim runs", async () => {

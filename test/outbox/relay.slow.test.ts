@@ -40,8 +40,10 @@ const idsInLog = async (subject?: string): Promise<string[]> =>
     .filter(({ event }) => subject === undefined || event.subject === subject)
     .map(({ event }) => event.id);
 const rows = async (sql: string): Promise<unknown[]> => (await shop.owner.query(sql)).rows;
-const claimEntries = async (tx: Tx, claim: Claim) =>
-  readClaimed(tx, (await tx.pipeline([claimStatement(claim)]))[0]!);
+async function claimEntries(tx: Tx, claim: Claim) {
+  const [claimed] = await tx.pipeline([claimStatement(claim)]);
+  return readClaimed(claimed!, claimed!);
+}
 const importRows = (count: number, subject: string) =>
   shop.app.query(
     `select weir.record_event('t', '/shop', subject => ${subject}, id => n::text) from generate_series(1, ${count}) n`,

@@ -4,6 +4,7 @@ import {
   type Claim,
   type ClaimedEntry,
   claimStatement,
+  flushStatements,
   markFailed,
   markPoisoned,
   markPublished,
@@ -37,7 +38,7 @@ export interface PassOptions {
 export interface PassResult {
   readonly claimed: number;
   readonly published: number;
-  /** Whether it claimed entries, and others may be pending. */
+  /** Whether it found entries, and some may still be pending. */
   readonly hasMore: boolean;
   /** Why the log did not take an entry, if the reason was not the entry itself. */
   readonly outage: string | undefined;
@@ -96,7 +97,7 @@ export async function runPass(
 }
 
 /**
- * Claims entries, gives them to `work` and commits, normally in two round trips. The second also looks for further entries,
+ * Claims durable entries, gives them to `work` and commits, normally in two round trips. The second also looks for further entries,
  * so that no empty claim has to follow.
  */
 export async function withClaim<T>(
@@ -106,24 +107,29 @@ export async function withClaim<T>(
 ): Promise<{ readonly value: T; readonly hasMore: boolean }> {
   // Without positions, a claim would walk every dead row. So it waits for the results that give them.
   const { areKnown } = positions;
-  const { statements, advance } = positions.next();
-  let entries: readonly ClaimedEntry[] = [];
-  const first = areKnown ? [...statements, claimStatement(claim)] : statements;
-  const { value, highest } = await db.transaction(async (tx) => {
-    const results = await tx.pipeline(first);
-    advance(results);
-    if (!positions.wasEmpty) {
-      const claimed = areKnown
-        ? results
-        : await tx.pipeline([...startStatements(positions.current), claimStatement(claim)]);
-      entries = await readClaimed(tx, claimed.at(-1)!);
+  const scan = positions.next();
+  const { value, claimed, highest } = await db.transaction(async (tx) => {
+    if (!areKnown) scan.advance(await tx.pipeline(scan.statements));
+    let [entries, count]: [readonly ClaimedEntry[], number] = [[], 0];
+    if (areKnown || !positions.wasEmpty) {
+      const start = startStatements(positions.current);
+      const flush = [...start, ...flushStatements(db, claim)];
+      const results = await tx.pipeline([
+        ...flush,
+        ...(areKnown ? scan.statements : start),
+        claimStatement(claim),
+      ]);
+      if (areKnown) scan.advance(results.slice(flush.length));
+      entries = readClaimed(results[start.length]!, results.at(-1)!);
+      count = results.at(-1)!.rows.length;
     }
-    const isPartial = entries.length > 0 && entries.length < claim.limit;
+    const isPartial = count > 0 && count < claim.limit;
     return {
       value: await work(tx, entries),
+      claimed: count,
       highest: isPartial ? tx.defer<NumbersRow>(highestStatement(positions.current)) : undefined,
     };
   });
-  const hasMore = highest ? readNumbers(highest()).some((seq) => seq !== undefined) : entries.length > 0;
+  const hasMore = highest ? readNumbers(highest()).some((seq) => seq !== undefined) : claimed > 0;
   return { value, hasMore };
 }

@@ -1,4 +1,4 @@
-import { INDEX_SCANS_ONLY, SAFE_SEARCH_PATH } from "./sql-parts.ts";
+import { DURABLE_COMMIT, giveToOutboxOwner, INDEX_SCANS_ONLY, SAFE_SEARCH_PATH } from "./sql-parts.ts";
 
 const RETENTION = "90 days";
 /**
@@ -21,8 +21,7 @@ if to_regclass('weir.handled') is null then
     handled_at timestamptz not null
   ) with (autovacuum_vacuum_scale_factor = 0.02, vacuum_truncate = false);
   create index on weir.handled (handled_at);
-  execute format('alter table weir.handled owner to %s',
-    (select relowner::regrole from pg_class where oid = 'weir.outbox'::regclass));
+  ${giveToOutboxOwner("weir.handled")}
 end if;
 
 -- Records in the caller's transaction that a consumer has handled an event, and returns whether this is the first time.
@@ -38,6 +37,8 @@ begin
     raise exception 'weir.mark_handled needs the name of a consumer and the source and id of an event, but one is null or empty.'
       using errcode = 'invalid_parameter_value';
   end if;
+  -- The consumer acknowledges the event after the commit, so a crash must not undo that commit.
+  perform ${DURABLE_COMMIT};
   insert into weir.handled values (hash, consumer, source, id, occurred_at, now()) on conflict do nothing;
   if not found then
     return false;

@@ -5,17 +5,25 @@ import { RECORD_FUNCTIONS_SQL } from "./record-sql.ts";
 import { RELAY_FUNCTIONS_SQL } from "./relay-sql.ts";
 import { SETTINGS_SQL } from "./settings-sql.ts";
 import { SNAPSHOT_SQL } from "./snapshot-sql.ts";
-import { ONE_AT_A_TIME, withBriefLocks } from "./sql-parts.ts";
+import { DURABLE_COMMIT, ONE_AT_A_TIME, withBriefLocks } from "./sql-parts.ts";
 import { TABLES_SQL } from "./tables-sql.ts";
 import { VALIDATION_SQL } from "./validation-sql.ts";
 import { UPGRADE_WATCHES_SQL, WATCH_FUNCTIONS_SQL } from "./watch-sql.ts";
 
-/** An installer rejects a higher version, so raise it only for a change that an older installer would undo. */
+/**
+ * An installer rejects a higher version, which stops an application that runs an older SDK's installer at startup. So
+ * raise it only if an older installer would break the schema.
+ */
 const VERSION = 2;
 
-/** The SQL for whether the installed schema is current. It needs no grants, and holds after a schema-only load. */
-export const IS_CURRENT_SQL = `exists (
+/** The SQL for whether the installed schema has version 2. It needs no grants, and holds after a schema-only load. */
+export const IS_VERSION_2_SQL = `exists (
   select from pg_catalog.pg_proc where pronamespace = to_regnamespace('weir') and proname = 'snapshot_table')`;
+
+/** The same for whether its functions are current. An older installer of version 2 puts its own functions back. */
+export const IS_CURRENT_SQL = `exists (
+  select from pg_catalog.pg_proc
+  where pronamespace = to_regnamespace('weir') and proname = 'repair_sequence' and prosrc like '%weir.highest_seq%')`;
 
 const FUNCTIONS_SQL = [
   SETTINGS_SQL,
@@ -34,7 +42,8 @@ const NAMES = new Set(FUNCTIONS_SQL.match(/(?<=create or replace function weir\.
 const OWN_FUNCTIONS = `pg_proc where pronamespace = 'weir'::regnamespace and proname = any ('{${[...NAMES].join()}}')`;
 
 /** The functions that write as the schema's owner on any caller's word. Using them takes a grant. */
-const RESTRICTED_FUNCTIONS = "'{record_event,record_event_bytes,record_change,check_sequence,mark_handled}'";
+const RESTRICTED_FUNCTIONS =
+  "'{record_event,record_event_bytes,record_change,check_sequence,remember_sequence,mark_handled}'";
 
 /**
  * Installs or upgrades the outbox schema, `weir`, in PostgreSQL 14 or newer. It is one statement, so it is atomic in
@@ -47,13 +56,14 @@ declare
   other_schemas text;
   caller_path text;
   is_new boolean;
-  was_current boolean;
+  was_version_2 boolean;
   old_functions oid[];
   added record;
   watch record;
   last_table regclass;
 begin
 ${ONE_AT_A_TIME}
+perform ${DURABLE_COMMIT};
 
 if to_regnamespace('weir') is null then
   -- For a role named weir, "$user" in the search path would make the new schema the default for all its new tables.
@@ -79,7 +89,7 @@ select max(version) into installed from weir.outbox_version;
 if installed > ${VERSION} then
   raise exception 'The outbox has schema version %, which is newer than this installer (${VERSION}). Use a newer Weir.', installed;
 end if;
-was_current := ${IS_CURRENT_SQL};
+was_version_2 := ${IS_VERSION_2_SQL};
 old_functions := array(select oid from ${OWN_FUNCTIONS});
 
 if to_regprocedure('weir.watch_table(regclass, text, text, text[], integer)') is not null then
@@ -104,11 +114,14 @@ end if;
 perform weir.repair_sequence();
 
 -- Last, because the application's writes wait from here until the commit.
-${withBriefLocks(`if not was_current then
+${withBriefLocks(`if not was_version_2 then
           -- Without a replica identity, a table that is in a publication cannot be changed.
           alter table weir.outbox_version replica identity full;
           create trigger check_sequence after insert on weir.published execute function weir.check_sequence();
           create trigger check_sequence after insert on weir.relays execute function weir.check_sequence();
+        end if;
+        if not exists (select from pg_trigger where tgrelid = 'weir.published'::regclass and tgname = 'remember_sequence') then
+          create trigger remember_sequence before delete or truncate on weir.published execute function weir.remember_sequence();
         end if;
         ${UPGRADE_WATCHES_SQL}`)}
 
@@ -147,6 +160,7 @@ if pending + poisoned > 0 and not ${String(force)} then
 end if;
 
 drop table weir.outbox, weir.poisoned, weir.published, weir.relays, weir.outbox_version;
+drop table if exists weir.highest_seq;
 drop sequence weir.outbox_seq;
 for signature in select oid from ${OWN_FUNCTIONS} loop
   execute 'drop function ' || signature::text;

@@ -1,4 +1,4 @@
-import { INDEX_SCANS_ONLY, SAFE_SEARCH_PATH } from "./sql-parts.ts";
+import { giveToOutboxOwner, INDEX_SCANS_ONLY, SAFE_SEARCH_PATH } from "./sql-parts.ts";
 import { ALL_BUCKETS, BUCKETS, OUTBOX_CHANNEL } from "./tables-sql.ts";
 
 /**
@@ -10,8 +10,25 @@ export const POSITIONS_SETTING = "weir.claim_from";
 /** How far a repair moves the sequence beyond the highest number in use, so that it cannot undo concurrent calls. */
 const REPAIR_MARGIN = 1_000_000;
 
-/** Creates the functions that relays call or are woken by. */
+/** Creates the functions that relays call or are woken by, and the table `weir.highest_seq` unless it exists. */
 export const RELAY_FUNCTIONS_SQL: string = `
+-- Logical replication copies tables but not sequences, so this row keeps the highest number after its entry is deleted.
+if to_regclass('weir.highest_seq') is null then
+  create table weir.highest_seq (only_row boolean primary key default true check (only_row), seq bigint not null);
+  insert into weir.highest_seq (seq) select last_value from weir.outbox_seq where is_called;
+  ${giveToOutboxOwner("weir.highest_seq")}
+end if;
+
+create or replace function weir.remember_sequence() returns trigger language plpgsql security definer ${SAFE_SEARCH_PATH}
+as $function$
+begin
+  insert into weir.highest_seq as kept (seq)
+  select max(seq) from weir.published having max(seq) > coalesce((select seq from weir.highest_seq), 0)
+  on conflict (only_row) do update set seq = greatest(kept.seq, excluded.seq);
+  return null;
+end
+$function$;
+
 -- Locks and returns up to max_rows entries that are due. Whoever holds a bucket's lock is the only one to publish its
 -- keys. Call it at READ COMMITTED, so that each bucket is read after its lock is taken.
 create or replace function weir.claim(first_bucket integer, max_rows integer)
@@ -73,7 +90,7 @@ declare
   next_seq bigint := (select last_value + is_called::integer from weir.outbox_seq);
   highest bigint := greatest(
     (select max(seq) from weir.outbox where bucket = any (${ALL_BUCKETS}) and seq >= next_seq),
-    (select max(seq) from weir.published), (select max(seq) from weir.poisoned));
+    (select max(seq) from weir.published), (select max(seq) from weir.poisoned), (select seq from weir.highest_seq));
 begin
   if highest >= next_seq and pg_try_advisory_xact_lock('weir.outbox_seq'::regclass::oid::integer, 0) then
     perform setval('weir.outbox_seq', highest + ${REPAIR_MARGIN})

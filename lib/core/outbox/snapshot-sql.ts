@@ -1,5 +1,5 @@
 import { FIRST_USER_OID, FIXED_FORMATS } from "./row-sql.ts";
-import { BRIEF_LOCK_TIMEOUT } from "./sql-parts.ts";
+import { BRIEF_LOCK_TIMEOUT, DURABLE_COMMIT } from "./sql-parts.ts";
 import { WATCHES_QUERY } from "./watches-sql.ts";
 
 /** The most rows in one chunk of a snapshot. Writers wait for a chunk's rows until it commits. */
@@ -47,6 +47,8 @@ begin
     raise exception 'after must be null, or what the previous call for % returned.', tbl
       using errcode = 'invalid_parameter_value';
   end;
+  -- The caller never comes back to this chunk, so a crash must not undo its commit.
+  perform ${DURABLE_COMMIT};
 
   select relowner, format('from %s %s t where true', case relkind when 'r' then 'only' end, tbl) into owner, chunk
   from pg_class where oid = tbl;

@@ -15,6 +15,16 @@ export const BRIEF_LOCK_TIMEOUT = "200ms";
 /** A PL/pgSQL statement that makes changes to the outbox's schema take turns. */
 export const ONE_AT_A_TIME = "perform pg_advisory_xact_lock(hashtextextended('weir outbox schema', 0));";
 
+/** An SQL expression that turns `synchronous_commit` on for the transaction if it is off. Every other level waits for the disk. */
+export const DURABLE_COMMIT = `case when pg_catalog.current_setting('synchronous_commit') = 'off'
+    then pg_catalog.set_config('synchronous_commit', 'on', true) end`;
+
+/** A PL/pgSQL statement that gives a new table to the outbox's owner, whichever role runs the installer. */
+export function giveToOutboxOwner(table: string): string {
+  return `execute format('alter table ${table} owner to %s',
+    (select relowner::regrole from pg_class where oid = 'weir.outbox'::regclass));`;
+}
+
 /**
  * Wraps PL/pgSQL statements that lock tables. Writers queue behind a waiting lock request, so each attempt gives up
  * after a moment and releases what it has. Attempts end after the caller's lock_timeout, or else after 30 seconds.

@@ -63,12 +63,26 @@ export async function setUpSession(client: pg.ClientBase, options: SessionOption
     synchronous_commit: facts.synchronousCommit === "off" ? "on" : facts.synchronousCommit,
     ...options.settings,
   };
-  const calls = Object.entries(settings).map(
-    ([name, value]) => `pg_catalog.set_config('${name}', ${pg.escapeLiteral(value)}, false)`,
+  await queryRow(
+    client,
+    `${SHOW_FEATURE_LEVEL}; select ${setConfigs(settings, "session")}`,
+    options.timeoutMs,
   );
-  await queryRow(client, `${SHOW_FEATURE_LEVEL}; select ${calls.join(", ")}`, options.timeoutMs);
   factsByClient.set(client, facts);
   watchSession(client, options.url, Number(settings.idle_session_timeout));
+}
+
+/** An SQL select list that applies settings until the end of the session or of the transaction. */
+export function setConfigs(
+  settings: Readonly<Record<string, string>>,
+  scope: "session" | "transaction",
+): string {
+  return Object.entries(settings)
+    .map(
+      ([name, value]) =>
+        `pg_catalog.set_config('${name}', ${pg.escapeLiteral(value)}, ${scope === "transaction"})`,
+    )
+    .join(", ");
 }
 
 /** What {@link setUpSession} found when it set a connection up. */

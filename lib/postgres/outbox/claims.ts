@@ -8,6 +8,7 @@ import { BUCKETS } from "#core/outbox/tables-sql.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { EVENT_COLUMNS, MAX_READ_BYTES, textFromUtf8, TIME_TEXT } from "./columns.ts";
+import { type OutboxDatabase } from "./database.ts";
 
 /** A pending entry that this transaction has locked. */
 export interface ClaimedEntry {
@@ -46,8 +47,7 @@ export interface Claim {
   readonly limit: number;
 }
 
-type ClaimedRow = Omit<ClaimedEntry, "event" | "recordTime"> &
-  RecordedEvent & { readonly ageMs: number | null };
+type ClaimedRow = Omit<ClaimedEntry, "event" | "recordTime"> & RecordedEvent & { readonly ageMs: number };
 
 /** The type of the event that reports a poisoned entry. */
 const POISONED_TYPE = "weir.outbox.poisoned";
@@ -87,21 +87,41 @@ export function claimStatement({ firstBucket, limit }: Claim): Statement {
   return { name: "outbox.claim", text: CLAIM, values: [firstBucket, limit] };
 }
 
-/** Reads the result of {@link claimStatement}. It takes a round trip only if an entry was committed while that ran. */
-export async function readClaimed(tx: Tx, { rows }: pg.QueryResult<ClaimedRow>): Promise<ClaimedEntry[]> {
-  // weir.claim also finds entries that its caller's snapshot lacks, and their transactions may have been long.
-  const { rows: ages } = rows.some(({ ageMs }) => ageMs === null)
-    ? await tx.query<Pick<ClaimedRow, "rowId" | "ageMs">>({
-        text: `select ctid as "rowId", ${AGE_MS} as "ageMs" from weir.outbox where ctid = any ($1::tid[])`,
-        values: [rows.map(({ rowId }) => rowId)],
-      })
-    : { rows };
+/**
+ * The statements that make the entries of a claim durable, and begin a new transaction in which to claim them.
+ *
+ * With `synchronous_commit` off, an entry is visible before it is on disk. A crash could then undo the application's change
+ * after its event has been published. So these statements lock the entries and commit. That commit waits for the
+ * write-ahead log up to its own record, which comes after the entries' commits.
+ */
+export function flushStatements(db: OutboxDatabase, { firstBucket, limit }: Claim): Statement[] {
+  return [
+    { name: "outbox.flush", text: "select seq from weir.claim($1, $2)", values: [firstBucket, limit] },
+    ...db.commitAndBegin,
+    // If a crash undoes the marks, the entries are only published again. So a pass waits for the disk once, and not twice.
+    { text: "set local synchronous_commit = off" },
+  ];
+}
+
+/**
+ * Reads the result of {@link claimStatement}. It leaves out the entries that were committed too late for the flush, and the later
+ * entries of their keys.
+ *
+ * @param flushed the result of the first of {@link flushStatements}.
+ */
+export function readClaimed(
+  flushed: pg.QueryResult<Pick<ClaimedRow, "seq">>,
+  { rows }: pg.QueryResult<ClaimedRow>,
+): ClaimedEntry[] {
+  const durable = new Set(flushed.rows.map(({ seq }) => seq));
+  const waitingKeys = new Set<string>();
   const now = Date.now();
-  const recordTimes = new Map(ages.map(({ rowId, ageMs }) => [rowId, Math.floor(now - ageMs!)]));
-  return rows.map((row) => {
-    const { rowId, seq, bucket, keyHash, failures, size } = row;
+  return rows.flatMap((row) => {
+    const { rowId, seq, bucket, keyHash, failures, size, ageMs } = row;
+    if (!durable.has(seq)) waitingKeys.add(keyHash);
+    if (waitingKeys.has(keyHash)) return [];
     const event = size <= MAX_READ_BYTES ? row : undefined;
-    return { rowId, seq, bucket, keyHash, failures, size, recordTime: recordTimes.get(rowId)!, event };
+    return { rowId, seq, bucket, keyHash, failures, size, recordTime: Math.floor(now - ageMs), event };
   });
 }
 

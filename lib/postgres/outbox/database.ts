@@ -2,13 +2,16 @@ import { setTimeout as delay } from "node:timers/promises";
 import { callbackify } from "node:util";
 import pg from "pg";
 
+import { DURABLE_COMMIT } from "#core/outbox/sql-parts.ts";
 import { Client } from "#postgres-client/client.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { guardSession } from "../db/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
-import { ignoreStatementNames } from "../db/pipeline.ts";
+import { ignoreStatementNames, type Statement } from "../db/pipeline.ts";
+import { rejectUnreplicatedCommits } from "../db/replication.ts";
+import { REQUIRED_SETTINGS, setConfigs } from "../db/session.ts";
 import { CommitUnknownError, pipelinedTransaction, type Tx } from "../db/tx.ts";
 import { VerifiedPool } from "../db/verified-pool.ts";
 
@@ -17,13 +20,15 @@ export interface OutboxDatabase extends AsyncDisposable {
   /** The outbox's id in WEIR_OUTBOXES. */
   readonly id: string;
   /**
-   * Runs `work` in a READ COMMITTED {@link pipelinedTransaction}, whatever the database's default.
+   * Runs `work` in a durable READ COMMITTED {@link pipelinedTransaction} with Weir's settings, whatever the database's defaults.
    *
    * @throws OutboxError if anything fails.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T>;
   /** Runs one statement without parameters as such a transaction, in one round trip, and returns its rows. */
   query<Row>(text: string): Promise<Row[]>;
+  /** The statements that commit such a transaction and begin the next, in the middle of a pipeline. */
+  readonly commitAndBegin: readonly Statement[];
 }
 
 /** Weir's own database, and a pool on it that has PostgreSQL's default planner settings. */
@@ -57,6 +62,14 @@ export class OutboxError extends Error {
 
 const CLOSE_TIMEOUT_MS = 2_000;
 
+// Only PostgreSQL 17 and newer have transaction_timeout.
+const APPLY_SETTINGS: Statement = {
+  name: "outbox.settings",
+  text: `select ${setConfigs(REQUIRED_SETTINGS, "transaction")}, ${DURABLE_COMMIT},
+    case when pg_catalog.current_setting('transaction_timeout', true) <> '0'
+      then pg_catalog.set_config('transaction_timeout', '0', true) end`,
+};
+
 /**
  * Connects on first use. Unlike Weir's own pools it keeps no session state behind a pooler, so it works
  * in transaction mode too. For the same reason, only the statements of pipelines may have names.
@@ -80,12 +93,14 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
   });
   // A checked-out client without a listener would crash the process. Its user gets the error from the next statement.
   pool.on("connect", (client) => client.on("error", () => {}));
+  pool.on("connect", rejectUnreplicatedCommits);
   pool.on("error", (error) => log.warn("An idle connection to an outbox was lost", { outbox: id, error }));
   const setUp = [
-    "set transaction isolation level read committed",
-    `set local statement_timeout = ${timeoutMs}`,
+    { text: "set transaction isolation level read committed" },
+    APPLY_SETTINGS,
+    { text: `set local statement_timeout = ${timeoutMs}` },
   ];
-  const opening = [...setUp, `set local idle_in_transaction_session_timeout = ${timeoutMs}`];
+  const opening = [...setUp, { text: `set local idle_in_transaction_session_timeout = ${timeoutMs}` }];
   const fail = (error: unknown): never => {
     throw new OutboxError(error);
   };
@@ -94,13 +109,16 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
     id,
     transaction: (work) =>
       pipelinedTransaction({ pool: chosen }, (tx) => {
-        for (const text of opening) tx.defer({ text });
+        for (const statement of opening) tx.defer(statement);
         return work(tx);
       }).catch(fail),
     async query<Row>(text: string) {
-      const results: unknown = await chosen.query([...setUp, text].join("; ")).catch(fail);
+      const results: unknown = await chosen
+        .query([...setUp.map((each) => each.text), text].join("; "))
+        .catch(fail);
       return (results as { rows: Row[] }[]).at(-1)!.rows;
     },
+    commitAndBegin: [{ text: "commit" }, { text: "begin" }, ...opening],
     [Symbol.asyncDispose]: () =>
       Promise.race([pool.end(), delay(CLOSE_TIMEOUT_MS, undefined, { ref: false })]),
   };

@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { IS_CURRENT_SQL } from "#core/outbox/install-sql.ts";
+import { IS_CURRENT_SQL, IS_VERSION_2_SQL } from "#core/outbox/install-sql.ts";
 import { Client } from "#postgres-client/client.ts";
 import { TlsError, tlsRemedy } from "#postgres-client/tls.ts";
 import { type Config } from "#runtime/config.ts";
@@ -22,15 +22,15 @@ const PRIVILEGES: Readonly<Record<string, readonly string[]>> = {
   poisoned: ["select", "insert", "delete"],
 };
 
-const OUTDATED = {
-  message: "Its schema is from an older Weir. It is relayed, but lacks a security fix.",
+const outdated = ({ isVersion2 }: Inspection): { message: string; remedy: string } => ({
+  message: `Its schema is from an older Weir. It is relayed, but ${isVersion2 ? "can reuse sequence numbers after a move by logical replication" : "lacks a security fix"}.`,
   remedy: `Upgrade it: run \`${weirCommand("outbox install URL")}\` as the role that installed it.`,
-};
+});
 
 // Reads only the catalog, so that it works without any grant.
 const INSPECT = `
 select quote_ident(current_user) as role, current_setting('transaction_read_only')::bool as "isReadOnly",
-  ${IS_CURRENT_SQL} as "isCurrent",
+  ${IS_VERSION_2_SQL} as "isVersion2", ${IS_CURRENT_SQL} as "isCurrent",
   (select count(*)::int4 from pg_class where relnamespace = weir.oid and relname = any($1)) as tables,
   array(
     select 'usage on schema weir' where not has_schema_privilege(weir.oid, 'usage')
@@ -49,6 +49,7 @@ from pg_namespace as weir where nspname = 'weir'`;
 interface Inspection {
   readonly role: string;
   readonly isReadOnly: boolean;
+  readonly isVersion2: boolean;
   readonly isCurrent: boolean;
   readonly tables: number;
   /** The missing privileges, each as it is written in a GRANT statement. */
@@ -91,7 +92,7 @@ async function diagnoseOutbox(
     const [found] = (await client.query<Inspection>(INSPECT, values)).rows;
     const problem = findProblem(found);
     if (problem !== undefined) return { check, status: "problem", ...problem };
-    if (!found!.isCurrent) return { check, status: "note", ...OUTDATED };
+    if (!found!.isCurrent) return { check, status: "note", ...outdated(found!) };
     const unsound = (await listWatchedTables(client)).filter((watch) => watch.problem !== "");
     if (unsound.length > 0) {
       const others =

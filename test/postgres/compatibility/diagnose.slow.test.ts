@@ -113,7 +113,7 @@ describe("a migrated database", () => {
     expect(await diagnose(url, { WEIR_READ_DATABASE_URL: url })).toMatchObject({
       "PostgreSQL rights": finding("problem", "belong to", `grant ${database.name} to ${other.name}`),
       "PostgreSQL schema": finding("problem", "permission denied", "rights"),
-      "PostgreSQL durability": finding("ok", "durable"),
+      "PostgreSQL durability": finding("ok", "durable in Weir's own database"),
       "PostgreSQL disk": finding("ok", "not full"),
       "Read replica rights": finding("problem", "cannot read", "pg_read_all_data"),
     });

@@ -1,0 +1,89 @@
+/** @module-tag kafka */
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
+
+import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
+import { loadConfig } from "#runtime/config.ts";
+
+import { type Broker, openBroker } from "../support/kafka/broker.ts";
+import { silentLogger } from "../support/logger.ts";
+import { type Application, createApplication, record } from "../support/outbox/application.ts";
+import { PARTITIONS, readEvents, startRelay } from "../support/outbox/relays.ts";
+import {
+  checkOutReleased,
+  isAtLeast,
+  libraryFile,
+  RELEASES,
+  VERSIONS,
+} from "../support/programs/released.ts";
+import { hasHistory } from "../support/repository.ts";
+
+describe.runIf(hasHistory())("an outbox that an earlier release installed", () => {
+  const stack = new AsyncDisposableStack();
+  let broker: Broker;
+  let previous: string;
+  beforeAll(async () => {
+    previous = stack.use(await checkOutReleased(RELEASES["0.10.0"])).root;
+    broker = stack.use(await openBroker());
+  });
+  afterAll(() => stack.disposeAsync());
+
+  const diagnose = async ({ relayUrl }: Application) => {
+    const env = { WEIR_DATABASE_URL: relayUrl, WEIR_OUTBOXES: `shop=${relayUrl}` };
+    return (await diagnoseOutboxes(loadConfig(["database", "outbox"], env)))[0]!.status;
+  };
+
+  /** Records an event, and lets one version's relay publish it and delete its entry. */
+  async function relay(
+    shop: Application,
+    topic: string,
+    id: string,
+    version: "current" | "0.10.0",
+  ): Promise<void> {
+    await record(shop.app, { id, subject: "k" });
+    const { createRelay } = await import(join(previous, "workers/outbox/relay.ts"));
+    const { openOutboxDatabase } = await import(libraryFile(previous, "postgres/outbox/database.ts"));
+    const limits = { poolSize: 3, connectTimeoutMs: 5_000, timeoutMs: 20_000 };
+    await using db = openOutboxDatabase({ ...limits, id: "shop", url: shop.relayUrl, log: silentLogger });
+    const old = version === "0.10.0" && { create: createRelay, db };
+    await using _ = startRelay({ broker, topic, url: shop.relayUrl, retentionMs: 20, ...old });
+    await expect.poll(async () => (await shop.count("outbox")) + (await shop.count("published"))).toBe(0);
+  }
+
+  it.each(VERSIONS.filter((version) => isAtLeast(version, "0.2.0")))(
+    "in %s is relayed by this version and by 0.10.0, before and after its upgrade",
+    async (version) => {
+      using released = await checkOutReleased(RELEASES[version]);
+      const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
+      await using shop = await createApplication(inject("databaseUrl"), old.OUTBOX_INSTALL_SQL);
+      const topic = await broker.topic(PARTITIONS);
+      await relay(shop, topic, "1", "0.10.0");
+      await relay(shop, topic, "2", "current");
+      expect(await diagnose(shop)).toBe("note");
+      await shop.owner.query(OUTBOX_INSTALL_SQL);
+      expect(await diagnose(shop)).toBe("ok");
+      await relay(shop, topic, "3", "current");
+      await relay(shop, topic, "4", "0.10.0");
+      expect((await readEvents(broker, topic)).map(({ event }) => event.id).join("")).toBe("1234");
+
+      // As after a move. The relay repairs the sequence, although no entry is left.
+      await shop.owner.query("alter sequence weir.outbox_seq restart");
+      await using _ = startRelay({ broker, topic, url: shop.relayUrl });
+      const last = async () =>
+        (await shop.owner.query("select last_value::int from weir.outbox_seq")).rows[0].last_value;
+      await expect.poll(last).toBeGreaterThan(4);
+    },
+  );
+
+  it("still accepts the installer and the uninstaller of 0.10.0 after its upgrade", async () => {
+    const old = await import(libraryFile(previous, "core/outbox/install-sql.ts"));
+    await using shop = await createApplication();
+    await shop.owner.query(old.OUTBOX_INSTALL_SQL);
+    await relay(shop, await broker.topic(PARTITIONS), "1", "current");
+    expect(await diagnose(shop)).toBe("note");
+    await shop.owner.query(old.outboxUninstallSql() + OUTBOX_INSTALL_SQL);
+    const triggers = await shop.owner.query("select from pg_trigger where tgname = 'remember_sequence'");
+    expect(triggers.rowCount).toBe(1);
+  });
+});
