@@ -350,6 +350,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       replace: { " weir": " rotated" },
       prints: /CREATE ROLE\nALTER ROLE/,
     },
+    ...runBy(
+      "test/postgres/moves/moves.release.test.ts",
+      "pg_upgrade",
+      "vacuumdb",
+      "create subscription",
+      "connection limit 0",
+      "drop subscription",
+      "weir migrate",
+      "weir outbox install",
+    ),
   ],
   "docs/operating/retention.md": [
     {
