@@ -41,11 +41,28 @@ export function describeError(thrown: unknown): string {
 /** Like {@link describeError}, with the stack. It leaves out the error's other properties, which can hold credentials. */
 export function describeErrorForLog(thrown: unknown): string {
   try {
-    const frames = String((thrown as Error).stack).match(/\n\s+at .*/g) ?? [];
-    return describeError(thrown) + frames.join("");
+    return describeError(thrown) + framesOf(thrown as Error);
   } catch {
     return describeError(thrown);
   }
+}
+
+/** The message and stack of an error for a span's exception event, without the values of a query. */
+export function describeException(error: Error): { message: string; stack: string } {
+  const text = withoutParameters(error);
+  const prefix = `${error.name}: `;
+  return {
+    message: text.startsWith(prefix) ? text.slice(prefix.length) : text,
+    stack: text + framesOf(error),
+  };
+}
+
+/** The lines of a stack after its message. A line of a query's parameter can look like a frame. */
+function framesOf({ stack, message }: Error): string {
+  const frames = String(stack)
+    .replace(message, "")
+    .match(/\n\s+at .*/g);
+  return frames?.join("") ?? "";
 }
 
 /** Where libraries keep the error that they wrap. Prisma has it in `meta.driverAdapterError.cause`. */
@@ -85,9 +102,14 @@ function describeOne(error: unknown): string {
   return typeof status === "number" && !text.includes(String(status)) ? `${text} (status ${status})` : text;
 }
 
+/** PostgreSQL ends these messages with a value that does not fit its type. Prisma adds a backtick. */
+const INVALID_VALUE =
+  /(invalid input (?:syntax|value) for [^:\n]+|malformed \w+ literal|out of range): ".*"(?=`?\s*$)/s;
+const OUT_OF_RANGE_VALUE = /"[^"]*" (?=is out of range for type )/;
+
 /** An error's text with the reason first, and without the values of a query, which can be personal data. */
 function withoutParameters(error: Error | string): string {
-  const text = String(error);
+  const text = String(error).replace(INVALID_VALUE, "$1").replace(OUT_OF_RANGE_VALUE, "");
   // Prisma prints source code and the call's arguments, and then the reason on the last line.
   const prisma = /^(.*?) ?\nInvalid (`[^`]+`) invocation.*\n(.+)$/s.exec(text.trimEnd());
   if (prisma && !text.startsWith("PrismaClientInitializationError"))

@@ -13,7 +13,7 @@ import {
 } from "@opentelemetry/api";
 import { type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { VERSION } from "../version.ts";
-import { describeError, isDescriptive } from "./describe-error.ts";
+import { describeError, describeException, isDescriptive } from "./describe-error.ts";
 import { PostponeDelivery } from "./errors.ts";
 
 /** The key that `suppressTracing` sets. That function is in @opentelemetry/core, which an application may not have. */
@@ -111,7 +111,12 @@ function recordError(span: Span, error: unknown): void {
     if (!isDescriptive(error) || typeof error === "string") return;
     // A subclass that sets no name inherits "Error".
     span.setAttribute("error.type", error.name === "Error" ? error.constructor.name : error.name);
-    span.recordException(error);
+    const { code } = error as { code?: string };
+    span.recordException({
+      name: error.name,
+      ...(code !== undefined && { code }),
+      ...describeException(error),
+    });
   } catch {
     // An error's getters can throw, which must not replace the handler's error or leave the span open.
   }

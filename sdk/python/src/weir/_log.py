@@ -6,6 +6,8 @@ import time
 from contextlib import suppress
 from typing import Any, Protocol
 
+from ._redaction import redacted
+
 
 class Logger(Protocol):
     """A `logging.Logger`, or anything else whose two methods take the same arguments."""
@@ -24,8 +26,7 @@ class Log:
         self.quiet_until: dict[str, float] = {}
 
     def warn(self, message: str, *arguments: object, error: BaseException | None = None) -> None:
-        with suppress(Exception):
-            self.logger.warning(message, *arguments, exc_info=error)
+        self.write("warning", message, arguments, error)
 
     def warn_once(
         self, message: str, subject: str, *, error: BaseException | None = None, per: float = math.inf
@@ -36,5 +37,11 @@ class Log:
             self.warn(message, subject, error=error)
 
     def error(self, message: str, *arguments: object, error: BaseException | None = None) -> None:
+        self.write("error", message, arguments, error)
+
+    def write(self, level: str, message: str, arguments: tuple[object, ...], error: BaseException | None) -> None:
         with suppress(Exception):
-            self.logger.error(message, *arguments, exc_info=error)
+            *shown, exc_info = (
+                redacted(each) if isinstance(each, BaseException) else each for each in (*arguments, error)
+            )
+            getattr(self.logger, level)(message, *shown, exc_info=exc_info)

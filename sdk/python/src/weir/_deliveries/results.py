@@ -2,7 +2,6 @@
 
 import asyncio
 import math
-import re
 import time
 import traceback
 from collections import Counter, defaultdict
@@ -15,6 +14,7 @@ from connectrpc.code import Code
 from protobuf.wkt import Duration, Timestamp
 
 from .._errors import WeirError, backoff, decoded_errors
+from .._redaction import without_query_values
 from ..gen.weir.v1 import delivery_pb as pb
 from .handler import PostponeDelivery, RejectDelivery, RetryDelivery
 from .leases import MAX_BATCH, Calls, Lease, Leases
@@ -26,8 +26,6 @@ MAX_CARRY = 1
 # What Weir keeps of an error.
 MAX_ERROR_BYTES = 4096
 MAX_ERRORS = 10
-# SQLAlchemy's parameters, and the values of a row that psycopg and asyncpg quote. They can be personal data.
-QUERY_VALUES = re.compile(r"\n\[parameters: .*|\nDETAIL: +(?:Key \(|Failing row ).*?(?=\n\[SQL: |\Z)", re.DOTALL)
 # Failures with different errors need a call each, and a batch can have thousands.
 MAX_CALLS = 16
 # The longest backoff that Weir accepts.
@@ -78,7 +76,7 @@ def describe(error: BaseException) -> str:
         start = len(texts)
         visit(each.__cause__ if each.__suppress_context__ else each.__context__, prefix)
         separator = "; which caused " if len(texts) > start else prefix
-        texts.append((separator + QUERY_VALUES.sub("", text)).encode(errors="replace"))
+        texts.append((separator + without_query_values(text)).encode(errors="replace"))
         for number, member in enumerate(each.exceptions if isinstance(each, BaseExceptionGroup) else (), 1):
             visit(member, f"; [{number}] ")
 

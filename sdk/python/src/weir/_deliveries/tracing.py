@@ -7,6 +7,7 @@ from typing import Any
 from opentelemetry import context, trace
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
+from .._redaction import redacted
 from ..gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .handler import PostponeDelivery
 from .leases import Lease
@@ -88,5 +89,5 @@ class ProcessSpans:
             span.set_attribute("error.type", type(error).__qualname__)
             # An error's __str__ can raise, which must not keep the result from being reported.
             with suppress(Exception):
-                span.record_exception(error)
+                span.record_exception(redacted(error))
         span.end()
