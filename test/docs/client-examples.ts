@@ -58,11 +58,11 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "# test_shop",
       "# outbox_batch",
       "# outbox_psycopg",
-      "# outbox_sqlalchemy",
-      "# outbox_django",
     ),
     { runBy: "test/sdk/python.slow.test.ts" },
   ],
+  "docs/guides/django.md": [{ runBy: "test/docs/python-guides.release.test.ts" }],
+  "docs/guides/sqlalchemy.md": [{ runBy: "test/docs/python-guides.release.test.ts" }],
   "docs/guides/viewer-tokens.md": notRun(
     "The shop's test runs the same calls.",
     "createViewerToken",

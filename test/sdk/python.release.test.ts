@@ -86,7 +86,7 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
         create table orders (id int primary key, total int);
         grant execute on function weir.mark_handled to ${shop.appRole};
         grant select, insert on orders to ${shop.appRole}, ${shop.otherRole}`);
-      await bash(`pip install -r "$WEIR/test/sdk/python-examples.txt"`);
+      await bash(`pip install -c "$WEIR/test/sdk/python-examples.txt" pydantic`);
       const started = stack.move();
       return () => started.disposeAsync();
     }, TIMEOUT_MS);
@@ -125,22 +125,17 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
       expect((await shop.owner.query("table sales")).rows).toEqual([{ id: "c" }, { id: "a" }]);
     });
 
-    test.for([
-      ["psycopg", 21],
-      ["sqlalchemy", 22],
-      ["django", 23],
-    ] as const)("the README commits an order and its event together with %s", async ([library, id]) => {
+    test("the README commits an order and its event together", async () => {
       const program = (url: string): Promise<string> =>
-        bash(`DATABASE_URL='${url}' python outbox_${library}.py`);
-      const orders = async (): Promise<unknown[]> =>
-        (await shop.owner.query("select total from orders where id = $1", [id])).rows;
+        bash(`DATABASE_URL='${url}' python outbox_psycopg.py`);
+      const orders = async (): Promise<unknown[]> => (await shop.owner.query("table orders")).rows;
 
       await expect(program(shop.otherUrl)).rejects.toThrow("permission denied for schema weir");
       expect(await orders()).toEqual([]);
 
       const [, eventId] = /^events\/%2Fshop:(\S+)\n$/.exec(await program(shop.appUrl))!;
-      expect(await orders()).toEqual([{ total: 120 }]);
-      await expect.poll(() => search(`subject = "order-${id}" data.total = 120`)).toContain(eventId);
+      expect(await orders()).toEqual([{ id: 21, total: 120 }]);
+      await expect.poll(() => search(`subject = "order-21" data.total = 120`)).toContain(eventId);
     });
   });
 });

@@ -1,9 +1,8 @@
-import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { cpSync, globSync } from "node:fs";
 import { join } from "node:path";
-import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { createApplication, type Application } from "../support/outbox/application.ts";
@@ -18,6 +17,7 @@ import {
   project,
   python,
   sources,
+  start,
   TIMEOUT_MS,
 } from "./python.ts";
 import { testPythonScenarios } from "./scenarios/python.suite.ts";
@@ -29,18 +29,6 @@ const LOAD = `
 import os, batch, psycopg_pool, weir
 with psycopg_pool.ConnectionPool(os.environ["DATABASE_URL"]) as pool:
     batch.run(weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"]), weir.create_inbox(pool, name="warehouse"))`;
-
-/** Starts a program of the virtual environment, which is killed when the test ends. */
-function start(command: string) {
-  const child = spawn("bash", ["--norc", "-c", `exec .venv/bin/${command} 2>&1`], {
-    cwd: project,
-    env: { ...process.env, ...env },
-  });
-  onTestFinished(() => void child.kill("SIGKILL"));
-  let output = "";
-  child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
-  return { child, output: () => output };
-}
 
 describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS }, () => {
   beforeAll(installPackage, TIMEOUT_MS);
@@ -114,8 +102,8 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     test("it passes ruff and mypy, and so do the README's programs with its types", async () => {
       const [generated] = globSync(join(project, ".venv/lib/*/site-packages/weir/gen"));
       cpSync(generated!, join(sources, "src/weir/gen"), { recursive: true });
-      // The others need libraries that only python.release.test.ts installs.
-      const typed = programs.filter(({ name }) => !/^outbox_|_async/.test(name));
+      // This program needs pydantic, which only python.release.test.ts installs.
+      const typed = programs.filter(({ name }) => name !== "publish_async.py");
       // With one cache, the second run does not check the libraries again.
       const output = await bash(`
         export MYPY_CACHE_DIR="$PWD/.mypy_cache"

@@ -1,6 +1,8 @@
+import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
+import { onTestFinished } from "vitest";
 
 import { copyRepository } from "../support/programs/package.ts";
 import { blocksOf, ROOT } from "../support/markdown.ts";
@@ -46,6 +48,18 @@ export async function bash(script: string, path: readonly string[] = [join(folde
   );
   if (code !== 0) throw new Error(`${script}\n${output}`);
   return stdout;
+}
+
+/** Starts a program of the virtual environment, which is killed when the test ends. */
+export function start(command: string, cwd: string = project): { child: ChildProcess; output: () => string } {
+  const child = spawn("bash", ["--norc", "-c", `exec ${project}/.venv/bin/${command} 2>&1`], {
+    cwd,
+    env: { ...process.env, ...env },
+  });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let output = "";
+  child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
+  return { child, output: () => output };
 }
 
 /** Like `bash`, but every command of Node.js fails. */
