@@ -1,7 +1,6 @@
 """`record` with each database library."""
 
 import asyncio
-import os
 import subprocess
 import sys
 from collections.abc import Awaitable, Callable, Iterator
@@ -13,26 +12,24 @@ from functools import partial
 from typing import Any
 
 import asyncpg
-import django.conf
-import django.db
 import django.db.transaction
 import psycopg
 import pytest
 import sqlalchemy
 from conftest import stored
-from django.db.utils import ConnectionHandler
 from opentelemetry import trace
 from psycopg.rows import dict_row
 from psycopg_pool import ConnectionPool
 from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 from test_consume import subscribe
-from test_inbox import ASYNC_DRIVERS, consume_once_async
+from test_inbox import ASYNC_DRIVERS, URL, consume_once_async
+from test_orms import consume_once_async as consume_with_session
+from test_orms import django_database, url_for
 
 import weir
 import weir.django
 
-URL = os.environ.get("DATABASE_URL", "")
 EVENT: weir.NewEvent = {"source": "/refused", "type": "t"}
 
 Record = Callable[[weir.NewEvent], str]
@@ -40,10 +37,6 @@ Record = Callable[[weir.NewEvent], str]
 
 class RollbackError(Exception):
     pass
-
-
-def url_for(driver: str) -> sqlalchemy.URL:
-    return sqlalchemy.make_url(URL).set(drivername=f"postgresql+{driver}")
 
 
 @contextmanager
@@ -65,23 +58,8 @@ def with_sqlalchemy(driver: str, kind: str, **options: Any) -> Iterator[Record]:
 
 
 @contextmanager
-def django_alias() -> Iterator[str]:
-    """Other tests may have configured Django, so this adds a database to whatever is there."""
-    if not django.conf.settings.configured:
-        django.conf.settings.configure()
-        django.setup()
-    options = psycopg.conninfo.conninfo_to_dict(URL)
-    database = {"ENGINE": "django.db.backends.postgresql", "NAME": options.pop("dbname"), "OPTIONS": options}
-    django.db.connections["outbox"] = ConnectionHandler({"default": database}).create_connection("default")
-    try:
-        yield "outbox"
-    finally:
-        django.db.connections["outbox"].close()
-
-
-@contextmanager
 def with_django() -> Iterator[Record]:
-    with django_alias() as alias, django.db.transaction.atomic(alias):
+    with django_database() as alias, django.db.transaction.atomic(alias):
         yield partial(weir.django.record, using=alias)
 
 
@@ -207,7 +185,7 @@ def test_an_event_that_would_commit_on_its_own_is_refused() -> None:
     for driver in ("psycopg", "psycopg2"):
         with with_sqlalchemy(driver, "session", **autocommit) as record, refused():
             record(EVENT)
-    with django_alias() as alias, refused():
+    with django_database() as alias, refused():
         weir.django.record(EVENT, alias)
     with refused():
         asyncio.run(with_async("psycopg", EVENT, print, autocommit=True))
@@ -242,6 +220,19 @@ def test_an_inbox_notices_a_missing_await(client: weir.Client, source: str, driv
         _forgotten: Awaitable[str] = weir.record_async(delivery.tx, EVENT)
 
     assert "did not await" in consume_once_async(driver, subscribe(client, source, "a"), handle)
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+def test_a_handler_records_through_its_session_only_with_await(client: weir.Client, source: str) -> None:
+    async def forget(session: AsyncSession) -> None:
+        _forgotten: Awaitable[str] = weir.record_async(session, EVENT)
+
+    async def record(session: AsyncSession) -> None:
+        await weir.record_async(session, {"source": f"{source}/out", "type": "t"})
+
+    assert "did not await" in consume_with_session("asyncpg", subscribe(client, f"{source}-1", "a"), forget)
+    assert consume_with_session("asyncpg", subscribe(client, f"{source}-2", "a"), record) == ""
+    assert len(stored(client, f"{source}/out", 1)) == 1
 
 
 def test_importing_weir_imports_no_database_library() -> None:

@@ -18,7 +18,8 @@ from conftest import Consuming, until
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from sqlalchemy.ext.asyncio import create_async_engine
 from test_consume import subscribe
-from test_outbox import URL, django_alias, url_for
+from test_inbox import URL
+from test_orms import django_database, url_for
 from test_tracing import exporter  # noqa: F401
 
 import weir
@@ -48,7 +49,7 @@ def with_dbapi(connect: Callable[[str], Any], column: str, value: str) -> None:
 
 
 def with_django(column: str, value: str) -> None:
-    with django_alias() as alias, django.db.connections[alias].cursor() as cursor:
+    with django_database() as alias, django.db.connections[alias].cursor() as cursor:
         cursor.execute(TABLE)
         cursor.execute(INSERT.format(column, placeholder="%s"), [value, value])
 
