@@ -7,6 +7,8 @@ import { type RetryPolicy, withRetries } from "./retry.ts";
 /** The API that describes groups using the KIP-848 consumer protocol. kafkajs does not support it. */
 const CONSUMER_GROUP_DESCRIBE = { apiKey: 69, apiName: "ConsumerGroupDescribe", apiVersion: 0 } as const;
 const GROUP_ID_NOT_FOUND = 69;
+/** The answer of a broker that advertises the API but has the KIP-848 protocol turned off, as Kafka 3.9 does by default. */
+const UNSUPPORTED_VERSION = 35;
 const UUID_BYTES = 16;
 /** The generation id for a commit by a non-member. */
 const NO_GENERATION = -1;
@@ -105,7 +107,7 @@ function decodeResponse(payload: Buffer): readonly GroupMember[] {
   return array(() => {
     const errorCode = reader.int16();
     const message = string();
-    if (errorCode !== 0 && errorCode !== GROUP_ID_NOT_FOUND)
+    if (![0, GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION].includes(errorCode))
       throw new Error(`Kafka could not describe the group (error ${errorCode}): ${message}`);
     string(); // group
     string(); // state

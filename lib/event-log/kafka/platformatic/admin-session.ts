@@ -175,7 +175,10 @@ async function groupMembers(admin: Admin, group: string): Promise<readonly Group
       members.map(({ memberId: id, clientId, clientHost: host }) => ({ id, clientId, host })),
     );
   } catch (error) {
-    if (isProtocolError(error, "GROUP_ID_NOT_FOUND") || error instanceof UnsupportedApiError) return [];
+    // A broker that has the KIP-848 protocol turned off, as Kafka 3.9 does by default, advertises the API and then refuses it.
+    const isUnsupported =
+      error instanceof UnsupportedApiError || isProtocolError(error, "UNSUPPORTED_VERSION");
+    if (isUnsupported || isProtocolError(error, "GROUP_ID_NOT_FOUND")) return [];
     throw error;
   }
 }

@@ -15,7 +15,7 @@ import {
 
 import { type AbortedTransaction } from "../aborted-transactions.ts";
 import { KafkaError } from "../errors.ts";
-import { getApi } from "./library.ts";
+import { getApi, topicIdOf } from "./library.ts";
 
 /** One partition of a Fetch response. */
 export interface FetchedPartition {
@@ -78,6 +78,7 @@ const READ_COMMITTED = 1;
 const NO_SESSION = { id: 0, epoch: -1 };
 /** The first version of Fetch that names a topic by its id. */
 const TOPIC_IDS = 13;
+const FETCH_BY_NAME = FETCH.find(({ version }) => version < TOPIC_IDS)!;
 
 /** What to fetch from one broker. */
 export interface FetchRequest {
@@ -93,7 +94,7 @@ export interface FetchRequest {
 
 /** Fetches committed records from the partitions' leader. Each partition has its own error code. */
 export async function fetchFrom(
-  api: FetchApi,
+  newest: FetchApi,
   connection: Connection,
   described: ClusterTopicMetadata,
   { topic, offsets, maxWaitMs, maxBytes, partitionMaxBytes }: FetchRequest,
@@ -105,6 +106,8 @@ export async function fetchFrom(
     lastFetchedEpoch: -1,
     partitionMaxBytes,
   }));
+  // With an `inter.broker.protocol.version` below 2.8, a broker advertises the newer versions although no topic has an id.
+  const api = topicIdOf(described) === undefined ? FETCH_BY_NAME : newest;
   return await api.async(
     connection,
     maxWaitMs,
