@@ -80,6 +80,10 @@ export class TopicMissingError extends Error {
 /** Options for a consumer group member, and its brokers. */
 export interface MemberOptions extends MembershipOptions {
   readonly connection: ConnectionOptions;
+  /** The session timeout to ask for, in milliseconds. */
+  readonly sessionMs: number;
+  /** Called if the brokers do not allow that timeout. The membership fails with the returned error. */
+  readonly onSessionRefused: () => Error;
 }
 
 /** The replica assignment of a topic, as broker ids. */
@@ -140,7 +144,10 @@ export const MEMBERSHIP = {
    * one group can mix clients during a rolling switch.
    */
   assignor: "RoundRobinAssigner",
-  /** The time it takes to detect a dead member. It can be short because heartbeats continue while handlers run. */
+  /**
+   * The time it takes to detect a dead member, unless the brokers demand another. It can be short because heartbeats
+   * continue while handlers run.
+   */
   sessionMs: 10_000,
   heartbeatMs: 2_000,
   /** How long a rebalance waits for members, which rejoin at their next heartbeat. */

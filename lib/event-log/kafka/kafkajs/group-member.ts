@@ -14,7 +14,7 @@ export function openMember(options: MemberOptions): Member {
   const client = createClient(connection, MEMBERSHIP.retries, options.log);
   const consumer = client.kafka.consumer({
     groupId: group,
-    sessionTimeout: MEMBERSHIP.sessionMs,
+    sessionTimeout: options.sessionMs,
     heartbeatInterval: MEMBERSHIP.heartbeatMs,
     rebalanceTimeout: MEMBERSHIP.rebalanceMs,
     maxWaitTimeInMs: MEMBERSHIP.maxWaitMs,
@@ -29,8 +29,11 @@ export function openMember(options: MemberOptions): Member {
   let commitOffsets: EachBatchPayload["commitOffsetsIfNecessary"] | undefined;
 
   function fail(error: unknown): void {
-    const isInconsistent = protocolError(error) === "INCONSISTENT_GROUP_PROTOCOL";
-    failed.reject(isInconsistent ? new KafkaError(inconsistentGroup(group)) : error);
+    const refusal = protocolError(error);
+    if (refusal === "INVALID_SESSION_TIMEOUT") failed.reject(options.onSessionRefused());
+    else if (refusal === "INCONSISTENT_GROUP_PROTOCOL")
+      failed.reject(new KafkaError(inconsistentGroup(group)));
+    else failed.reject(error);
   }
 
   function watch(): void {

@@ -17,8 +17,10 @@ const UNKNOWN_EPOCH = -1;
  * `createFetcher` handles fetching.
  */
 export function openMember(options: MemberOptions): Member {
-  const { connection, group, topic, onAssigned, onLost, onFetched, log } = options;
-  const { sessionMs, heartbeatMs, rebalanceMs, assignor, retries } = MEMBERSHIP;
+  const { connection, group, topic, sessionMs, onAssigned, onLost, onFetched, log } = options;
+  const { heartbeatMs, assignor, retries } = MEMBERSHIP;
+  // The library rejects a rebalance timeout below the session timeout.
+  const rebalanceMs = Math.max(MEMBERSHIP.rebalanceMs, sessionMs);
   // A broker responds to a join only after the other members have joined too.
   const requestTimeoutMs = Math.max(connection.requestTimeoutMs, 2 * rebalanceMs);
   const consumer = new Consumer({
@@ -44,6 +46,7 @@ export function openMember(options: MemberOptions): Member {
 
   function translateError(error: unknown): unknown {
     if (unknownTopic(error) !== undefined) return new TopicMissingError(topic.name);
+    if (isProtocolError(error, "INVALID_SESSION_TIMEOUT")) return options.onSessionRefused();
     if (!isProtocolError(error, "INCONSISTENT_GROUP_PROTOCOL")) return error;
     return new KafkaError(inconsistentGroup(group));
   }
