@@ -1,6 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 
+import { EventLogError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
 import {
   type ConsumerSchema,
@@ -26,7 +27,7 @@ import { type RestartRunner } from "./restart-runner.ts";
 /** Options for {@link createRestartConsumer}. */
 export interface RestartOptions {
   readonly doAndWait: DoAndWait;
-  readonly runner: Pick<RestartRunner, "take" | "owner" | "leaseMs">;
+  readonly runner: Pick<RestartRunner, "take" | "drainError" | "owner" | "leaseMs">;
   readonly requireKnownGroup: (group: string) => Promise<void>;
   readonly describe: (group: string, signal: AbortSignal) => Promise<MessageInitShape<typeof ConsumerSchema>>;
 }
@@ -48,7 +49,9 @@ export function createRestartConsumer(
     });
     const plan = async (): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> => {
       await requireKnownGroup(group);
-      return resolve(server, group, request.target);
+      return resolve(server, group, request.target).catch((error: unknown) => {
+        throw error instanceof EventLogError ? cannotInspect(group, error) : error;
+      });
     };
     if (request.dryRun !== false) {
       const { seeks } = await withPermit(context, plan);
@@ -67,6 +70,7 @@ export function createRestartConsumer(
       return {
         done: started,
         isReached: ({ restart }) => restart?.id !== id || restart.endedAt !== undefined,
+        logError: () => runner.drainError(group),
       };
     });
     if (wait === 0) return respond(begun.seeks);
@@ -88,7 +92,12 @@ async function resolve(
   const topic = topicOf(persist, group, checkpoints) ?? "";
   if (at === "STORED" && !checkpoints.some((each) => each.topic === topic && each.nextOffset !== undefined))
     throw noCheckpoints(group);
-  const [log, committed] = await Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]);
+  const [log, committed] = await Promise.all([
+    admin.logRanges(topic),
+    admin.committedOffsets(group, topic),
+    // Only the drain needs the members, but if it cannot list them, it leaves the group stopped.
+    admin.groupMembers(group),
+  ]);
   const offsetState = { topic, log, committed, checkpoints };
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
   return { kind: typeof at === "object" ? at.kind : at, seeks: valueOf(planned) };
@@ -165,6 +174,14 @@ function noCheckpoints(group: string): ConnectError {
     reason: "NO_CHECKPOINTS",
     message: `The group ${group} has no checkpoints. Choose another target.`,
   });
+}
+
+function cannotInspect(group: string, error: EventLogError): ConnectError {
+  const message = `Could not inspect the group ${group}, so nothing was done. ${error.message}.`;
+  return toConnectError(
+    { code: Code.Unavailable, reason: "KAFKA_UNAVAILABLE", message, retryAfterMs: 1_000 },
+    error,
+  );
 }
 
 function restartFailed(

@@ -47,6 +47,8 @@ export interface RestartRunner extends Service {
   readonly leaseMs: number;
   /** Executes a restart whose lease this server holds. */
   take(restart: Restart): void;
+  /** The log's error, while it keeps this server from seeing whether a group has drained. */
+  drainError(group: string): string | undefined;
 }
 
 const LEASE_MS = 5_000;
@@ -64,6 +66,7 @@ const SLOW_POLL_AFTER_MS = 60_000;
 export function createRestartRunner(options: RestartRunnerOptions): RestartRunner {
   const { database, admin, owner, log, leaseMs = LEASE_MS, drainMs = DRAIN_MS, moveMs = MOVE_MS } = options;
   const running = new Set<Promise<void>>();
+  const drainErrors = new Map<string, string>();
   const stopping = new AbortController();
 
   const STEPS: Readonly<
@@ -76,6 +79,8 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     const began = performance.now() - restart.ageMs;
     for (;;) {
       const left = await remainingMembers(group);
+      if (left.members === undefined) drainErrors.set(group, left.error);
+      else drainErrors.delete(group);
       const waited = performance.now() - began;
       const isWaiting = waited < workersMs && left.isWorking;
       if (left.members?.length === 0 && !isWaiting)
@@ -216,6 +221,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
       if (!signal.aborted)
         log.warn("A restart was interrupted and will be resumed", { group: restart.group, error });
     } finally {
+      drainErrors.delete(restart.group);
       if (!lost.signal.aborted) await renewRestart(database, restart, 0).catch(() => {});
     }
   }
@@ -231,6 +237,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     owner,
     leaseMs,
     take,
+    drainError: (group) => drainErrors.get(group),
     async run(signal) {
       signal.addEventListener("abort", () => stopping.abort(), { once: true });
       await repeat({ name: "Claiming consumer restarts", intervalMs: leaseMs, signal }, async () => {

@@ -12,6 +12,8 @@ import { observedState } from "./mappers.ts";
 export interface Started<T> {
   readonly done: T;
   readonly isReached: (now: GroupRecord) => boolean;
+  /** The error of the event log that is holding the command up, if any. */
+  readonly logError?: () => string | undefined;
 }
 
 /**
@@ -52,7 +54,7 @@ export function createDoAndWait({ database, withPermit, maxWaiting, stopping }: 
     // Acquire before the work, so that a rejected call has changed nothing.
     using permit = wait > 0 ? await waits.acquire(signal) : undefined;
     if (wait > 0 && permit === undefined) throw capacityReached();
-    const { done, isReached } = await withPermit(context, work);
+    const { done, isReached, logError } = await withPermit(context, work);
     if (wait === 0) return done;
     const left = Math.max(0, timeoutMs() ?? Number.POSITIVE_INFINITY);
     const limits = {
@@ -60,12 +62,16 @@ export function createDoAndWait({ database, withPermit, maxWaiting, stopping }: 
       signal: AbortSignal.any([signal, stopping]),
     };
     if (!(await watch.until(group, isReached, limits)))
-      throw notReached(group, await withPermit(context, () => readGroup(database, group)));
+      throw notReached(group, await withPermit(context, () => readGroup(database, group)), logError?.());
     return done;
   };
 }
 
-function notReached(group: string, { control, members, restart }: GroupRecord): ConnectError {
+function notReached(
+  group: string,
+  { control, members, restart }: GroupRecord,
+  logError: string | undefined,
+): ConnectError {
   const state = observedState(members, control.desired) ?? "UNKNOWN";
   const step = restart !== undefined && restart.endedAt === undefined ? restart.step : undefined;
   const live = members.filter(({ gone }) => !gone);
@@ -73,15 +79,17 @@ function notReached(group: string, { control, members, restart }: GroupRecord): 
   const status = step === undefined ? `not ${control.desired} yet` : `still being restarted (${step})`;
   // The workers have stopped, so the restart is waiting for the log.
   const isBlocked = step === "DRAINING" && live.every(({ state: own }) => own === "STOPPED");
+  const obstacle =
+    logError === undefined
+      ? "The restart is waiting for the consumer group to be empty. Dead workers drop out when their session times out; foreign members must be stopped."
+      : `The restart cannot see whether the consumer group is empty. ${logError}.`;
   return toConnectError({
     code: Code.DeadlineExceeded,
     reason: "DEADLINE_EXCEEDED",
     message:
       `${formatConsumerName(group)} is ${status}. The command remains in effect; follow its progress with GetConsumer (weir consumers show). ` +
       (live.length === 0 ? "It has no live workers." : `${workers.slice(0, 5).join(", ")}.`) +
-      (isBlocked
-        ? " The restart is waiting for the consumer group to be empty. Dead workers drop out within seconds; foreign members must be stopped."
-        : ""),
+      (isBlocked || logError !== undefined ? ` ${obstacle}` : ""),
     metadata: { desired_state: control.desired, observed_state: state, ...(step && { restart_step: step }) },
   });
 }
