@@ -1,3 +1,5 @@
+/** @module-tag both-logs */
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { CircuitState } from "#gen/weir/v1/subscription_pb.ts";
@@ -7,6 +9,8 @@ import { runCli } from "../support/cli/status.ts";
 import { type Application, createApplication } from "../support/outbox/application.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
+import { sketch, toStructured } from "../support/server/events.ts";
+import { publish } from "../support/server/poison.ts";
 
 // test/postgres/deliveries/max-age.test.ts has the rules. These cases need a worker.
 
@@ -35,6 +39,23 @@ test("the age starts when an outbox records the event, and again when its dead l
   await expect.poll(listed).toHaveLength(1);
   await deadLetters.replayDeadLetters({ names: await listed(), dryRun: false });
   await expect.poll(() => receiver.requests).toHaveLength(1);
+});
+
+test("a record without a usable timestamp waits for its delay, and is a sign of life", async () => {
+  const hour = millis(3_600_000);
+  const delayed = await fixture.pull({}, { delay: hour, expectEvery: hour });
+  const began = Date.now();
+  const records = [-1, Math.floor(began / 1_000)].map((timestamp) => ({
+    timestamp,
+    value: Buffer.from(toStructured(sketch({ source: delayed.source })).body),
+    headers: [["content-type", Buffer.from("application/cloudevents+json")] as const],
+  }));
+  await publish(fixture.weir, records);
+  await expect.poll(() => delayed.deliveries()).toHaveLength(2);
+  for (const { nextAttemptTime } of await delayed.deliveries())
+    expect(timestampMs(nextAttemptTime!)).toBeGreaterThanOrEqual(began + 3_600_000);
+  const { subscription } = await fixture.clients.subscriptions.getSubscription({ name: delayed.name });
+  expect(timestampMs(subscription!.health!.lastMatchTime!)).toBeGreaterThanOrEqual(began);
 });
 
 test("what waits for a rate limit expires instead of being sent late", async () => {

@@ -1,3 +1,4 @@
+import { plausibleTime } from "#core/accept-time.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { groupOf } from "#core/subscriptions/groups.ts";
@@ -39,7 +40,7 @@ const NEW = bulkRows<Row>(
     coalesce_key: ["text", coalesceKeyOf],
     data_size: ["int4", ({ stored }) => stored.event.data?.bytes.byteLength ?? 0],
     event_type: ["text", ({ stored, recipient }) => (recipient.tenant === null ? null : stored.event.type)],
-    age_from: ["timestamptz", ({ stored }) => ageStartOf(stored)],
+    age_from: ["timestamptz", ageStartOf],
     not_before: ["timestamptz", delayEndOf],
     first_since: ["timestamptz", ({ firstSince }) => firstSince],
     group_key: ["int8", groupKeyOf],
@@ -133,12 +134,14 @@ function groupKeyOf({ stored, recipient }: Row): bigint | undefined {
   return field === undefined ? undefined : groupKey(groupOf(stored, field));
 }
 
-function ageStartOf(stored: StoredEvent): bigint {
-  return BigInt(stored.ageFrom ?? stored.acceptTime) * 1_000n;
+function ageStartOf({ stored, storedAt }: Row): bigint {
+  const storeTime = storedAt === undefined ? Date.now() : Number(storedAt / 1_000n);
+  return BigInt(plausibleTime(stored.ageFrom ?? stored.acceptTime, storeTime)) * 1_000n;
 }
 
-function delayEndOf({ stored, recipient: { delayMs } }: Row): bigint | undefined {
-  return delayMs ? ageStartOf(stored) + BigInt(delayMs) * 1_000n : undefined;
+function delayEndOf(row: Row): bigint | undefined {
+  const { delayMs } = row.recipient;
+  return delayMs ? ageStartOf(row) + BigInt(delayMs) * 1_000n : undefined;
 }
 
 function inserting(rows: readonly Row[], isReturning: boolean): Statement {

@@ -1,3 +1,4 @@
+import { plausibleTime } from "#core/accept-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
 import { isOwnEvent } from "#core/own-events.ts";
@@ -84,7 +85,10 @@ export async function fanOut(
         if (isPush(destination)) webhooks.add(key);
         else if (destination.kind === "pull") notePulled(recipient, stored);
         if (expectEveryMs && !isOwnEvent(stored))
-          lastMatches.set(key, Math.max(stored.acceptTime, lastMatches.get(key) ?? 0));
+          lastMatches.set(
+            key,
+            Math.max(plausibleTime(stored.acceptTime, Date.now()), lastMatches.get(key) ?? 0),
+          );
       }
       yield { stored, recipients: recipients.filter(({ destination }) => destination.kind !== "none") };
     }

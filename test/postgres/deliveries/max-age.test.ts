@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
 
+import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { type Destination } from "#core/subscriptions/subscription.ts";
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
@@ -48,6 +49,32 @@ it("a worker has nothing to look for until a subscription has one, which then ap
   await queue.wait(3 * MAX_AGE);
   await pass(3 * MAX_AGE);
   expect(await queue.states()).toContain("young EXPIRED");
+});
+
+it("an impossible record timestamp counts from when the event is stored, and an old one counts as it is", async () => {
+  const now = Date.now();
+  const timestamps = {
+    absent: -1,
+    seconds: Math.floor(now / 1_000),
+    micros: now * 1_000,
+    old: now - 2 * MAX_AGE,
+  };
+  const time = timestampFrom(Math.floor(now / 1_000), 0);
+  const queue = await subscribe(MAX_AGE);
+  for (const [name, acceptTime] of Object.entries(timestamps)) {
+    const stored = queue.event(name);
+    await queue.persist({ ...stored, event: { ...stored.event, time }, acceptTime });
+  }
+  await pass();
+  expect(await queue.states()).toEqual([
+    "absent PENDING",
+    "seconds PENDING",
+    "micros PENDING",
+    "old EXPIRED",
+  ]);
+  await queue.wait(MAX_AGE + MINUTE);
+  await pass(MAX_AGE + MINUTE);
+  expect(await queue.states()).toEqual(Object.keys(timestamps).map((name) => `${name} EXPIRED`));
 });
 
 it("a paused subscription's deliveries expire, and a retry or a backfill starts their age", async () => {
