@@ -3,7 +3,8 @@ import { join, resolve } from "node:path";
 
 import { type Download, downloadFolder, type DownloadOptions, fetchWithMaven } from "../process/maven.ts";
 
-const KAFKA: Download = {
+/** The release that Weir runs for development and for most tests. */
+export const KAFKA: Download = {
   prefix: "kafka",
   title: "Apache Kafka",
   megabytes: 43,

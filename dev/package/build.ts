@@ -17,7 +17,7 @@ const NOT_SHIPPED = [
   /^sdk\/python$/,
   /^lib\/postgres\/schema\/ddl$/,
   // Of the scripts in dev/, only two are `weir` commands.
-  /^dev\/(package|site|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
+  /^dev\/(package|site|broker\/older|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
 ];
 
 rmSync(dist, { recursive: true, force: true });
