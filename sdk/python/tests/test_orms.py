@@ -266,7 +266,7 @@ def test_a_handler_that_marks_its_own_events_gets_rid_of_a_read_only_session(
         session.execute(sqlalchemy.text("set default_transaction_read_only = on"))
     with consuming(name, handle, on_error=lambda error, _: errors.append(error)):
         assert (attempts(client, name), invoices()) == ([1], ["a"])
-    assert ["read-only" in each.__notes__[0] for each in errors] == [True]
+    assert ["read-only" in str(each) for each in errors] == [True]
 
 
 def test_session_commit_only_flushes(client: weir.Client, source: str, factory: sessionmaker[Session]) -> None:

@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 from .._event import Event
 from .._libraries import is_a
-from .errors import INVALID_DATA, follows_failure, marked_twice, sqlstate_of
+from .errors import INVALID_DATA, InboxError, follows_failure, marked_twice, sqlstate_of
 from .own_marks import Mark, note, running
 from .statements import (
     END_IF_READ_ONLY,
@@ -128,11 +128,12 @@ class Marking:
         try:
             yield
         except Exception as error:
+            if follows_failure(error) or sqlstate_of(error) in INVALID_DATA:
+                raise
+            for call in self.calls:
+                call.errors.append(error)
             if self.is_read_only:
-                error.add_note(READ_ONLY)
-            if not (follows_failure(error) or sqlstate_of(error) in INVALID_DATA):
-                for call in self.calls:
-                    call.errors.append(error)
+                raise InboxError("DATABASE_ERROR", READ_ONLY) from error
             raise
 
     def value(self) -> Any:  # noqa: ANN401

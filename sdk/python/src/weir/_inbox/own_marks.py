@@ -38,8 +38,12 @@ class OwnMarks:
         """The errors of marking that are the database's fault, such as a closed connection or a locked row."""
 
     def could_not_mark(self, error: BaseException | None) -> bool:
-        """Whether the handler's error is one of `errors`, or was raised from one."""
-        return error is not None and any(each is error or each is error.__cause__ for each in self.errors)
+        """Whether the handler's error is one of `errors`, or has one among its causes."""
+        causes: list[BaseException] = []
+        while error is not None and error not in causes:
+            causes.append(error)
+            error = error.__cause__
+        return any(each in causes for each in self.errors)
 
     @contextmanager
     def watching(self) -> Iterator[None]:
