@@ -5,8 +5,17 @@ import {
   LIBRARY_SCENARIOS,
   OUTAGE_SCENARIOS,
   SESSION_END_SCENARIOS,
+  SHUTDOWN_SCENARIOS,
   UNRUN_QUERY_SCENARIOS,
 } from "./library-table.ts";
+import {
+  FAILOVER_SCENARIOS,
+  OWN_TRANSACTION_SCENARIOS,
+  PERMIT_SCENARIOS,
+  RECOVERY_SCENARIOS,
+  SHARING_SCENARIOS,
+} from "./pool-table.ts";
+import { PYTHON_OUTAGE_SCENARIOS } from "./python-table.ts";
 import { testScenarios } from "./runner.suite.ts";
 import { type Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./table.ts";
@@ -26,15 +35,30 @@ const NAMES = {
   "sqlalchemy-asyncpg": "SQLAlchemy with asyncpg",
 };
 
-// asyncpg discards PostgreSQL's reason for ending an idle session, and a blocking query cannot be left unrun.
+// asyncpg and psycopg2 discard PostgreSQL's reason for ending an idle session, and a blocking query cannot be left unrun.
 const SHARED = [...INBOX_SCENARIOS, ...LIBRARY_SCENARIOS];
 const ASYNCPG = [...SHARED, ...UNRUN_QUERY_SCENARIOS];
 const ASYNCIO = [...SHARED, ...UNRUN_QUERY_SCENARIOS, ...SESSION_END_SCENARIOS];
 const BLOCKING = [...SHARED, ...SESSION_END_SCENARIOS];
 
+/** For a pool with a limit. By default, a Python consumer would not run more handlers than it has permits. */
+const PERMITS = [
+  ...SHARING_SCENARIOS,
+  ...PERMIT_SCENARIOS.map((row) => ({ ...row, options: { ...row.options, concurrency: 3 } })),
+];
+/** These wait for a time limit or a backoff. */
+const OUTAGES = [
+  ...OUTAGE_SCENARIOS,
+  ...PYTHON_OUTAGE_SCENARIOS,
+  ...RECOVERY_SCENARIOS,
+  ...FAILOVER_SCENARIOS,
+  ...SHUTDOWN_SCENARIOS,
+];
+const RELEASE = [...OUTAGES, ...PERMITS];
+
 /** Neither a session nor Django's models can serve the events of a batch concurrently. */
-const forOrm = (scenarios: readonly Scenario[]): Scenario[] =>
-  [...scenarios, ...OUTAGE_SCENARIOS].filter(({ handler }) => handler !== "allSettled");
+const forOrm = (scenarios: readonly Scenario[], more = RELEASE): Scenario[] =>
+  [...scenarios, ...more].filter(({ handler }) => handler !== "allSettled");
 /** An abandoned handler, a caught SQL error and a lost connection depend most on the ORM. */
 const ORM_SAMPLE = SHARED.filter(({ title }) =>
   /hangInSql, one|caught SQL error|killed connection/.test(title),
@@ -43,27 +67,27 @@ const ORM_SAMPLE = SHARED.filter(({ title }) =>
 /** The two clients share their scheduler, so the slow tier repeats only the inbox's scenarios with the blocking client. */
 const SUITES = {
   slow: [
-    ["asyncpg", [...ASYNCPG, ...SCENARIOS]],
-    ["blocking", BLOCKING],
+    ["asyncpg", [...ASYNCPG, ...RECOVERY_SCENARIOS, ...SCENARIOS]],
+    ["blocking", [...BLOCKING, ...SHARING_SCENARIOS]],
     ["django-pool", ORM_SAMPLE],
     ["sqlalchemy-psycopg2", ORM_SAMPLE],
     ["sqlalchemy-asyncpg", ORM_SAMPLE],
   ],
   release: [
-    ["asyncpg", OUTAGE_SCENARIOS],
-    ["asyncio", [...ASYNCIO, ...OUTAGE_SCENARIOS]],
-    ["blocking", [...SCENARIOS, ...OUTAGE_SCENARIOS]],
+    ["asyncpg", RELEASE],
+    ["asyncio", [...ASYNCIO, ...RELEASE, ...OWN_TRANSACTION_SCENARIOS]],
+    ["blocking", [...SCENARIOS, ...RELEASE, ...OWN_TRANSACTION_SCENARIOS]],
   ],
   olderLibraries: [
-    ["asyncpg", [...ASYNCPG, ...OUTAGE_SCENARIOS]],
-    ["asyncio", [...ASYNCIO, ...OUTAGE_SCENARIOS]],
-    ["blocking", [...BLOCKING, ...OUTAGE_SCENARIOS]],
+    ["asyncpg", [...ASYNCPG, ...OUTAGES]],
+    ["asyncio", [...ASYNCIO, ...OUTAGES]],
+    ["blocking", [...BLOCKING, ...OUTAGES]],
   ],
   orms: [
-    ["django", forOrm(BLOCKING)],
+    ["django", forOrm(BLOCKING, OUTAGES)],
     ["django-pool", forOrm(BLOCKING)],
     ["sqlalchemy-psycopg", forOrm(BLOCKING)],
-    ["sqlalchemy-psycopg2", forOrm(BLOCKING)],
+    ["sqlalchemy-psycopg2", forOrm(SHARED)],
     ["sqlalchemy-asyncio", forOrm(ASYNCIO)],
     ["sqlalchemy-asyncpg", forOrm(ASYNCPG)],
   ],
