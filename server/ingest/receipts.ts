@@ -1,6 +1,6 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type StoredLog } from "#core/store/log.ts";
-import { outcomesOf } from "#postgres/accounting/outcomes.ts";
+import { outcomesOf, type PublishedRecord } from "#postgres/accounting/outcomes.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -26,16 +26,16 @@ export interface StoredWatchOptions {
 }
 
 /** Waits until events are stored or dead-lettered. */
-export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reached> {
+export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reached, PublishedRecord> {
   const { database, store, primary, group, topic } = options;
-  return createStageWatch<Reached>({
+  return createStageWatch<Reached, PublishedRecord>({
     ...options,
     async lookUp(positions) {
       let outcomes = await outcomesOf(database, store, { group, topic }, positions);
       // A replica that is behind the one that reported the progress has no trace of the record either.
       if (primary !== undefined && outcomes.includes("skipped"))
         outcomes = await outcomesOf(primary.database, primary.store, { group, topic }, positions);
-      return positions.map((position, index) => {
+      return positions.map(({ partition, offset }, index) => {
         const outcome = outcomes[index];
         if (typeof outcome === "object") return { stage: "stored", ...outcome };
         switch (outcome) {
@@ -44,7 +44,7 @@ export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reach
           case "dead_lettered":
             return {
               stage: "dead_lettered",
-              deadLetter: formatDeadLetterName({ group, topic, ...position }),
+              deadLetter: formatDeadLetterName({ group, topic, partition, offset }),
             };
           default:
             return undefined;

@@ -19,6 +19,7 @@ import { type FromBytes } from "../rpc/fast-path.ts";
 import { messageSize } from "../rpc/message-size.ts";
 import { publisherOf } from "./publisher.ts";
 import { waitTime } from "./receipts.ts";
+import { type PublishedRecord } from "#postgres/accounting/outcomes.ts";
 import { type StageWatch } from "./stage-watch.ts";
 import { streamResponses } from "./stream-events.ts";
 import { traceCountViolations, traceOfEvent, traceOfRequest } from "./trace-contexts.ts";
@@ -31,7 +32,7 @@ export interface IngestOptions {
   readonly validate: Validate;
   readonly limits: BatchLimits;
   /** Waits until events are stored. */
-  readonly stored: StageWatch<Reached>;
+  readonly stored: StageWatch<Reached, PublishedRecord>;
   /** Aborted with a SHUTTING_DOWN error when streams must stop accepting events. */
   readonly stopping: AbortSignal;
 }
@@ -52,10 +53,10 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
     { signal, timeoutMs }: HandlerContext,
   ): Promise<readonly Admitted[]> {
     if (waitFor !== Stage.STORED && waitFor !== Stage.FANNED_OUT) return admitted;
-    const positions = admitted.flatMap((each) => (each.ok ? [each.acceptance.position] : []));
-    const reached = (
-      await stored.wait(positions, { timeoutMs: waitTime(timeoutMs() ?? 0), signal })
-    ).values();
+    const records = admitted
+      .flatMap((each) => (each.ok ? [each.acceptance] : []))
+      .map(({ position, acceptTime, event }) => ({ ...position, acceptTime, event }));
+    const reached = (await stored.wait(records, { timeoutMs: waitTime(timeoutMs() ?? 0), signal })).values();
     return admitted.map((each) =>
       each.ok ? { ok: true, acceptance: { ...each.acceptance, reached: reached.next().value } } : each,
     );

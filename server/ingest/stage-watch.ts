@@ -15,25 +15,25 @@ export interface WaitOptions {
 }
 
 /** Waits for records to reach a stage. */
-export interface StageWatch<R> {
+export interface StageWatch<R, P extends RecordPosition = RecordPosition> {
   /**
    * Resolves with each record's outcome, by index, once all are known or the wait ends. An outcome is undefined if the
    * stage was not reached in time or too many records are being waited for. Never rejects.
    */
-  wait(positions: readonly RecordPosition[], options: WaitOptions): Promise<readonly (R | undefined)[]>;
+  wait(positions: readonly P[], options: WaitOptions): Promise<readonly (R | undefined)[]>;
   /** The number of records being waited for. */
   readonly waiting: number;
 }
 
 /** Options of {@link createStageWatch}. */
-export interface StageWatchOptions<R> {
+export interface StageWatchOptions<R, P extends RecordPosition = RecordPosition> {
   /** The offsets that the stage has processed. */
   readonly progress: Pick<Progress, "follow">;
   /**
    * Looks up the outcomes of records that the stage has processed; undefined for one that it skipped. Called once for
    * all newly processed records, and again later if it rejects.
    */
-  readonly lookUp: (positions: readonly RecordPosition[]) => Promise<readonly (R | undefined)[]>;
+  readonly lookUp: (positions: readonly P[]) => Promise<readonly (R | undefined)[]>;
   /** The most records that can be waited for at once. */
   readonly capacity: number;
   readonly telemetry: Pick<Telemetry, "record">;
@@ -41,9 +41,7 @@ export interface StageWatchOptions<R> {
   readonly stopping: AbortSignal;
 }
 
-interface Waiter<R> extends RecordPosition {
-  readonly resolve: (reached: R | undefined) => void;
-}
+type Waiter<R, P> = P & { readonly resolve: (reached: R | undefined) => void };
 
 /** The most records in one lookup. */
 const MAX_LOOKUP_SIZE = 1_000;
@@ -52,14 +50,14 @@ const MAX_LOOKUP_SIZE = 1_000;
  * Watches a stage that processes each partition in order. It follows the stage's offsets, so no record needs its own
  * query.
  */
-export function createStageWatch<R>({
+export function createStageWatch<R, P extends RecordPosition = RecordPosition>({
   progress,
   lookUp,
   capacity,
   telemetry,
   stopping,
-}: StageWatchOptions<R>): StageWatch<R> {
-  const waiting = new Set<Waiter<R>>();
+}: StageWatchOptions<R, P>): StageWatch<R, P> {
+  const waiting = new Set<Waiter<R, P>>();
   let following: Disposable | undefined;
   let isLookingUp = false;
   const ends = new Set<() => void>();
@@ -67,7 +65,7 @@ export function createStageWatch<R>({
 
   function onProgress(passed: LogOffsets): void {
     if (isLookingUp) return;
-    const ready: Waiter<R>[] = [];
+    const ready: Waiter<R, P>[] = [];
     for (const waiter of waiting) {
       if (waiter.offset < (passed.get(waiter.partition) ?? 0n)) ready.push(waiter);
       if (ready.length === MAX_LOOKUP_SIZE) break;
@@ -75,7 +73,7 @@ export function createStageWatch<R>({
     if (ready.length > 0) void resolveAll(ready, passed);
   }
 
-  async function resolveAll(ready: readonly Waiter<R>[], passed: LogOffsets): Promise<void> {
+  async function resolveAll(ready: readonly Waiter<R, P>[], passed: LogOffsets): Promise<void> {
     isLookingUp = true;
     try {
       const reached = await lookUp(ready);
@@ -108,7 +106,7 @@ export function createStageWatch<R>({
         measure("capacity", positions.length);
         return Promise.resolve(reached);
       }
-      const mine = new Set<Waiter<R>>();
+      const mine = new Set<Waiter<R, P>>();
       const end = (): void => {
         clearTimeout(timer);
         signal.removeEventListener("abort", end);
@@ -122,7 +120,7 @@ export function createStageWatch<R>({
         resolve(reached);
       };
       positions.forEach((position, index) => {
-        const waiter: Waiter<R> = {
+        const waiter: Waiter<R, P> = {
           ...position,
           resolve(found) {
             if (!mine.delete(waiter)) return;

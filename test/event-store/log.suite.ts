@@ -115,6 +115,15 @@ export function testLog(subject: StoreUnderTest): void {
     });
   });
 
+  test("an event does not answer for a later record at its offset", async () => {
+    const records = [start + 3_000, start + 3_001].map((acceptTime) => ({
+      partition: 0,
+      offset: 3n,
+      acceptTime,
+    }));
+    expect(await subject.store.areStored(topic, records)).toEqual([true, false]);
+  });
+
   test("only the offsets that gave an event count as stored", async () => {
     const positions = [3n, 2n, 4n, 0n].map((offset) => ({ partition: 0, offset }));
     expect(await subject.store.areStored(topic, positions)).toEqual([true, false, false, true]);

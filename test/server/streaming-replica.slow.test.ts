@@ -234,7 +234,10 @@ describe("behind a load balancer, when one server lacks events that another has 
       stopping: signal,
     });
     const [partition, end] = [...ahead].find(([each, offset]) => offset !== behind.get(each))!;
-    const reached = watch.wait([{ partition, offset: end - 1n }], { timeoutMs: 50_000, signal });
+    const query = { visibility: ALL_EVENTS, from: behind, to: ahead, bytes: 1e6 };
+    const { events } = await createEventStore(onPrimary).readLog(persist.topic, query);
+    const { stored } = events.findLast((each) => each.stored.position.partition === partition)!;
+    const reached = watch.wait([{ ...stored, partition, offset: end - 1n }], { timeoutMs: 50_000, signal });
     progress.report(ahead);
     expect(await reached).toEqual([{ stage: "stored" }]);
   });

@@ -31,14 +31,20 @@ export interface StoredLog {
    * accept time, but never as older than an earlier event in the same partition.
    */
   offsetsOfNewest(topic: string, query: NewestQuery, signal?: AbortSignal): Promise<Newest>;
-  /** Returns whether an event was stored from each position, in order. None is from a duplicate's. */
-  areStored(topic: string, positions: readonly Omit<LogPosition, "topic">[]): Promise<readonly boolean[]>;
+  /** Returns whether an event was stored from each record, in order. None is from a duplicate's. */
+  areStored(topic: string, records: readonly RecordReference[]): Promise<readonly boolean[]>;
   /** Counts the events stored from a range, for the audit. The cost grows with the range. */
   countStored(range: PartitionRange): Promise<StoredOffsets>;
   /** Describes what retention has left of a topic. It does not depend on the current settings. */
   retained(topic: string, signal?: AbortSignal): Promise<Retained>;
   /** Measures the whole store. The cost does not grow with the number of events. */
   usage(signal?: AbortSignal): Promise<StoreUsage>;
+}
+
+/** A record of a topic. */
+export interface RecordReference extends Omit<LogPosition, "topic"> {
+  /** Tells the record from an earlier one at the same offset, which a restored log can have had. Any record matches without it. */
+  readonly acceptTime?: number;
 }
 
 /** An offset range. `to` is exclusive. */

@@ -25,10 +25,7 @@ export function expiredWithin(range: RangeSql): string {
 }
 
 /** SQL condition: one offset has expired. The arguments must not refer to columns by the table's own names. */
-export function isExpired({
-  offset,
-  ...log
-}: Omit<RangeSql, "from" | "to"> & { readonly offset: string }): string {
+function isExpired({ offset, ...log }: Omit<RangeSql, "from" | "to"> & { readonly offset: string }): string {
   return `not isempty(${expiredWithin({ ...log, from: offset, to: `${offset} + 1` })})`;
 }
 

@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
+import { type StoredEvent } from "#core/event.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { outcomesOf } from "#postgres/accounting/outcomes.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
@@ -9,6 +10,8 @@ import { sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();
+
+const published = (each: StoredEvent) => ({ ...each, ...each.position });
 
 test("an identical duplicate counts as stored, and a different one as a conflict", async () => {
   const [group, topic] = ["weir.persist.v1", `events-${randomUUID()}`];
@@ -23,7 +26,7 @@ test("an identical duplicate counts as stored, and a different one as a conflict
     }),
   );
   await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: 3n });
-  const positions = events.map(({ position }) => position);
+  const positions = events.map(published);
   expect(await outcomesOf(suite.db, createEventStore(suite.db), { group, topic }, positions)).toEqual([
     "stored",
     "stored",
@@ -34,15 +37,16 @@ test("an identical duplicate counts as stored, and a different one as a conflict
 test("outcomes come from the rows of the current log only", async () => {
   const [group, topic] = ["weir.persist.v1", `events-${randomUUID()}`];
   const claim = await takeOver(suite.db, { group, topic, partition: 0, owner: "a" });
+  const acceptTime = Date.now();
   const event = (offset: bigint, id: string) =>
-    sketchEvent({ topic, partition: 0, offset, id, time: "2026-11-30T10:00:00Z" });
+    sketchEvent({ topic, partition: 0, offset, id, time: "2026-11-30T10:00:00Z", acceptTime });
   const position = { topic, partition: 0, offset: 2n };
   const deadLetter = {
     position,
     reason: "UNPERSISTABLE" as const,
     detail: "",
     time: 0,
-    recordTime: 0,
+    recordTime: acceptTime,
     attempt: 0,
     value: null,
     attributes: undefined,
@@ -60,9 +64,19 @@ test("outcomes come from the rows of the current log only", async () => {
       suite.db,
       createEventStore(suite.db),
       { group, topic },
-      [0n, 1n, 2n, 3n].map((offset) => ({ partition: 0, offset })),
+      [0n, 1n, 2n, 3n].map((offset) => published(event(offset, topic))),
     );
   expect(await outcomes()).toEqual(["stored", "stored", "dead_lettered", "skipped"]);
+
+  // After a restore that Weir has not noticed yet, later events get the same offsets.
+  const later = [0n, 1n, 2n].map((offset) =>
+    published(sketchEvent({ topic, offset, acceptTime: acceptTime + 1 })),
+  );
+  expect(await outcomesOf(suite.db, createEventStore(suite.db), { group, topic }, later)).toEqual([
+    "skipped",
+    "skipped",
+    "skipped",
+  ]);
 
   // Recreate the topic: these offsets now hold other records, and one of them gets stored.
   await suite.db.pool.query({

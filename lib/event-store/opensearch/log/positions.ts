@@ -1,5 +1,10 @@
 import { type LogPosition } from "#core/event.ts";
-import { type OffsetRange, type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
+import {
+  type OffsetRange,
+  type PartitionRange,
+  type RecordReference,
+  type StoredOffsets,
+} from "#core/store/log.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 
 import { currentLogs } from "../catalog/committed-offsets.ts";
@@ -85,7 +90,7 @@ export function listPositions(
 export async function areStored(
   reader: Reader,
   topic: string,
-  positions: readonly Omit<LogPosition, "topic">[],
+  positions: readonly RecordReference[],
 ): Promise<readonly boolean[]> {
   if (positions.length === 0) return [];
   const ascending = positions.toSorted((a, b) => Number(a.offset - b.offset));
@@ -93,13 +98,16 @@ export async function areStored(
     from: new Map(ascending.toReversed().map(({ partition, offset }) => [partition, offset])),
     to: new Map(ascending.map(({ partition, offset }) => [partition, offset + 1n])),
   });
-  const stored = new Set<string>();
+  const stored = new Map<string, number>();
   for (let from = 0; from < positions.length; from += MAX_HITS) {
     const some = positions.slice(from, from + MAX_HITS).map((position) => ({ ...position, topic }));
-    for (const { partition, offset } of await listPositions(log, some, some.length))
-      stored.add(`${partition} ${offset}`);
+    for (const { partition, offset, acceptTime } of await listPositions(log, some, some.length))
+      stored.set(`${partition} ${offset}`, acceptTime);
   }
-  return positions.map(({ partition, offset }) => stored.has(`${partition} ${offset}`));
+  return positions.map(({ partition, offset, acceptTime }) => {
+    const found = stored.get(`${partition} ${offset}`);
+    return found !== undefined && found === (acceptTime ?? found);
+  });
 }
 
 /** An aggregation may have 65,535 buckets. */

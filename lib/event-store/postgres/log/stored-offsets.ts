@@ -1,5 +1,9 @@
-import { type LogPosition } from "#core/event.ts";
-import { type OffsetRange, type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
+import {
+  type OffsetRange,
+  type PartitionRange,
+  type RecordReference,
+  type StoredOffsets,
+} from "#core/store/log.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { toOffsetRange } from "#postgres/db/encoding/columns.ts";
@@ -12,23 +16,32 @@ import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 const ARE_STORED = `
 select exists (
-  select from events.event where topic = $1 and partition = wanted.partition and "offset" = wanted."offset" and ${IS_IN_CURRENT_LOG} offset 0
+  select from events.event where topic = $1 and partition = wanted.partition and "offset" = wanted."offset" and ${IS_IN_CURRENT_LOG}
+    and receive_time = coalesce(wanted.accept_time, receive_time) offset 0
 ) as is_stored
-from unnest($2::int4[], $3::int8[]) with ordinality as wanted (partition, "offset", nth)
+from unnest($2::int4[], $3::int8[], $4::timestamptz[]) with ordinality as wanted (partition, "offset", accept_time, nth)
 left join ${logStartTimes("$1")} as log on log_partition = wanted.partition order by nth`;
 
 /** Implements `StoredLog.areStored`. */
 export async function areStored(
   db: Database,
   topic: string,
-  positions: readonly Omit<LogPosition, "topic">[],
+  positions: readonly RecordReference[],
 ): Promise<readonly boolean[]> {
   const partitions = positions.map(({ partition }) => partition);
   const offsets = positions.map(({ offset }) => offset);
+  const times = positions.map(({ acceptTime }) =>
+    acceptTime === undefined ? undefined : BigInt(acceptTime) * 1_000n,
+  );
   const rows = await read<{ is_stored: boolean }>(db, {
     name: "stored-offsets.each",
     text: ARE_STORED,
-    values: [topic, encodeArray("int4", partitions), encodeArray("int8", offsets)],
+    values: [
+      topic,
+      encodeArray("int4", partitions),
+      encodeArray("int8", offsets),
+      encodeArray("timestamptz", times),
+    ],
   });
   return rows.map((row) => row.is_stored);
 }
