@@ -15,6 +15,11 @@ export class ThrottledError extends EventLogError {
   }
 }
 
+/** For `catch`: turns a throttled read into undefined, and throws any other error again. */
+export function ignoreThrottling(error: unknown): undefined {
+  if (!(rootCause(error) instanceof ThrottledError)) throw error;
+}
+
 /** A topic differs from the configuration in a way that cannot be repaired, so the process must not start. */
 export class TopicMismatchError extends EventLogError {}
 

@@ -1,5 +1,6 @@
 import { type RecordHeader } from "#core/cloudevents/kafka-binary.ts";
 import { type LogPosition } from "#core/event.ts";
+import { type OffsetRange } from "#core/store/log.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type ProducerConfig } from "#runtime/settings/event-log/producer.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -167,13 +168,25 @@ export interface ConsumerHandler {
    *
    * If it throws, the partition backs off (1–30 s with jitter) and resumes from the offset that `assigned` returns, so
    * the records are redelivered. Other partitions continue. When the signal is aborted, finish or give up promptly.
+   *
+   * @param compacted the gaps before and between the records that are {@link FetchedRecords.compacted}.
    */
-  records(partition: TopicPartition, records: readonly ReceivedRecord[], signal: AbortSignal): Promise<void>;
+  records(
+    partition: TopicPartition,
+    records: readonly ReceivedRecord[],
+    signal: AbortSignal,
+    compacted?: readonly OffsetRange[],
+  ): Promise<void>;
   /**
    * Called when there are no records to deliver before this offset, because the log has a gap, for example after
    * compaction. As with `records`, resolve only when the progress is durable, because the offset is committed next.
    */
-  skipped(partition: TopicPartition, nextOffset: bigint): Promise<void>;
+  skipped(partition: TopicPartition, nextOffset: bigint, compacted?: readonly OffsetRange[]): Promise<void>;
+  /**
+   * Called before `records` or `skipped` if nothing was fetched for a while. The client reconnects by itself, so it may have
+   * continued at the same offset of a log that was restored meanwhile. If it throws, the partition backs off as for `records`.
+   */
+  readonly resumed?: (partition: TopicPartition) => Promise<void>;
   /** Called when the partition is revoked and no call for it is running. `assigned` is called if it comes back. */
   revoked(partition: TopicPartition): void;
 }
@@ -323,4 +336,6 @@ export interface FetchedRecords {
   readonly records: readonly ReceivedRecord[];
   /** The offset to read from next. */
   readonly next: bigint;
+  /** The fetched offsets whose records compaction has removed. Transaction markers and aborted records are not among them. */
+  readonly compacted?: readonly OffsetRange[];
 }

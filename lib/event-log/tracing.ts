@@ -87,7 +87,8 @@ export function traceHandler(
   if (tracer === undefined) return handler;
   return {
     assigned: (partition, log) => handler.assigned(partition, log),
-    async records(partition, records, signal) {
+    async records(partition, records, signal, compacted) {
+      const handle = (): Promise<void> => handler.records(partition, records, signal, compacted);
       const links = records.map(traceContextOfRecord).filter(isSampled);
       const parent = commonParent(links, records);
       const span = tracer.start("consume", {
@@ -105,16 +106,17 @@ export function traceHandler(
         links,
         ...(parent && { parent }),
       });
-      if (span === undefined) return await handler.records(partition, records, signal);
+      if (span === undefined) return await handle();
       try {
-        await tracer.within(span, () => handler.records(partition, records, signal));
+        await tracer.within(span, handle);
         span.end();
       } catch (error) {
         span.end(error instanceof Error ? error.name : "Error");
         throw error;
       }
     },
-    skipped: (partition, nextOffset) => handler.skipped(partition, nextOffset),
+    skipped: (...skip) => handler.skipped(...skip),
+    resumed: async (partition) => handler.resumed?.(partition),
     revoked: (partition) => handler.revoked(partition),
   };
 }

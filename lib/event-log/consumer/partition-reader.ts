@@ -1,15 +1,24 @@
 import { publicTextOf } from "#core/public-text.ts";
+import { type OffsetRange } from "#core/store/log.ts";
 import { type Logger } from "#runtime/log.ts";
 import { MAX_RETRY_WAIT_MS } from "#runtime/periodic.ts";
 
-import { type ConsumerHandler, type LogRange, type ReceivedRecord, type TopicPartition } from "../log.ts";
+import {
+  type ConsumerHandler,
+  type FetchedRecords,
+  type LogRange,
+  type ReceivedRecord,
+  type TopicPartition,
+} from "../log.ts";
 import { backoff, pause } from "../waiting.ts";
 
 /** After this many consecutive failures, only one failure in this many is logged. */
 const LOG_EVERY = 8;
+/** Restoring a broker takes longer than this, and so does refilling the offsets that an out-of-sync replica lacks. */
+const QUIET_MS = 1_000;
 
 /** The result of one fetch for one partition. */
-export interface Fetched {
+export interface Fetched extends Pick<FetchedRecords, "compacted"> {
   /** The requested offset. */
   readonly from: bigint;
   /** The offset to fetch next. */
@@ -89,6 +98,12 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
   let topicId: string | undefined;
   let buffer: ReceivedRecord[] = [];
   let buffered = 0;
+  /** The compacted ranges that the handler has not been told about. */
+  let compacted: OffsetRange[] = [];
+  /** The offsets at which fetching continued after a quiet time, and that the handler has not reached. */
+  let resumedAt: bigint[] = [];
+  /** When the partition was opened or a fetch last returned something, by `performance.now()`. */
+  let fetchedAt = 0;
   let isPaused = true;
   /** When fetching last advanced or resumed, by `performance.now()`. */
   let lastProgressAt = 0;
@@ -98,6 +113,8 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     position = undefined;
     buffer = [];
     buffered = 0;
+    compacted = [];
+    resumedAt = [];
     isPaused = true;
     source.pause();
   }
@@ -118,6 +135,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     if (offset > (range.committed ?? range.start)) source.commit(offset);
     position = offset;
     done = offset;
+    fetchedAt = performance.now();
     source.seek(offset);
     resume();
   }
@@ -152,7 +170,10 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
       while (canGrow() && !isLate) await arrived.promise;
     }
     if (!isReading()) return undefined;
-    const records = buffer.splice(0, batchRecords);
+    // A batch ends where fetching resumed, so that the handler can check the log before it gets the later records.
+    const boundary = resumedAt.find((offset) => offset > buffer[0]!.offset);
+    const before = boundary === undefined ? -1 : buffer.findIndex(({ offset }) => offset >= boundary);
+    const records = buffer.splice(0, before === -1 ? batchRecords : Math.min(before, batchRecords));
     for (const record of records) buffered -= size(record);
     if (isPaused && buffered < bufferBytes / 2 && buffer.length < batchRecords) resume();
     return records;
@@ -167,8 +188,10 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
         for (let records = await take(); records !== undefined; records = await take()) {
           const last = records.at(-1);
           const next = last === undefined ? position! : last.offset + 1n;
-          if (last === undefined) await handler.skipped(partition, next);
-          else await handler.records(partition, records, abortHandler.signal);
+          if (takeWhile(resumedAt, (offset) => offset < next).length > 0) await handler.resumed?.(partition);
+          const gaps = takeWhile(compacted, ({ to }) => to <= next);
+          if (last === undefined) await handler.skipped(partition, next, gaps);
+          else await handler.records(partition, records, abortHandler.signal, gaps);
           failures = 0;
           done = next;
           if (!isLost) source.commit(next);
@@ -209,7 +232,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     get waiting() {
       return position === undefined || isPaused ? undefined : { offset: position, since: lastProgressAt };
     },
-    offer({ from, next, end: logEnd, records }) {
+    offer({ from, next, end: logEnd, records, compacted: gaps = [] }) {
       if (position === undefined || stopping.signal.aborted) {
         source.pause();
         return false;
@@ -220,7 +243,10 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
       }
       position = next;
       lastProgressAt = performance.now();
+      if (lastProgressAt - fetchedAt > QUIET_MS) resumedAt.push(from);
+      fetchedAt = lastProgressAt;
       end = logEnd;
+      for (const gap of gaps) compacted.push(gap);
       // No spread: a fetch can return more records than a function call accepts arguments.
       for (const record of records) {
         buffer.push(record);
@@ -244,6 +270,12 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     },
     abort: () => abortHandler.abort(),
   };
+}
+
+/** Removes and returns the first items of a list, up to one that does not match. */
+function takeWhile<T>(items: T[], matches: (item: T) => boolean): T[] {
+  const end = items.findIndex((item) => !matches(item));
+  return items.splice(0, end === -1 ? items.length : end);
 }
 
 const RECORD_OVERHEAD = 100;

@@ -1,6 +1,7 @@
 import { createAbortedFilter } from "../aborted-transactions.ts";
 import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
+import { missingOffsets } from "../../missing-offsets.ts";
 import { readBatches } from "./batch-reader.ts";
 import { type FetchedPartition } from "./fetch.ts";
 
@@ -18,6 +19,7 @@ export function toFetched(
   if (last === undefined) return undefined;
   const isAborted = createAbortedFilter(abortedTransactions);
   const records: ReceivedRecord[] = [];
+  const offsets: bigint[] = [];
   for (const { isControl, isTransactional, producerId, lastOffset, records: batch } of batches) {
     const key = isControl ? batch[0]?.key : undefined;
     const inAbortedTransaction = isAborted({
@@ -25,9 +27,14 @@ export function toFetched(
       offset: lastOffset,
       marker: key && Buffer.from(key),
     });
-    if (isControl || (isTransactional && inAbortedTransaction)) continue;
-    // A batch may start before the requested offset.
-    for (const record of batch) if (record.offset >= from) records.push(record);
+    const isHidden = isControl || (isTransactional && inAbortedTransaction);
+    for (const record of batch) {
+      // A batch may start before the requested offset.
+      if (record.offset < from) continue;
+      offsets.push(record.offset);
+      if (!isHidden) records.push(record);
+    }
   }
-  return { from, next: last.lastOffset + 1n, end, records };
+  const next = last.lastOffset + 1n;
+  return { from, next, end, records, compacted: missingOffsets({ from, to: next }, offsets) };
 }
