@@ -26,7 +26,7 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
     return { id, check, late: await findLateness(adminDatabase, outbox, check) };
   });
   const [findings, summaries]: [Finding[], Summary[]] = [[], []];
-  const [checks, losses] = await Promise.all([Promise.all(all), findLosses(context)]);
+  const [checks, { losses, unchecked }] = await Promise.all([Promise.all(all), findLosses(context)]);
   for (const { id, check, late } of checks) {
     const { relayState, pending = 0n, poisoned = 0n, lastError } = toOutboxMessage(id, check);
     const about = {
@@ -57,7 +57,7 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
       summaries.push({ part: about.resource, detail: `relay running, ${counts}` });
     if (late !== undefined) findings.push(late);
   }
-  return { findings, summaries };
+  return { findings, summaries, unchecked };
 }
 
 /** Judges by the oldest pending entry alone, because a relay can report that all is well and still pass over it. */
@@ -89,18 +89,20 @@ async function findLosses({
   adminDatabase,
   eventLog,
   persist,
-}: ServerContext): Promise<ReadonlyMap<string, bigint>> {
-  if (outboxes.databases.size === 0) return new Map();
+}: ServerContext): Promise<{ readonly losses: ReadonlyMap<string, bigint> } & Pick<Report, "unchecked">> {
+  if (outboxes.databases.size === 0) return { losses: new Map() };
+  let unchecked: Error | undefined;
   const available = [...outboxes.databases.values()].filter(
     ({ id }) => !(outboxes.checks.get(id) instanceof OutboxError),
   );
   const look = (outbox: OutboxDatabase): Promise<void> =>
     lookForLoss(adminDatabase, eventLog.admin, outbox).catch((error: unknown) => {
-      // These have their own findings, and the next check goes on from the same entry.
-      if (!(error instanceof OutboxError) && !isReadOnly(error)) throw error;
+      // The next check goes on from the same entry. A read-only database has its own finding.
+      if (error instanceof OutboxError) unchecked = error;
+      else if (!isReadOnly(error)) throw error;
     });
   if (persist.topic === POSTGRES_TOPICS.events) await Promise.all(available.map(look));
-  return listLosses(adminDatabase);
+  return { losses: await listLosses(adminDatabase), unchecked };
 }
 
 /** Where reading would be slow, the periodic check's result is recent enough. */
