@@ -1,5 +1,6 @@
 import { INBOUND_PATH } from "#core/sources/name.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
+import { noteLogRanges } from "#postgres/accounting/log-partitions.ts";
 import { hideKey } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -65,6 +66,12 @@ export async function createServer(
     eventLog,
     // Weir creates the topic only for an installation on Kafka, so it can stand in for the database's answer.
     isOwnLog: async () => !choice.isLogInDoubt || (await eventLog.admin.hasTopic(eventsTopic.name)),
+    noteRanges: async () =>
+      noteLogRanges(
+        context.adminDatabase,
+        eventsTopic.name,
+        await eventLog.admin.logRanges(eventsTopic.name),
+      ),
     log: log.scope("topics"),
   });
   const parts = features.map((feature) => feature(context, () => health.readiness));

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { publicTextOf } from "#core/public-text.ts";
 import { EventLogError, TopicMismatchError } from "#event-log/errors.ts";
 import { type EventLog } from "#event-log/log.ts";
+import { within } from "#event-log/waiting.ts";
 import { type Logger } from "#runtime/log.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
@@ -24,6 +25,8 @@ const NOT_OWN =
   "Make PostgreSQL available, or unset WEIR_KAFKA_BROKERS if the log is in PostgreSQL";
 /** How long startup waits for an unresponsive log. */
 const FIRST_CHECK_MS = 3_000;
+/** How long the server waits to note the offsets. Ingest must not depend on PostgreSQL, and the workers note them too. */
+const NOTE_MS = 1_000;
 /** How often the topics are inspected. Replicas may still be starting, or an operator may change a topic. */
 const CHECK_INTERVAL_MS = 60_000;
 
@@ -32,6 +35,8 @@ export interface TopicSetupOptions {
   readonly eventLog: Pick<EventLog, "ensureTopics" | "inspectTopics">;
   /** Whether the log is known to be the installation's. Until it is, no topic is created. */
   readonly isOwnLog: () => Promise<boolean>;
+  /** Remembers the offsets of the events topic, so that Weir can tell a loss even in a partition that it has never read. */
+  readonly noteRanges?: () => Promise<void>;
   readonly log: Logger;
 }
 
@@ -41,10 +46,17 @@ export interface TopicSetupOptions {
  * `ready` resolves after the first attempt, whatever its result, or after FIRST_CHECK_MS: a server without its log
  * starts and reports that it is not ready.
  */
-export function createTopicSetup({ eventLog, isOwnLog, log }: TopicSetupOptions): TopicSetup {
+export function createTopicSetup({ eventLog, isOwnLog, noteRanges, log }: TopicSetupOptions): TopicSetup {
   let unhealthyReason: string | undefined = NOT_CHECKED;
   let warnings: readonly string[] = [];
   const checked = Promise.withResolvers<void>();
+
+  async function tryToNoteRanges(): Promise<void> {
+    if (noteRanges === undefined) return;
+    await within(NOTE_MS, "Noting the log's offsets", noteRanges()).catch((error: unknown) => {
+      log.debug("Could not note the log's offsets", { error });
+    });
+  }
 
   return {
     name: "topics",
@@ -56,6 +68,7 @@ export function createTopicSetup({ eventLog, isOwnLog, log }: TopicSetupOptions)
         try {
           if (!(await isOwnLog())) throw new EventLogError(NOT_OWN);
           warnings = await eventLog.ensureTopics(log);
+          await tryToNoteRanges();
           unhealthyReason = undefined;
           checked.resolve();
         } catch (error) {
@@ -75,6 +88,7 @@ export function createTopicSetup({ eventLog, isOwnLog, log }: TopicSetupOptions)
       await repeat(loop, async () => {
         // The readiness probe reports an unavailable log.
         warnings = await eventLog.inspectTopics(log).catch(() => warnings);
+        await tryToNoteRanges();
       });
     },
     get checked() {

@@ -36,8 +36,11 @@ interface PartitionAudit {
   readonly unchecked: number;
 }
 
-/** A period whose events may have been lost with the topic. A time is null if it is unknown or has not come yet. */
-type Loss = Readonly<Record<"startTime" | "endTime" | "acknowledgeTime", string | null>>;
+/** A period whose events may have been lost. A time is null if it is unknown or has not come yet. */
+interface Loss extends Readonly<Record<"startTime" | "endTime" | "acknowledgeTime", string | null>> {
+  readonly summary: string;
+  readonly lostOffsets: readonly (OffsetRange & { readonly partition: number; readonly count: number })[];
+}
 
 /** `to` is exclusive. */
 interface OffsetRange {
@@ -52,7 +55,7 @@ export function define(command: WeirCommand): void {
       "Run the offset audit, which compares the event log with the event store. Every offset that the workers have processed must be a stored event, an expired " +
         "event, a duplicate, a dead letter or a recorded skip.\n\n" +
         "Prints one line per partition and the period that the log still covers, then any unaccounted or contradictory offset ranges, and any partitions that " +
-        "could not be audited. If the topic was recreated, it gives the period whose events may be lost.",
+        "could not be audited. If the log has lost records, or the topic was recreated, it gives the period whose events may be lost.",
     )
     .option("--json", "print the report as JSON")
     .option(
@@ -123,11 +126,18 @@ function formatTime(time: LossPeriod["endTime"]): string | null {
   return time ? toDate(time).toISOString() : null;
 }
 
-function toLoss({ startTime, endTime, acknowledgeTime }: LossPeriod): Loss {
+function toLoss({ startTime, endTime, acknowledgeTime, summary, lostOffsets }: LossPeriod): Loss {
   return {
     startTime: formatTime(startTime),
     endTime: formatTime(endTime),
     acknowledgeTime: formatTime(acknowledgeTime),
+    // Weir 0.10 and earlier send no summary, and know only this cause.
+    summary: summary || "The topic was recreated or truncated.",
+    lostOffsets: lostOffsets.map((each) => ({
+      partition: each.partition,
+      ...toRange(each),
+      count: Number(each.count),
+    })),
   };
 }
 
@@ -147,9 +157,9 @@ function describePeriod(partitions: readonly PartitionAudit[]): string[] {
   ];
 }
 
-function describeLoss({ startTime, endTime, acknowledgeTime }: Loss): string {
+function describeLoss({ startTime, endTime, acknowledgeTime, summary }: Loss): string {
   const period = `${startTime === null ? "" : `from ${startTime} `}until ${endTime ?? "now"}`;
-  const loss = `the topic was recreated or truncated: events accepted ${period} may be lost`;
+  const loss = `${summary.replace(/\.$/, "")}: events accepted ${period} may be lost`;
   if (acknowledgeTime !== null) return `${loss} (acknowledged at ${acknowledgeTime})`;
   return endTime === null
     ? `${loss}; this can be acknowledged once the group reads the new log: see weir status`
@@ -225,9 +235,11 @@ function formatReport(
   const verdict =
     unaccounted > 0
       ? `${plural(unaccounted, "offset is", "offsets are")} unaccounted for: events may be missing.`
-      : doubts.length > 0
-        ? "The audit is inconclusive: some offsets could not be verified."
-        : `Every offset ${acknowledged.length > 0 ? "of the current log " : ""}is accounted for.`;
+      : acknowledged.length < lossPeriods.length
+        ? "Events may be lost."
+        : doubts.length > 0
+          ? "The audit is inconclusive: some offsets could not be verified."
+          : `Every offset ${acknowledged.length > 0 ? "of the current log " : ""}is accounted for.`;
   const findings = [...gaps, ...doubts, ...unchecked, ...acknowledged.map(describeLoss)];
   const lines = [...table, "", ...describePeriod(partitions), ...findings, verdict];
   return `${topic}, stored by ${group}\n\n${lines.join("\n")}\n`;

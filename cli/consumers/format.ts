@@ -94,7 +94,7 @@ export function describePlan(seeks: readonly Seek[]): string {
   // Records read for the first time: the topic is new, or the partition FAILED because its log was recreated.
   const fromNewLog = ({ from, to, logEnd }: Seek): bigint => (from === undefined ? logEnd - to : 0n);
   const rows = seeks.map((seek) => {
-    const { partition, from, to, skipped, repeated } = seek;
+    const { partition, from, to, skipped, repeated, lost } = seek;
     const what =
       skipped > 0n
         ? styleText("red", `- ${number(skipped)} skipped`)
@@ -102,14 +102,26 @@ export function describePlan(seeks: readonly Seek[]): string {
           ? styleText("green", `+ ${number(repeated)} reread`)
           : fromNewLog(seek) > 0n
             ? styleText("green", `+ ${number(fromNewLog(seek))} from a new log`)
-            : "unchanged";
-    return [String(partition), from === undefined ? "-" : number(from), number(to), what];
+            : "";
+    const changes = [lost > 0n ? styleText("red", `${number(lost)} lost`) : "", what].filter(Boolean);
+    return [
+      String(partition),
+      from === undefined ? "-" : number(from),
+      number(to),
+      changes.join(", ") || "unchanged",
+    ];
   });
   const skipped = sum((seek) => seek.skipped);
   const repeated = sum((seek) => seek.repeated);
+  const lost = sum((seek) => seek.lost);
   return lines([
     ...toTable(["partition", "current offset", "new offset", "records "], rows),
     "",
+    ...(lost > 0n
+      ? [
+          `The log has deleted up to ${plural(lost, "record")} that Weir had not stored. The reset records this loss.`,
+        ]
+      : []),
     `Up to ${plural(skipped, "record")} will be skipped and ${number(repeated)} reread. Reread records are not stored twice.`,
     ...(sum(fromNewLog) > 0n
       ? [`Another ${number(sum(fromNewLog))} will be read from logs that are new to the group.`]

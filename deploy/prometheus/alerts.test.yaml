@@ -135,6 +135,22 @@ tests:
               runbook_url: docs/operating/runbook.md#there-is-a-gap
       - { alertname: WeirGapDetected, eval_time: 155m, exp_alerts: [] }
 
+  - name: a loss alerts until it is acknowledged, and is not counted once per worker
+    interval: 1m
+    input_series:
+      - { series: 'weir_losses_unacknowledged{topic="t",instance="a"}', values: "0x10 1x300 0x10" }
+      - { series: 'weir_losses_unacknowledged{topic="t",instance="b"}', values: "0x10 1x300 0x10" }
+    alert_rule_test:
+      - { alertname: WeirEventsMayBeLost, eval_time: 10m, exp_alerts: [] }
+      - alertname: WeirEventsMayBeLost
+        eval_time: 300m
+        exp_alerts:
+          - exp_labels: { severity: critical, topic: t }
+            exp_annotations:
+              summary: "t may have lost events, and nobody has acknowledged the loss."
+              runbook_url: docs/operating/runbook.md#events-may-be-lost
+      - { alertname: WeirEventsMayBeLost, eval_time: 315m, exp_alerts: [] }
+
   - name: dead letters alert until they are resolved, and are not counted once per process
     interval: 1m
     input_series:

@@ -68,6 +68,13 @@ groups:
           summary: "Records of {{ $labels.topic }} were skipped without being stored."
           runbook_url: docs/operating/runbook.md#there-is-a-gap
 
+      - alert: WeirEventsMayBeLost
+        expr: max by (topic) (weir_losses_unacknowledged) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.topic }} may have lost events, and nobody has acknowledged the loss."
+          runbook_url: docs/operating/runbook.md#events-may-be-lost
+
       - alert: WeirDeadLetters
         expr: max(weir_dead_letters_unresolved) > 0
         for: 15m

@@ -2,7 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { EventLogError } from "#event-log/errors.ts";
+import { EventLogError, ignoreThrottling } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin } from "#event-log/log.ts";
 import {
@@ -14,6 +14,7 @@ import {
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
+import { deletedUnread, listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
 import {
   acknowledgeLossPeriods,
   listLossPeriods,
@@ -29,6 +30,7 @@ import { toConnectError } from "../rpc/errors.ts";
 import { fromMicros, fromMillis } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
+import { describeCause } from "./describe-loss.ts";
 import { checkEmpty } from "./empty-ranges.ts";
 
 interface AccountingContext extends AdminContext<"readDatabase" | "storeOn" | "persist"> {
@@ -59,8 +61,9 @@ export function createAccountingService(server: AccountingContext): ServiceImpl<
     },
     acknowledgeLoss: (_request, context) =>
       server.adminLimiter(context, async () => {
-        const periods = await acknowledgeLossPeriods(server.adminDatabase, server.persist.topic);
-        return { lossPeriods: periods.map(toLossMessage) };
+        const { topic } = server.persist;
+        const periods = await acknowledgeLossPeriods(server.adminDatabase, topic);
+        return { lossPeriods: periods.map((period) => toLossMessage(topic, period)) };
       }),
     getStorage: (_request, { signal }) =>
       readStorage(server, signal).catch((error: unknown) => {
@@ -76,18 +79,25 @@ async function* auditLog(
   const store = storeOn(database);
   // Read the group's progress first, so that it cannot be ahead of the log end offsets.
   const passed = await readConsumedPartitions(database, { group, topic });
+  const seen = await listSeenPartitions(database, topic, signal);
   if (!(await admin.hasTopic(topic))) throw topicMissing(topic);
   const log = await admin.logRanges(topic);
   // A partition that was never read counts too, because its first events may have been lost.
   const isLogGone = (await listCheckpoints(database, group)).some(
-    (each) => each.topic === topic && isDifferentLog(each.logId, log.get(each.partition)?.topicId),
+    (each) =>
+      each.topic === topic &&
+      log.has(each.partition) &&
+      isDifferentLog(each.logId, log.get(each.partition)?.topicId),
   );
-  const lossPeriods = (await listLossPeriods(database, { topic, isLogGone }, signal)).map(toLossMessage);
+  const periods = await listLossPeriods(database, { topic, isLogGone }, signal);
+  const lossPeriods = periods.map((period) => toLossMessage(topic, period));
   for (const [partition, { start, end, topicId }] of [...log].toSorted(([a], [b]) => a - b)) {
     const known = passed.get(partition);
     const bounds = { group, topic, partition, logStart: start, logEnd: end, lossPeriods };
     if (known === undefined || isDifferentLog(known.logId, topicId)) {
-      yield { ...bounds, anotherLog: known !== undefined };
+      const deleted =
+        known === undefined ? deletedUnread(seen.get(partition), { start, topicId }) : undefined;
+      yield { ...bounds, anotherLog: known !== undefined, ...(deleted && { highWater: deleted.from }) };
       continue;
     }
     const { highWater, logSince } = known;
@@ -103,18 +113,17 @@ async function* auditLog(
       accounts = await accountFor(database, store, range, signal);
     }
     const checked = await checkEmpty({ database, admin }, range, accounts, signal);
-    const first = await firstTimestamp(admin, range, { from: range.from, end });
+    const first = await firstTimestamp(admin, range, { from: range.from, end }).catch(ignoreThrottling);
     const period = first !== undefined && first !== Infinity && { startTime: fromMillis(first) };
     yield { ...bounds, logStart: range.from, highWater, ...period, ...accounts, ...checked };
   }
 }
 
-function toLossMessage({
-  since,
-  until,
-  acknowledgedAt,
-}: LossPeriod): MessageInitShape<typeof LossPeriodSchema> {
+function toLossMessage(topic: string, period: LossPeriod): MessageInitShape<typeof LossPeriodSchema> {
+  const { since, until, acknowledgedAt, offsets } = period;
   return {
+    summary: `${describeCause(topic, period)}.`,
+    lostOffsets: [...offsets],
     ...(since !== undefined && { startTime: fromMicros(since) }),
     ...(until !== undefined && { endTime: fromMicros(until) }),
     ...(acknowledgedAt !== undefined && { acknowledgeTime: fromMicros(acknowledgedAt) }),

@@ -19,7 +19,7 @@ import { type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 
 import { fromMicros, toDuration } from "../rpc/mappers.ts";
 import { type GroupSnapshot, type GroupLog } from "./snapshot.ts";
-import { distanceOf } from "./restart-plan.ts";
+import { countLost, distanceOf } from "./restart-plan.ts";
 import { describeForeignMember } from "./restart-runner.ts";
 
 /** Maps a desired state to its protobuf enum. */
@@ -208,6 +208,7 @@ export function toSeekMessage(seek: Seek): MessageInitShape<typeof SeekSchema> {
     logStart,
     logEnd,
     ...distanceOf(seek),
+    lost: countLost(seek),
     summary: `Partition ${partition} resumes at offset ${to}${from === undefined ? "" : `, and was at ${from}`}.`,
   };
 }

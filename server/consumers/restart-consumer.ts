@@ -8,6 +8,7 @@ import {
   type RestartConsumerRequest,
   type RestartConsumerResponseSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 
@@ -21,7 +22,7 @@ import { topicOf } from "./snapshot.ts";
 import { readControlRequest, commandRejected } from "./request.ts";
 import { type DoAndWait } from "./wait.ts";
 import { toSeekMessage } from "./mappers.ts";
-import { distanceOf, planRestart, type Target } from "./restart-plan.ts";
+import { countLost, distanceOf, planRestart, type Target } from "./restart-plan.ts";
 import { type RestartRunner } from "./restart-runner.ts";
 
 /** Options for {@link createRestartConsumer}. */
@@ -98,7 +99,7 @@ async function resolve(
     // Only the drain needs the members, but if it cannot list them, it leaves the group stopped.
     admin.groupMembers(group),
   ]);
-  const offsetState = { topic, log, committed, checkpoints };
+  const offsetState = { topic, log, committed, checkpoints, seen: await listSeenPartitions(database, topic) };
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
   return { kind: typeof at === "object" ? at.kind : at, seeks: valueOf(planned) };
 }
@@ -155,16 +156,18 @@ async function toTarget(
 
 /** The outcome for the audit entry. */
 function summarise(seeks: readonly Seek[]): Readonly<Record<string, unknown>> {
-  const total = { skipped: 0n, repeated: 0n };
+  const total = { skipped: 0n, repeated: 0n, lost: 0n };
   for (const seek of seeks) {
     const { skipped, repeated } = distanceOf(seek);
     total.skipped += skipped;
     total.repeated += repeated;
+    total.lost += countLost(seek);
   }
   return {
     offsets: Object.fromEntries(seeks.map(({ partition, to }) => [partition, String(to)])),
     skipped: String(total.skipped),
     repeated: String(total.repeated),
+    ...(total.lost > 0n && { lost: String(total.lost) }),
   };
 }
 

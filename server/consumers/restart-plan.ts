@@ -1,6 +1,7 @@
 import { type Result } from "#core/reason.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { type LogRange } from "#event-log/log.ts";
+import { deletedUnread, type SeenPartition } from "#postgres/accounting/log-partitions.ts";
 import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { type RestartKind, type Seek } from "#postgres/consumers/restarts.ts";
@@ -27,6 +28,8 @@ export interface OffsetState {
   readonly checkpoints: readonly Checkpoint[];
   /** The log's committed offsets. */
   readonly committed: ReadonlyMap<number, bigint>;
+  /** What Weir has seen of the log's partitions. */
+  readonly seen?: ReadonlyMap<number, SeenPartition>;
 }
 
 /** Resolves a target to a valid offset for each partition that it covers, or returns every violation. */
@@ -97,10 +100,11 @@ function seekExplicit(offsets: readonly ExplicitOffset[], state: OffsetState, re
 function seekTo({ topic, log, ...known }: OffsetState, partition: number, to: bigint): Seek {
   const { start: logStart, end: logEnd, topicId } = log.get(partition)!;
   const checkpoint = checkpointOf({ topic, ...known }, partition);
-  const from = isDifferentLog(checkpoint?.logId, topicId)
-    ? undefined
-    : (checkpoint?.nextOffset ?? known.committed.get(partition));
-  return { topic, partition, from, to, logStart, logEnd, topicId };
+  const seek = { topic, partition, from: undefined, to, logStart, logEnd, topicId };
+  if (isDifferentLog(checkpoint?.logId, topicId)) return seek;
+  const deleted = deletedUnread(known.seen?.get(partition), { start: logStart, topicId });
+  const from = checkpoint?.nextOffset ?? known.committed.get(partition);
+  return { ...seek, from, ...(deleted && { lostFrom: deleted.from }) };
 }
 
 /**
@@ -128,6 +132,11 @@ export function distanceOf({ from, to, logStart }: Pick<Seek, "from" | "to" | "l
 } {
   const begin = from === undefined || from < logStart ? logStart : from;
   return { skipped: to > begin ? to - begin : 0n, repeated: begin > to ? begin - to : 0n };
+}
+
+/** How many records the log has deleted before the group read them, at most. */
+export function countLost({ lostFrom, logStart }: Pick<Seek, "lostFrom" | "logStart">): bigint {
+  return logStart - (lostFrom ?? logStart);
 }
 
 function checkpointOf(

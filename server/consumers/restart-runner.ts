@@ -23,7 +23,7 @@ import { type Logger } from "#runtime/log.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 
-import { refreshSeeks } from "./restart-plan.ts";
+import { countLost, refreshSeeks } from "./restart-plan.ts";
 
 /** Options for {@link createRestartRunner}. */
 export interface RestartRunnerOptions {
@@ -178,6 +178,16 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
   async function start(restart: Restart, signal: AbortSignal): Promise<undefined> {
     const began = performance.now();
     const { group, generation = 0n } = restart;
+    for (const seek of restart.seeks) {
+      const [{ topic, partition, logStart }, records] = [seek, countLost(seek)];
+      if (records > 0n)
+        log.error("Records left the log before they were stored and are lost", {
+          topic,
+          partition,
+          records,
+          logStart,
+        });
+    }
     for (;;) {
       const members = await listMembers(database, group);
       const runs = members.some(

@@ -1,6 +1,7 @@
 import { EventLogError } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin, type GroupMember as JoinedMember, type LogRange } from "#event-log/log.ts";
+import { noteLogRanges } from "#postgres/accounting/log-partitions.ts";
 import { type Checkpoint, listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import {
   type GroupControl,
@@ -130,6 +131,8 @@ async function readOffsets(
   const committed = await admin.committedOffsets(group, topic);
   const all = await listCheckpoints(database, group);
   const [ranges, joined] = await Promise.all([admin.logRanges(topic), admin.groupMembers(group)]);
+  // A backlog that Weir has shown must not vanish unnoticed. The snapshot is also needed while PostgreSQL rejects writes.
+  await noteLogRanges(database, topic, ranges).catch(() => {});
   // A topic can be recreated with fewer partitions, and the checkpoints of the others remain.
   const checkpoints = all.filter((each) => each.topic !== topic || ranges.has(each.partition));
   return { checkpoints, ranges, committed, joined };

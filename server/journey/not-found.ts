@@ -5,8 +5,11 @@ import { type StoredLog } from "#core/store/log.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { countUnread } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
+import { deletedUnread, listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
+import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
 import { accountingDeletedUntil } from "#postgres/accounting/retention.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { describeAccepted } from "../accounting/describe-loss.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type Facts, otherTimes, describePosition, type JourneyTarget } from "./facts.ts";
 import { type RecordLookup, type LogLookup, type Ranges } from "./log-lookup.ts";
@@ -62,18 +65,28 @@ export async function notFound(
       retryAfterMs: 1_000,
     });
   const ranges = await lookup.ranges();
-  const [{ hasRemovedEvents, since }, unread, deletedUntil] = await runRead(
+  const isLogGone = [...passed].some(
+    ([partition, { logId }]) =>
+      ranges?.has(partition) && isDifferentLog(logId, ranges.get(partition)!.topicId),
+  );
+  const [{ hasRemovedEvents, since }, unread, deletedUntil, losses, seen] = await runRead(
     { method: "journey", share: "operator", signal },
     async () =>
       [
         await store.retained(topic, signal),
         await countUnread(database, group, signal),
         await accountingDeletedUntil(database, topic, signal),
+        await listLossPeriods(database, { topic, isLogGone }, signal),
+        await listSeenPartitions(database, topic, signal),
       ] as const,
   );
   const day = since === undefined ? undefined : new Date(since).toISOString().slice(0, "YYYY-MM-DD".length);
   const waiting = ranges && inFlight(ranges, passed);
   const others = otherTimes(facts, target.time).length;
+  const hasDeletedUnread = [...(ranges ?? [])].some(([partition, range]) =>
+    deletedUnread(seen.get(partition), range),
+  );
+  const loss = describeLosses(losses, hasDeletedUnread);
   const sentences = [
     `Event ${name}${target.time === undefined ? "" : " with this time"} was not found among stored events or dead letters.`,
     ...(unsearched.length > 0
@@ -84,8 +97,9 @@ export async function notFound(
     waiting === undefined
       ? `It is unknown how many events are not stored yet: ${ranges === undefined ? "the event log did not return the log end offsets" : "the consumer group has no checkpoint for some partitions"}.`
       : waiting === 0n
-        ? "All records in the topic have been consumed."
+        ? loss === undefined && "All records in the topic have been consumed."
         : `${waiting === 1n ? "1 record has" : `${waiting} records have`} not been consumed yet, and ${mayBeAmong(waiting)}. Retry later, or pass the position from its receipt.`,
+    loss,
     ...(unread === 0n
       ? []
       : [
@@ -101,7 +115,7 @@ export async function notFound(
   return toConnectError({
     code: Code.NotFound,
     reason: "EVENT_NOT_FOUND",
-    message: sentences.join(" "),
+    message: sentences.filter(Boolean).join(" "),
     metadata: {
       ...(waiting !== undefined && { in_flight: String(waiting) }),
       ...(unread > 0n && { passed_over: String(unread) }),
@@ -109,6 +123,16 @@ export async function notFound(
       ...(others > 0 && { other_times: String(others) }),
     },
   });
+}
+
+/** An acknowledged period counts too, because its producers may not have sent everything again. */
+function describeLosses(periods: readonly LossPeriod[], hasDeletedUnread: boolean): string | undefined {
+  if (hasDeletedUnread)
+    return "It may have been lost: the event log has deleted records that were not stored.";
+  const latest = periods.at(-1);
+  if (latest === undefined) return undefined;
+  const earlier = periods.length > 1 ? ", or in an earlier period that `weir audit` lists" : "";
+  return `It may have been lost from the event log, if it was ${describeAccepted(latest)}${earlier}.`;
 }
 
 function mayBeAmong(records: bigint): string {

@@ -3,10 +3,10 @@ import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-peri
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
+import { describeAccepted, describeCause } from "../accounting/describe-loss.ts";
 import { type GroupSnapshot, type SnapshotSources } from "../consumers/snapshot.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type Finding } from "./finding.ts";
-import { formatTime } from "./problem.ts";
 
 /** What {@link findLosses} reads. */
 export interface LossSources extends SnapshotSources {
@@ -46,13 +46,10 @@ async function stateOfLog(
   return (await exists.catch(() => true)) ? "same" : "deleted";
 }
 
-function describeLoss(
-  { group, topic }: LossSources,
-  { since, until }: LossPeriod,
-  isDeleted: boolean,
-): Finding {
+function describeLoss({ group, topic }: LossSources, period: LossPeriod, isDeleted: boolean): Finding {
   const about = { severity: "problem", resource: "", part: "events topic" } as const;
-  const from = since === undefined ? "" : ` after ${formatTime(since)}`;
+  const { until } = period;
+  const loss = `Events that were ${describeAccepted(period)} may be lost.`;
   if (until !== undefined)
     return {
       ...about,
@@ -60,10 +57,9 @@ function describeLoss(
       resource: `lossPeriods/${until}`,
       title: "Events may be lost",
       detail:
-        `${topic} was recreated or truncated. Events that were accepted${from}${from && " and"} before ${formatTime(until)} may be lost. ` +
+        `${describeCause(topic, period)}. ${loss} ` +
         `Have their producers send them again, then run: ${weirCommand("audit --acknowledge-loss")}`,
     };
-  const loss = `Events that were accepted${from} may be lost.`;
   const restart = weirCommand(`consumers restart ${group} --to earliest`);
   return isDeleted
     ? {

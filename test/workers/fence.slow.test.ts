@@ -24,6 +24,7 @@ function idleWorker(
 ): Persist {
   return createPersist({
     db,
+    admin: broker.admin,
     store: createEventStore(db),
     writeDeadLetter,
     group,

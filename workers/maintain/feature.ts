@@ -5,6 +5,7 @@ import { depthTask } from "../dead-letters/depth.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
 import { createErasureTask } from "../erasures/task.ts";
 import { type Role } from "../role.ts";
+import { lossesTask } from "./losses.ts";
 import { createMaintain } from "./role.ts";
 import { rowRetentionTasks } from "./row-retention.ts";
 import { sizeTask } from "./size.ts";
@@ -37,7 +38,8 @@ export function maintainFeature(context: WorkerContext): Role {
     tasks: [
       sizeTask(context),
       depthTask(context),
-      watermarkTask(context),
+      lossesTask(context),
+      watermarkTask({ db, admin, group: config.workers.persistGroup, topic: events.name }),
       ...(logRetention ? [logRetention] : []),
     ],
     rowRetention: rowRetentionTasks({

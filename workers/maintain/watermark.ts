@@ -1,30 +1,56 @@
 import { type Task } from "#core/store/maintenance.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
+import { type Admin } from "#event-log/log.ts";
+import { deletedUnread, listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
 import { raiseWatermark } from "#postgres/accounting/loss-periods.ts";
 import { listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
+import { rejectLog } from "#postgres/consumers/claims.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
-import { type WorkerContext } from "../context.ts";
+import { isOverwritten } from "../persist/last-record.ts";
+
+/** The events topic, and the consumer group that stores it. */
+export interface WatermarkOptions {
+  readonly db: Database;
+  readonly admin: Pick<Admin, "logRanges" | "readFrom">;
+  readonly group: string;
+  readonly topic: string;
+}
 
 /** A record reaches the log a moment after it was accepted, and clocks differ. */
 const MARGIN_MS = 60_000;
 
-/** Records up to when every event has been stored. If the topic is then deleted, only later events can be lost. */
-export function watermarkTask({ db, eventLog: { admin, topics }, config }: WorkerContext): Task {
-  const topic = topics[0].name;
+/**
+ * Records up to when every event has been stored. A loss period begins at that time, so it must not move past a loss that
+ * is still to be recorded.
+ */
+export function watermarkTask({ db, admin, group, topic }: WatermarkOptions): Task {
+  /** Finds nothing where compaction has removed a record, because that record may be older than the next one. */
+  const readFrom: Admin["readFrom"] = async (...request) => {
+    const fetched = await admin.readFrom(...request);
+    return fetched?.compacted?.length ? undefined : fetched;
+  };
 
-  /** Undefined if a partition is not the log that the group has read, or cannot be read. */
+  /** Undefined if a partition is not the log that the group has read, has lost unread records, or cannot be read. */
   async function storedUntil(): Promise<number | undefined> {
     const now = Number((await databaseTime(db.pool)) / 1_000n);
-    const checkpoints = await listCheckpoints(db, config.workers.persistGroup);
+    const checkpoints = await listCheckpoints(db, group);
+    const known = await listSeenPartitions(db, topic);
     const times = await Promise.all(
       Array.from(await admin.logRanges(topic), async ([partition, range]) => {
         const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
         const from = resumeOffset(checkpoint, range, undefined);
-        return from === undefined
-          ? undefined
-          : firstTimestamp(admin, { topic, partition }, { from, end: range.end });
+        const seen = known.get(partition);
+        if (from === undefined || deletedUnread(seen, range) || range.end < (seen?.end ?? 0n))
+          return undefined;
+        // Its worker notices only with the next record, which a quiet partition may never have.
+        if (seen && checkpoint && (await isOverwritten(admin, checkpoint))) {
+          await rejectLog(db, checkpoint);
+          return undefined;
+        }
+        return firstTimestamp({ readFrom }, { topic, partition }, { from, end: range.end });
       }),
     );
     return times.every((time) => time !== undefined) ? Math.min(now, ...times) : undefined;

@@ -4,7 +4,6 @@ import { DEAD_LETTER_REASONS, type DeadLetterReason } from "#core/dead-letters/d
 import { type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
 import { recordSize } from "#core/record-size.ts";
-import { type OffsetRange } from "#core/store/log.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { type DeadLetterReceipt, type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type ReceivedRecord, type TopicPartition } from "#event-log/log.ts";
@@ -26,7 +25,7 @@ import { createConflictCheck, describeConflict } from "./conflicts.ts";
 import { startEventSpans } from "./event-spans.ts";
 import { FencedError } from "./fenced.ts";
 import { type Rejected, toIndexEntry } from "./index-entry.ts";
-import { gapsOf, halve, type Item, type Part } from "./parts.ts";
+import { halve, type Item, type Part } from "./parts.ts";
 
 /** Options for {@link createBatchStore}. */
 export interface BatchStoreOptions extends LocalReceivers {
@@ -63,10 +62,13 @@ const MAX_PUBLISHING = { records: 100, bytes: 1024 * 1024 };
 const MAX_ATTEMPTS = 3;
 const RETRY_DELAY_MS = 200;
 
+/** What the caller knows about a range, besides its records. */
+export type Extent = Omit<Part, "items" | "deadLetters" | "spans">;
+
 /** Stores offset ranges of claimed partitions. */
 export interface BatchStore {
   /**
-   * Stores one or more records, covering every offset from `from`, and returns the new checkpoint. By then each offset
+   * Stores the records of a range, and moves the checkpoint to its end. By then each offset
    * is an event row, a duplicate, a dead letter or a skip. Dead letters are durable before the checkpoint passes them.
    *
    * Rejects with FencedError if another member took the partition over, and with the underlying error if the database
@@ -75,12 +77,12 @@ export interface BatchStore {
    */
   storeRecords(
     claim: Claim,
-    from: bigint,
+    extent: Extent,
     records: readonly ReceivedRecord[],
     signal: AbortSignal,
-  ): Promise<bigint>;
+  ): Promise<void>;
   /** Like `storeRecords`, for a range in which the log has no records. */
-  skipEmptyRange(claim: Claim, range: OffsetRange): Promise<void>;
+  skipEmptyRange(claim: Claim, extent: Extent): Promise<void>;
   /** Forgets a revoked partition. */
   release(partition: TopicPartition): void;
 }
@@ -293,6 +295,12 @@ export function createBatchStore({
     telemetry.count("weir.persist.records", { outcome: "dead_lettered" }, deadLetters.length);
     for (const { from, to, kind } of skips)
       telemetry.count("weir.persist.skipped", { kind }, Number(to - from));
+    const lost = skips.reduce((sum, { from, to, kind }) => (kind === "LOST" ? sum + to - from : sum), 0n);
+    if (lost > 0n) {
+      const { topic, partition } = claim;
+      log.error("Compaction removed records before they were stored", { topic, partition, records: lost });
+      telemetry.count("weir.persist.gaps", { topic }, Number(lost));
+    }
     if (conflicts > 0) {
       const { topic, partition } = claim;
       log.warn("Events were not stored because different events with the same identity exist", {
@@ -305,7 +313,7 @@ export function createBatchStore({
   }
 
   return {
-    async storeRecords(claim, from, records, signal) {
+    async storeRecords(claim, extent, records, signal) {
       const items: Item[] = [];
       const unreadable: Rejected[] = [];
       for (const record of records) {
@@ -318,29 +326,17 @@ export function createBatchStore({
       }
       const events = items.map(({ event }) => event);
       const spans = tracer && startEventSpans(tracer, records, events);
-      const nextOffset = records[records.length - 1]!.offset + 1n;
       try {
         const deadLetters = await deadLetterAll(claim, unreadable, signal);
         await prepare?.(events);
-        await commitSettingRejectedAside(
-          claim,
-          { items, deadLetters, skips: gapsOf(from, records), nextOffset, spans },
-          signal,
-        );
+        await commitSettingRejectedAside(claim, { ...extent, items, deadLetters, spans }, signal);
       } catch (error) {
         spans?.fail(error);
         throw error;
       }
       pending.delete(keyOf(claim));
-      return nextOffset;
     },
-    skipEmptyRange: (claim, { from, to }) =>
-      commitWithRetries(claim, {
-        items: [],
-        deadLetters: [],
-        skips: [{ from, to, kind: "NO_RECORD" }],
-        nextOffset: to,
-      }),
+    skipEmptyRange: (claim, extent) => commitWithRetries(claim, { ...extent, items: [], deadLetters: [] }),
     release: (partition) => void pending.delete(keyOf(partition)),
   };
 }

@@ -7,7 +7,7 @@ export interface FailedPartition extends TopicPartition {
   readonly offset: bigint;
   /** The source of that offset: the checkpoint or, if there is none, the log's committed offset. */
   readonly by: "checkpoint" | "committed";
-  readonly why: "BEYOND_END" | "ANOTHER_TOPIC";
+  readonly why: "BEYOND_END" | "ANOTHER_TOPIC" | "OVERWRITTEN";
   readonly logStart: bigint;
   readonly logEnd: bigint;
 }
@@ -20,9 +20,11 @@ export function describeFailed(failed: readonly FailedPartition[]): string {
   const found = failed.map(({ topic, partition, group, offset, by, why, logEnd }) => {
     const what = `${by === "checkpoint" ? "the checkpoint" : "the committed offset"} of ${topic}/${partition} in group ${group} is ${offset}`;
     if (why === "ANOTHER_TOPIC") return `${what}, and the topic has since been recreated`;
+    if (why === "OVERWRITTEN")
+      return `${what}, and the log has other records at offsets that were already read`;
     return offset > logEnd
       ? `${what}, beyond the log end offset ${logEnd}`
-      : `${what}, and was beyond the log end offset, which is now ${logEnd}`;
+      : `${what}, and the log has gone backwards; its end offset is now ${logEnd}`;
   });
   const starts = Map.groupBy(failed, ({ logStart }) => logStart);
   const statements = [...starts].map(([start, partitions]) => rewindSql(start, partitions));

@@ -22,6 +22,7 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
     db,
     store,
     scheduler,
+    admin: eventLog.admin,
     pulls: context.pulls,
     hints: context.resources.use(throttleHints(createProgressHints(db, log), db)),
     writeDeadLetter: createDeadLetterWriter({

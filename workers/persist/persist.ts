@@ -1,6 +1,14 @@
 import { type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
-import { type ConsumerHandler, type LogRange, type TopicPartition } from "#event-log/log.ts";
-import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/consumers/claims.ts";
+import {
+  type Admin,
+  type ConsumerHandler,
+  type FetchedRecords,
+  type LogRange,
+  type TopicPartition,
+} from "#event-log/log.ts";
+import { listSeenPartitions, noteLogRanges } from "#postgres/accounting/log-partitions.ts";
+import { type Claim, REJECTED_LOG, setLastRecord, setLogId, takeOver } from "#postgres/consumers/claims.ts";
+import { type Skip } from "#postgres/consumers/skips.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createProgressHints, type ProgressHints } from "#postgres/log/progress-hints.ts";
@@ -8,10 +16,12 @@ import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type BatchStoreOptions, createBatchStore, keyOf } from "./batch-store.ts";
+import { type BatchStoreOptions, createBatchStore, type Extent, keyOf } from "./batch-store.ts";
 import { FencedError } from "./fenced.ts";
 import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
-import { createFindStart } from "./starting-offset.ts";
+import { findPassedRecord, isOverwritten, toLastRecord } from "./last-record.ts";
+import { gapsOf, type Unread } from "./parts.ts";
+import { createFindStart, gapsBefore } from "./starting-offset.ts";
 
 /** Options for {@link createPersist}. */
 export interface PersistOptions extends Pick<
@@ -19,6 +29,7 @@ export interface PersistOptions extends Pick<
   "store" | "scheduler" | "pulls" | "prepare" | "tracer"
 > {
   readonly db: Database;
+  readonly admin: Pick<Admin, "readFrom">;
   readonly writeDeadLetter: DeadLetterWriter;
   /** By default, every hint is sent. */
   readonly hints?: ProgressHints;
@@ -77,7 +88,7 @@ export function createPersist(options: PersistOptions): Persist {
   const hints = options.hints ?? createProgressHints(db, log);
   const store = createBatchStore({ ...options, hints });
   const findStart = createFindStart();
-  const claims = new Map<string, Claim>();
+  const claims = new Map<string, Claim & Unread>();
   const progress = new Map<string, Progress>();
   const inFlight = new Map<string, InFlight>();
   /** The last generation in which each partition is known to have had a checkpoint. Kept after a revocation. */
@@ -103,16 +114,18 @@ export function createPersist(options: PersistOptions): Persist {
 
   /**
    * Advances the checkpoint over a gap and counts the offsets in it that are not accounted for yet. After a restart or
-   * with cleared checkpoints, some of them may be.
+   * with cleared checkpoints, some of them may be. Returns the updated claim.
    */
-  async function skipGap(claim: Claim, range: LogRange, start: bigint, gap: bigint): Promise<void> {
+  async function skipGap(claim: Claim, range: LogRange, gap: Skip<"LOST" | "ELSEWHERE">): Promise<Claim> {
     const { topic, partition, nextOffset: checkpoint } = claim;
     const { start: logStart, committed } = range;
-    const kind = start > logStart ? "ELSEWHERE" : "LOST";
-    const records = await skipRange(db, options.store, claim, { from: start - gap, to: start, kind });
+    const { kind } = gap;
+    const records = await skipRange(db, options.store, claim, gap);
     if (records === undefined) throw new FencedError(claim);
-    hints.passed(partition, start);
-    if (records === 0n) return;
+    hints.passed(partition, gap.to);
+    const highWater = (claim.highWater ?? 0n) > gap.to ? claim.highWater : gap.to;
+    const advanced = { ...claim, nextOffset: gap.to, highWater };
+    if (records === 0n) return advanced;
     const what =
       kind === "ELSEWHERE"
         ? `This database has no checkpoint, but the group has a committed offset in the event log. Earlier records may be in another database. To store them here too, run: ${weirCommand(`consumers restart ${group} --to earliest`)}`
@@ -120,6 +133,7 @@ export function createPersist(options: PersistOptions): Persist {
     log.error(what, { topic, partition, records, checkpoint, committed, logStart });
     telemetry.count("weir.persist.gaps", { topic }, Number(records));
     telemetry.count("weir.persist.skipped", { kind }, Number(records));
+    return { ...advanced, skippedTo: (claim.skippedTo ?? 0n) > gap.to ? claim.skippedTo : gap.to };
   }
 
   /**
@@ -135,7 +149,7 @@ export function createPersist(options: PersistOptions): Persist {
     if (!hasIds) return;
     hasIds = false;
     log.warn(
-      "The brokers do not provide topic ids (Kafka before 2.8). A recreated topic is detected only while its log is shorter than the checkpoint",
+      "The brokers do not provide topic ids (Kafka before 2.8). A recreated topic is detected only by its offsets and records",
       { topic },
     );
   }
@@ -146,19 +160,63 @@ export function createPersist(options: PersistOptions): Persist {
     return updated;
   }
 
-  /** Runs work that advances a partition's checkpoint, and records the new offset. */
+  /** Only Kafka can: the log in PostgreSQL is restored together with its checkpoints. */
+  async function hasGoneBackwards(claim: Claim): Promise<boolean> {
+    return claim.serverStart === undefined && (await isOverwritten(options.admin, claim));
+  }
+
+  async function rememberPassedRecord(claim: Claim, range: LogRange): Promise<Claim> {
+    const lastRecord =
+      claim.serverStart === undefined && (await findPassedRecord(options.admin, claim, range));
+    if (!lastRecord) return claim;
+    await setLastRecord(db, claim, lastRecord);
+    return { ...claim, lastRecord };
+  }
+
+  /** Stops a partition whose log does not match its checkpoint, until an operator acts. */
+  async function fail(
+    claim: Claim,
+    range: LogRange,
+    { offset, why }: Pick<FailedPartition, "offset" | "why">,
+  ): Promise<never> {
+    const { topic, partition, nextOffset: checkpoint } = claim;
+    const { start: logStart, end: logEnd, committed } = range;
+    const by = checkpoint === undefined ? "committed" : "checkpoint";
+    const failure: FailedPartition = { group, topic, partition, offset, by, why, logStart, logEnd };
+    progress.set(keyOf(claim), { topic, partition, state: "failed", failure, nextOffset: checkpoint });
+    // Save the rejection, because the log may look right by the next takeover.
+    if (why !== "ANOTHER_TOPIC" && claim.logId !== REJECTED_LOG) await saveLogId(claim, REJECTED_LOG);
+    const fields = { topic, partition, checkpoint, committed, logEnd, why };
+    log.error("A partition failed: its checkpoint does not match its log", fields);
+    throw new Error(describeFailed([failure]));
+  }
+
+  async function findUnread({ topic, partition, highWater }: Claim, range: LogRange): Promise<Unread> {
+    await noteLogRanges(db, topic, [[partition, range]]);
+    const seen = (await listSeenPartitions(db, topic)).get(partition);
+    return { unreadFrom: seen?.unreadFrom ?? highWater ?? range.start, adoptedTo: seen?.adoptedTo ?? 0n };
+  }
+
+  /** Runs work that advances a partition's checkpoint over what was fetched, and records the new offset. */
   async function advance(
     { topic, partition }: TopicPartition,
-    work: (claim: Claim, from: bigint) => Promise<bigint>,
+    nextOffset: bigint,
+    { records, compacted }: Required<Omit<FetchedRecords, "next">>,
+    work: (claim: Claim, extent: Extent) => Promise<void>,
   ): Promise<void> {
     const key = keyOf({ topic, partition });
     const claim = claims.get(key);
     const from = progress.get(key)?.nextOffset;
     if (claim === undefined || from === undefined) throw new Error(`${key} was not taken over`);
+    const last = records.at(-1);
+    const lastRecord = last && toLastRecord(last);
+    const extent = { ...gapsOf({ from, to: nextOffset }, records, compacted, claim), nextOffset, lastRecord };
     try {
-      const nextOffset = await trackInFlight(claim, from, () => work(claim, from));
+      await trackInFlight(claim, from, () => work(claim, extent));
       checkpointed.set(key, claim.generation);
-      if (claims.get(key) === claim) claims.set(key, { ...claim, nextOffset });
+      // While the group rereads, the record that it read before the rewind is still the last one.
+      const isLast = lastRecord !== undefined && lastRecord.offset > (claim.lastRecord?.offset ?? -1n);
+      if (claims.get(key) === claim) claims.set(key, { ...claim, nextOffset, ...(isLast && { lastRecord }) });
       progress.set(key, { topic, partition, state: "assigned", nextOffset });
     } catch (error) {
       // The partition must be taken over again before any more of it is read.
@@ -204,54 +262,42 @@ export function createPersist(options: PersistOptions): Persist {
       generation = claim.generation;
       stopAt(claim.nextOffset);
       if (claim.nextOffset !== undefined) checkpointed.set(key, claim.generation);
-      const start = findStart(claim, mayHaveLostBatches(claim) ? withoutProgress(range) : range);
+      const start = findStart(claim, mayHaveLostBatches(claim) ? { ...range, committed: undefined } : range);
       if (start.outcome === "suspect") {
         throw new Error(
           `${key} should start at offset ${start.offset}, beyond the log end offset ${range.end}; checking once more`,
         );
       }
-      if (start.outcome === "failed") {
-        const failure: FailedPartition = {
-          group,
-          topic,
-          partition,
-          offset: start.offset,
-          by: claim.nextOffset === undefined ? "committed" : "checkpoint",
-          why: start.why,
-          logStart: range.start,
-          logEnd: range.end,
-        };
-        progress.set(key, { topic, partition, state: "failed", failure, nextOffset: claim.nextOffset });
-        // Save the rejection, because the log may have grown past the checkpoint by the next takeover.
-        if (start.why === "BEYOND_END" && claim.logId !== REJECTED_LOG) await saveLogId(claim, REJECTED_LOG);
-        log.error("A partition failed: its checkpoint does not match its log", {
-          topic,
-          partition,
-          checkpoint: claim.nextOffset,
-          committed: range.committed,
-          logEnd: range.end,
-          why: start.why,
-        });
-        throw new Error(describeFailed([failure]));
-      }
+      if (start.outcome === "failed") return fail(claim, range, start);
+      if (await hasGoneBackwards(claim)) return fail(claim, range, { ...start, why: "OVERWRITTEN" });
       if (range.topicId === undefined) warnOfNoIds(topic);
       else if (claim.logId !== range.topicId) claim = await saveLogId(claim, range.topicId);
-      if (start.gap > 0n) await skipGap(claim, range, start.offset, start.gap);
-      claims.set(key, start.gap > 0n ? { ...claim, nextOffset: start.offset } : claim);
+      const unread = await trackInFlight(claim, undefined, () => findUnread(claim, range));
+      const gaps = gapsBefore(start.offset, claim, range, unread.unreadFrom);
+      for (const gap of gaps) claim = await skipGap(claim, range, gap);
+      claims.set(key, { ...(await rememberPassedRecord(claim, range)), ...unread });
       progress.set(key, { topic, partition, state: "assigned", nextOffset: start.offset });
       return start.offset;
     },
 
-    async records(where, records, signal) {
-      await advance(where, (claim, from) => store.storeRecords(claim, from, records, signal));
+    async resumed(where) {
+      const claim = claims.get(keyOf(where));
+      // The next takeover finds the same, and fails the partition.
+      if (claim !== undefined && (await hasGoneBackwards(claim)))
+        throw new Error(`${keyOf(where)} has other records at offsets that were already read`);
+    },
+
+    async records(where, records, signal, compacted = []) {
+      await advance(where, records.at(-1)!.offset + 1n, { records, compacted }, (claim, extent) =>
+        store.storeRecords(claim, extent, records, signal),
+      );
       stored += BigInt(records.length);
     },
 
-    skipped: (where, nextOffset) =>
-      advance(where, async (claim, from) => {
-        await store.skipEmptyRange(claim, { from, to: nextOffset });
-        return nextOffset;
-      }),
+    skipped: (where, nextOffset, compacted = []) =>
+      advance(where, nextOffset, { records: [], compacted }, (claim, extent) =>
+        store.skipEmptyRange(claim, extent),
+      ),
 
     revoked(partition) {
       claims.delete(keyOf(partition));
@@ -259,11 +305,4 @@ export function createPersist(options: PersistOptions): Persist {
       store.release(partition);
     },
   };
-}
-
-/** Ignores a committed offset within the log. One below the log start still shows a gap. */
-function withoutProgress(range: LogRange): LogRange {
-  return range.committed !== undefined && range.committed > range.start
-    ? { ...range, committed: undefined }
-    : range;
 }

@@ -6,6 +6,7 @@ import { type Observation } from "#runtime/telemetry.ts";
 import { type BacklogOptions, createBacklog } from "./backlog.ts";
 import { createCheckpointWatch } from "./checkpoint-watch.ts";
 import { describeFailed } from "./failed-partitions.ts";
+import { createLogEndWatch } from "./log-end-watch.ts";
 import { createGroupMember, type GroupMemberOptions } from "../consumers/group-member.ts";
 import { type Persist, type Progress } from "./persist.ts";
 import { type Role } from "../role.ts";
@@ -43,6 +44,8 @@ export function createPersistRole(options: PersistRoleOptions): Role {
     }),
   });
   const checkpoints = createCheckpointWatch({ ...options, reopen: (partition) => member.reopen(partition) });
+  // The log in PostgreSQL, which announces its appends, cannot go backwards without its checkpoints.
+  const logEnds = options.appends ? undefined : createLogEndWatch({ ...options, intervalMs: lagIntervalMs });
 
   async function watchBacklog(signal: AbortSignal): Promise<void> {
     using backlog = createBacklog({ ...options, owner: worker });
@@ -93,6 +96,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
       await Promise.all([
         member.run(signal),
         checkpoints.run(signal),
+        logEnds?.run(signal),
         watchBacklog(signal),
         repeat({ name: "Logging stalled partitions", intervalMs: STALL_INTERVAL_MS, signal }, () =>
           stalls.logNewStalls(),

@@ -24,19 +24,18 @@ function claim(nextOffset: bigint | undefined, change: Partial<Claim> = {}): Cla
   };
 }
 
-test.each<[string, bigint | undefined, bigint | undefined, bigint, bigint]>([
-  ["the checkpoint, whatever Kafka committed", 150n, 120n, 150n, 0n],
-  ["Kafka's committed offset if there is no checkpoint, and reports the gap", undefined, 120n, 120n, 20n],
-  ["the log start if there is neither", undefined, undefined, 100n, 0n],
-  ["a checkpoint exactly at the log start", 100n, undefined, 100n, 0n],
-  ["a checkpoint exactly at the log end", 200n, undefined, 200n, 0n],
-  ["the log start if the checkpoint is below it, and reports the gap", 60n, 150n, 100n, 40n],
-  ["the log start if the committed offset is below it, and reports the gap", undefined, 99n, 100n, 1n],
-])("starts at %s", (_, nextOffset, committed, offset, gap) => {
+test.each<[string, bigint | undefined, bigint | undefined, bigint]>([
+  ["the checkpoint, whatever Kafka committed", 150n, 120n, 150n],
+  ["Kafka's committed offset if there is no checkpoint", undefined, 120n, 120n],
+  ["the log start if there is neither", undefined, undefined, 100n],
+  ["a checkpoint exactly at the log start", 100n, undefined, 100n],
+  ["a checkpoint exactly at the log end", 200n, undefined, 200n],
+  ["the log start if the checkpoint is below it", 60n, 150n, 100n],
+  ["the log start if the committed offset is below it", undefined, 99n, 100n],
+])("starts at %s", (_, nextOffset, committed, offset) => {
   expect(createFindStart()(claim(nextOffset), { ...LOG, committed })).toEqual({
     outcome: "start",
     offset,
-    gap,
   });
 });
 
@@ -50,10 +49,17 @@ test.each<[string, bigint | undefined, bigint | undefined]>([
   expect(findStart(claim(nextOffset), log)).toEqual({ outcome: "failed", offset: 201n, why: "BEYOND_END" });
 });
 
+test("fails if the log ends below what was read before a rewind", () => {
+  const findStart = createFindStart();
+  const rewound = claim(100n, { highWater: 201n });
+  expect(findStart(rewound, LOG)).toEqual({ outcome: "suspect", offset: 201n });
+  expect(findStart(rewound, LOG)).toEqual({ outcome: "failed", offset: 201n, why: "BEYOND_END" });
+});
+
 test("accepts a recreated topic if nothing was read from the old one", () => {
   const recreated: LogRange = { start: 0n, end: 9n, committed: 0n, stable: 9n, topicId: "new" };
   const unread = claim(undefined, { logId: "old" });
-  expect(createFindStart()(unread, recreated)).toEqual({ outcome: "start", offset: 0n, gap: 0n });
+  expect(createFindStart()(unread, recreated)).toEqual({ outcome: "start", offset: 0n });
   // An operator rewound the offset, but the high-water mark shows that the old topic was read.
   const rewound = claim(0n, { logId: "old", highWater: 5n });
   expect(createFindStart()(rewound, recreated)).toEqual({

@@ -1,13 +1,10 @@
 import { type LogRange } from "#event-log/log.ts";
 import { type Claim, REJECTED_LOG } from "#postgres/consumers/claims.ts";
+import { type Skip } from "#postgres/consumers/skips.ts";
 
 /** Where to start reading a partition. */
 export type StartingOffset =
-  /**
-   * `gap` counts the records before `offset` that this database has not accounted for. Either they left the log unread,
-   * or there is no checkpoint and the log's committed offset is past them.
-   */
-  | { readonly outcome: "start"; readonly offset: bigint; readonly gap: bigint }
+  | { readonly outcome: "start"; readonly offset: bigint }
   /** The log ends below `offset`. This is the first sighting, so check once more. */
   | { readonly outcome: "suspect"; readonly offset: bigint }
   /**
@@ -21,11 +18,10 @@ export type FindStart = (claim: Claim, log: LogRange) => StartingOffset;
 
 /**
  * Reading starts at the checkpoint, else at the log's committed offset, else at the log start (invariant 5 in
- * docs/internals/architecture.md). An offset below the log start becomes the log start, with a gap. A committed offset without a
- * checkpoint is a gap too: Weir commits to the log only after the checkpoint, so those records went to another database.
+ * docs/internals/architecture.md). An offset below the log start becomes the log start.
  *
  * The partition fails if the topic was recreated after something was read from it, or if its log was rejected earlier,
- * even if it has since grown past the checkpoint. It also fails if the offset is beyond the log end twice in a row. One
+ * even if it has since grown past the checkpoint. It also fails if the log ends below what was read, twice in a row. One
  * sighting is not enough, because a newly elected leader can briefly report too low an end.
  */
 export function createFindStart(): FindStart {
@@ -39,13 +35,32 @@ export function createFindStart(): FindStart {
     const isUnread = claim.highWater === undefined || (offset === 0n && claim.highWater === 0n);
     if (!isUnread && claim.logId !== undefined && log.topicId !== undefined && claim.logId !== log.topicId)
       return { outcome: "failed", offset, why: "ANOTHER_TOPIC" };
-    if (offset > log.end) {
-      if (beyondEnd.get(key) === mark) return { outcome: "failed", offset, why: "BEYOND_END" };
+    // After a rewind, the offsets up to the high-water mark still count as read.
+    const reached = claim.highWater ?? offset;
+    if (reached > log.end) {
+      if (beyondEnd.get(key) === mark) return { outcome: "failed", offset: reached, why: "BEYOND_END" };
       beyondEnd.set(key, mark);
-      return { outcome: "suspect", offset };
+      return { outcome: "suspect", offset: reached };
     }
     beyondEnd.delete(key);
-    if (offset < log.start) return { outcome: "start", offset: log.start, gap: log.start - offset };
-    return { outcome: "start", offset, gap: claim.nextOffset === undefined ? offset - log.start : 0n };
+    return { outcome: "start", offset: offset < log.start ? log.start : offset };
   };
+}
+
+/**
+ * The ranges that the checkpoint must pass before reading can start at an offset. Records below the log start are lost,
+ * unless they were read before. Without a checkpoint, the records from the log start to the committed offset went to
+ * another database, because Weir commits to the log only after the checkpoint.
+ */
+export function gapsBefore(
+  offset: bigint,
+  { nextOffset }: Pick<Claim, "nextOffset">,
+  { start }: Pick<LogRange, "start">,
+  unreadFrom: bigint,
+): Skip<"LOST" | "ELSEWHERE">[] {
+  const gaps: Skip<"LOST" | "ELSEWHERE">[] = [];
+  if (unreadFrom < start || (nextOffset ?? start) < start)
+    gaps.push({ from: unreadFrom, to: start, kind: "LOST" });
+  if (nextOffset === undefined && offset > start) gaps.push({ from: start, to: offset, kind: "ELSEWHERE" });
+  return gaps;
 }

@@ -37,6 +37,7 @@ export const SEEK_COLUMNS: readonly Column<Seek>[] = [
   { header: "To offset", align: "right", cell: ({ to }) => <Count value={to} /> },
   { header: "Read again", align: "right", cell: ({ repeated }) => <Count value={repeated} /> },
   { header: "Skipped", align: "right", cell: ({ skipped }) => <Count value={skipped} tone="danger" /> },
+  { header: "Lost", align: "right", cell: ({ lost }) => <Count value={lost} tone="danger" /> },
 ];
 
 /** Asks where a group should resume, shows the planned offsets, and restarts it. */
@@ -114,10 +115,14 @@ export function RestartDialog({
 }
 
 function Consequence({ seeks }: { readonly seeks: readonly Seek[] }) {
-  const total = (key: "skipped" | "repeated"): bigint => seeks.reduce((sum, seek) => sum + seek[key], 0n);
-  const [skipped, repeated] = [total("skipped"), total("repeated")];
+  const total = (key: "skipped" | "repeated" | "lost"): bigint =>
+    seeks.reduce((sum, seek) => sum + seek[key], 0n);
+  const [skipped, repeated, lost] = [total("skipped"), total("repeated"), total("lost")];
   return (
-    <Notice tone={skipped > 0n ? "danger" : "info"}>
+    <Notice tone={skipped + lost > 0n ? "danger" : "info"}>
+      {lost > 0n && (
+        <strong>The log has deleted up to {plural(lost, "record")} that Weir had not stored. </strong>
+      )}
       {skipped > 0n ? (
         <strong>Up to {plural(skipped, "record")} will be skipped and not stored.</strong>
       ) : (

@@ -1,26 +1,50 @@
+import { type OffsetRange } from "#core/store/log.ts";
+
 import { INFINITE_MICROS } from "../db/encoding/columns.ts";
-import { and, eq, isNull, sql } from "../db/drizzle.ts";
+import { and, eq, getTableColumns, isNull, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { lossPeriods, watermarks } from "../schema/tables/status.ts";
 
-/** Events that were accepted in this period may have been lost with their topic. Times are microseconds since 1970. */
+/** The offsets that one partition has lost in a period. `count` of the offsets in the range are lost. */
+export interface LostOffsets extends OffsetRange {
+  readonly partition: number;
+  readonly count: bigint;
+}
+
+/** Events that were accepted in this period may have left the log before they were stored. Times are microseconds since 1970. */
 export interface LossPeriod {
   /** Undefined if no earlier event is known to be safe. */
   readonly since: bigint | undefined;
-  /** When the group began to read the new log. Undefined if it has not yet. */
+  /** When Weir recorded the loss. Undefined if the log was replaced, and the group has not begun to read the new one. */
   readonly until: bigint | undefined;
   readonly acknowledgedAt: bigint | undefined;
+  /** The topic was recreated or truncated, so more may be lost than `offsets`. */
+  readonly isLogReplaced: boolean;
+  /** In partition order. */
+  readonly offsets: readonly LostOffsets[];
 }
+
+type OffsetsJson = readonly (readonly [partition: number, from: string, to: string, count: string])[];
+
+const FIELDS = {
+  ...getTableColumns(lossPeriods),
+  offsets: sql<OffsetsJson>`(
+    select coalesce(jsonb_agg(jsonb_build_array(partition, from_offset::text, to_offset::text, count::text) order by partition), '[]')
+    from consumer.lost_offsets as lost where (lost.topic, lost.since) = (loss_period.topic, loss_period.since))`,
+};
 
 /** Records that everything that a topic accepted before a time, in microseconds since 1970, has been processed. */
 export async function raiseWatermark(db: Database, topic: string, storedUntil: bigint): Promise<void> {
   await orm(db.pool)
     .insert(watermarks)
-    .values({ topic, storedUntil })
+    .values({ topic, storedUntil, verifiedUntil: storedUntil })
     .onConflictDoUpdate({
       target: watermarks.topic,
-      set: { storedUntil: sql`greatest(${watermarks.storedUntil}, excluded.stored_until)` },
+      set: {
+        storedUntil: sql`greatest(${watermarks.storedUntil}, excluded.stored_until)`,
+        verifiedUntil: sql`greatest(${watermarks.verifiedUntil}, excluded.verified_until)`,
+      },
     });
 }
 
@@ -35,7 +59,7 @@ export async function listLossPeriods(
   signal: AbortSignal,
 ): Promise<readonly LossPeriod[]> {
   const rows = await ormRead(db, signal)
-    .select()
+    .select(FIELDS)
     .from(lossPeriods)
     .where(eq(lossPeriods.topic, topic))
     .orderBy(lossPeriods.since);
@@ -43,9 +67,10 @@ export async function listLossPeriods(
   if (!isLogGone) return ended;
   const [watermark] = await ormRead(db, signal).select().from(watermarks).where(eq(watermarks.topic, topic));
   const since = watermark?.storedUntil;
+  const offsets = ended.find((each) => each.since === since)?.offsets ?? [];
   return [
     ...ended.filter((each) => each.since !== since),
-    { since, until: undefined, acknowledgedAt: undefined },
+    { since, until: undefined, acknowledgedAt: undefined, isLogReplaced: true, offsets },
   ];
 }
 
@@ -55,14 +80,22 @@ export async function acknowledgeLossPeriods(db: Database, topic: string): Promi
     .update(lossPeriods)
     .set({ acknowledgedAt: sql`now()` })
     .where(and(eq(lossPeriods.topic, topic), isNull(lossPeriods.acknowledgedAt)))
-    .returning();
+    .returning(FIELDS);
   return rows.map(toLossPeriod);
 }
 
-function toLossPeriod({ since, until, acknowledgedAt }: typeof lossPeriods.$inferSelect): LossPeriod {
+function toLossPeriod(row: typeof lossPeriods.$inferSelect & { readonly offsets: OffsetsJson }): LossPeriod {
+  const { since, until, acknowledgedAt, isLogReplaced, offsets } = row;
   return {
     since: since === -INFINITE_MICROS ? undefined : since,
     until,
     acknowledgedAt: acknowledgedAt ?? undefined,
+    isLogReplaced,
+    offsets: offsets.map(([partition, from, to, count]) => ({
+      partition,
+      from: BigInt(from),
+      to: BigInt(to),
+      count: BigInt(count),
+    })),
   };
 }

@@ -1,8 +1,9 @@
 import { type EventWriter } from "#core/store/writer.ts";
 
+import { type LogOffsets } from "../accounting/log-partitions.ts";
 import { bulkRows } from "../db/bulk-rows.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
-import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "./claims.ts";
+import { adoptClearedCheckpoints, isDifferentLog, type LastRecord, REJECTED_LOG } from "./claims.ts";
 import { type Database } from "../db/pool.ts";
 import { type Orm, orm, ormRead } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
@@ -21,6 +22,8 @@ export interface Checkpoint {
   readonly generation: bigint;
   /** Identifies the log that the offsets refer to. See `Claim.logId`. */
   readonly logId: string | undefined;
+  /** See `Claim.lastRecord`. */
+  readonly lastRecord?: LastRecord;
   /** The worker that last claimed the partition. */
   readonly owner: string;
 }
@@ -50,13 +53,6 @@ export async function listGroups(db: Database): Promise<readonly string[]> {
   const { group } = checkpoints;
   const rows = await ormRead(db).selectDistinct({ group }).from(checkpoints).orderBy(group);
   return rows.map((row) => row.group);
-}
-
-/** A partition's offsets as the log reports them. `topicId` is undefined if it reports none. */
-interface LogOffsets {
-  readonly start: bigint;
-  readonly end: bigint;
-  readonly topicId: string | undefined;
 }
 
 /** The offset that a group will read next in a partition, or undefined if its position does not belong to this log. */
@@ -93,6 +89,8 @@ export interface CheckpointMove {
   readonly logStart: bigint;
   /** Undefined if the log reports none. */
   readonly topicId: string | undefined;
+  /** If the log has deleted records before they were read, the first of their offsets. They end at `logStart`. */
+  readonly lostFrom?: bigint;
 }
 
 const WRITES = bulkRows<CheckpointWrite>(
@@ -130,9 +128,9 @@ interface CheckpointWrite extends Pick<
 /**
  * Moves the checkpoints of an idle group as part of a restart, fences their owners, and returns the new generation.
  *
- * Offsets that are jumped over become RESTART skips, unless they are already accounted for. After a rewind, offsets
- * keep their accounting until they are read again. The current log is accepted even if it was recreated and the group
- * had failed for that reason.
+ * Offsets that are jumped over become RESTART skips, or LOST skips if the log has deleted them, unless they are already
+ * accounted for. After a rewind, offsets keep their accounting until they are read again. The current log is accepted
+ * even if it was recreated and the group had failed for that reason.
  *
  * @throws OtherGroupError if another group has a checkpoint for one of the partitions.
  */
@@ -156,7 +154,11 @@ export async function moveCheckpoints(
     const highWater = isNewLog ? undefined : before?.highWater;
     const logId = topicId ?? (known === REJECTED_LOG ? undefined : known);
     writes.push({ topic, partition, nextOffset: to, highWater: maxOffset(highWater, to), logId, isNewLog });
-    gaps.push({ ...move, from: highWater ?? logStart });
+    const { lostFrom } = move;
+    gaps.push({
+      ...move,
+      from: lostFrom === undefined ? (highWater ?? logStart) : maxOffset(highWater, lostFrom),
+    });
   }
   const generation =
     existing.reduce((last, each) => (each.generation > last ? each.generation : last), 1n) + 1n;
@@ -184,6 +186,12 @@ export async function clearCheckpoints(
   const existing = (await lockCheckpoints(tx, store, group)).filter(
     ({ nextOffset }) => nextOffset !== undefined,
   );
+  await tx.query({
+    // Otherwise retention would later seem to have deleted these offsets unread.
+    text: `update consumer.log_partition as seen set unread_from = greatest(unread_from, high_water)
+      from consumer.checkpoint as c where group_id = $1 and c.topic = seen.topic and c.partition = seen.partition`,
+    values: [group],
+  });
   await tx.query({
     // The generation increases because the group may resume at an earlier offset.
     text: `update consumer.checkpoint
@@ -238,6 +246,9 @@ function toCheckpoint(row: typeof checkpoints.$inferSelect): Checkpoint {
     nextOffset: row.nextOffset ?? undefined,
     highWater: row.highWater ?? undefined,
     logId: row.logId ?? undefined,
+    ...(row.lastRecordOffset !== null && {
+      lastRecord: { offset: row.lastRecordOffset, checksum: row.lastRecordChecksum! },
+    }),
   };
 }
 

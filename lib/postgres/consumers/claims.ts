@@ -5,6 +5,12 @@ import { NOTE_STORING } from "../restores/hold.ts";
 import { terminateStalledSessionsDuring } from "./stalled-sessions.ts";
 import { type Tx } from "../db/tx.ts";
 
+/** The record at the highest offset that a checkpoint has passed in a log. */
+export interface LastRecord {
+  readonly offset: bigint;
+  readonly checksum: number;
+}
+
 /** The right to write a group's checkpoint for one partition, until another member takes the partition over. */
 export interface Claim {
   readonly group: string;
@@ -18,6 +24,8 @@ export interface Claim {
   readonly nextOffset: bigint | undefined;
   /** The highest `nextOffset` ever reached on this log. */
   readonly highWater: bigint | undefined;
+  /** Undefined if it is not known yet. */
+  readonly lastRecord?: LastRecord | undefined;
   /** The end of the last skip on this log, as of the takeover. Skips remain when a checkpoint is cleared. */
   readonly skippedTo?: bigint | undefined;
   /** No batch is stored, but an earlier takeover began reading at the log start, or may have before a restore. */
@@ -53,7 +61,7 @@ insert into consumer.checkpoint as known (group_id, topic, partition, owner, epo
 values ($1, $2, $3, $4, 1)
 on conflict (group_id, topic, partition)
 do update set epoch = known.epoch + 1, owner = excluded.owner, updated_at = now()
-returning epoch, generation, next_offset, high_water, log_id, log_since::text, (
+returning epoch, generation, next_offset, high_water, last_record_offset, last_record_checksum, log_id, log_since::text, (
   select to_offset from consumer.skip
   where skip.group_id = known.group_id and skip.topic = known.topic and skip.partition = known.partition and recorded_at >= known.log_since
   order by from_offset desc limit 1
@@ -73,6 +81,8 @@ interface TakeOverRow {
   readonly generation: string;
   readonly next_offset: string | null;
   readonly high_water: string | null;
+  readonly last_record_offset: string | null;
+  readonly last_record_checksum: number;
   readonly log_id: string | null;
   readonly log_since: string;
   readonly skipped_to: string | null;
@@ -148,6 +158,10 @@ export async function takeOver(
     generation: BigInt(row.generation),
     nextOffset: row.next_offset === null ? undefined : BigInt(row.next_offset),
     highWater: row.high_water === null ? undefined : BigInt(row.high_water),
+    lastRecord:
+      row.last_record_offset === null
+        ? undefined
+        : { offset: BigInt(row.last_record_offset), checksum: row.last_record_checksum },
     skippedTo: row.skipped_to === null ? undefined : BigInt(row.skipped_to),
     hasBegun: row.has_begun === true,
     logId: row.log_id ?? undefined,
@@ -190,4 +204,32 @@ export async function setLogId(db: Database, claim: Claim, logId: string): Promi
     values: [claim.group, claim.topic, claim.partition, claim.epoch, claim.generation, logId],
   });
   return rows[0] && { ...claim, logId, logSince: rows[0].log_since };
+}
+
+/** Saves the record with which the claim's log is recognised. Does nothing if the claim is fenced. */
+export async function setLastRecord(
+  db: Database,
+  claim: Claim,
+  { offset, checksum }: LastRecord,
+): Promise<void> {
+  await db.pool.query({
+    text: `update consumer.checkpoint set last_record_offset = $6, last_record_checksum = $7
+      where group_id = $1 and topic = $2 and partition = $3 and epoch = $4 and generation = $5`,
+    values: [claim.group, claim.topic, claim.partition, claim.epoch, claim.generation, offset, checksum],
+  });
+}
+
+/**
+ * Marks a partition's log as different from the one that was read, and fences the partition's owner. Does nothing if the
+ * checkpoint has moved to another generation, because that may have accepted the log.
+ */
+export async function rejectLog(
+  db: Database,
+  { topic, partition, generation }: Pick<Claim, "topic" | "partition" | "generation">,
+): Promise<void> {
+  await db.pool.query({
+    text: `update consumer.checkpoint set log_id = '${REJECTED_LOG}', epoch = epoch + 1
+      where topic = $1 and partition = $2 and generation = $3`,
+    values: [topic, partition, generation],
+  });
 }

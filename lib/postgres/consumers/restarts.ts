@@ -237,7 +237,7 @@ async function updateLeased(
   return row && toRestart(row);
 }
 
-function toSeekJson({ topic, partition, from, to, logStart, logEnd, topicId }: Seek): SeekJson {
+function toSeekJson({ topic, partition, from, to, logStart, logEnd, topicId, lostFrom }: Seek): SeekJson {
   return {
     topic,
     partition,
@@ -246,10 +246,11 @@ function toSeekJson({ topic, partition, from, to, logStart, logEnd, topicId }: S
     logStart: String(logStart),
     logEnd: String(logEnd),
     topicId: topicId ?? null,
+    ...(lostFrom !== undefined && { lostFrom: String(lostFrom) }),
   };
 }
 
-function toSeek({ topic, partition, from, to, logStart, logEnd, topicId }: SeekJson): Seek {
+function toSeek({ topic, partition, from, to, logStart, logEnd, topicId, lostFrom }: SeekJson): Seek {
   return {
     topic,
     partition,
@@ -258,6 +259,7 @@ function toSeek({ topic, partition, from, to, logStart, logEnd, topicId }: SeekJ
     logStart: BigInt(logStart),
     logEnd: BigInt(logEnd),
     topicId: topicId ?? undefined,
+    ...(lostFrom !== undefined && { lostFrom: BigInt(lostFrom) }),
   };
 }
 

@@ -2,6 +2,7 @@ import { type OffsetRange } from "#core/store/log.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { findUnaccounted, type ConsumedRange } from "../accounting/log-audit.ts";
+import { toMultirange } from "../retention/expired-ranges.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** A partition and the group that reads it. */
@@ -9,9 +10,9 @@ export type GroupPartition = Pick<ConsumedRange, "group" | "topic" | "partition"
 
 /** Why a checkpoint advanced past offsets without storing a record (the column consumer.skip.kind). */
 export type SkipKind =
-  /** Control records, aborted transactions and compacted records. */
+  /** Control records and aborted transactions. */
   | "NO_RECORD"
-  /** The log deleted the records before they were read. */
+  /** Retention or compaction deleted the records before they were read. */
   | "LOST"
   /** The group had no checkpoint in this database and started at its committed offset. */
   | "ELSEWHERE"
@@ -77,22 +78,25 @@ with cut as (
   returning *
 )
 insert into consumer.skip (group_id, topic, partition, from_offset, to_offset, kind, recorded_at)
-select group_id, topic, partition, rest.from_offset, rest.to_offset, kind, recorded_at
-from cut cross join lateral (values (cut.from_offset, $4::int8), ($5::int8, cut.to_offset)) as rest (from_offset, to_offset)
-where rest.from_offset < rest.to_offset and recorded_at >= $6::timestamptz`;
+select group_id, topic, partition, lower(rest), upper(rest), kind, recorded_at
+from cut, unnest(int8multirange(int8range(from_offset, to_offset)) - (int8multirange(int8range($4, $5)) - $7::int8multirange)) as rest
+where recorded_at >= $6::timestamptz`;
 
 /**
  * Removes a range from the recorded skips because it is being read after all. The caller records any gaps in it again.
+ *
+ * @param kept parts of the range that cannot be read, and so keep their skips.
  */
 export async function trimSkips(
   tx: Tx,
   { group, topic, partition, logSince }: GroupPartition,
   { from, to }: OffsetRange,
+  kept: readonly OffsetRange[] = [],
 ): Promise<void> {
   await tx.query({
     name: "skips.cut",
     text: TRIM_SKIPS,
-    values: [group, topic, partition, from, to, logSince],
+    values: [group, topic, partition, from, to, logSince, toMultirange(kept)],
   });
 }
 

@@ -1,4 +1,5 @@
 import { type StoredEvent } from "#core/event.ts";
+import { type OffsetRange } from "#core/store/log.ts";
 import { type Duplicate, type EventWriter, type Written } from "#core/store/writer.ts";
 
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
@@ -19,7 +20,7 @@ import { RUNNING_ERASURES, withholdErased } from "../erasures/running.ts";
 import { noteUnstoredEvent } from "../restores/hold.ts";
 import { findPastOutcomes, hasOldEvents, type PastOutcomes } from "../retention/rereads.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
-import { type Claim } from "../consumers/claims.ts";
+import { type Claim, type LastRecord } from "../consumers/claims.ts";
 import { type LockedRecipients, lockRecipients, readRecipients } from "../subscriptions/recipients.ts";
 import { countSourceRepeats } from "../sources/repeats.ts";
 import { type Assumed, type Assumptions } from "./assumptions.ts";
@@ -37,7 +38,11 @@ export interface Batch {
    */
   readonly conflicts?: ReadonlyMap<bigint, DeadLetteredRecord | undefined>;
   /** Offsets for which the log has no record. */
-  readonly skips: readonly Skip<"NO_RECORD">[];
+  readonly skips: readonly Skip<"NO_RECORD" | "LOST">[];
+  /** Offsets that were accounted for earlier, and whose records compaction has since removed. They keep their outcome. */
+  readonly compactedSinceRead?: readonly OffsetRange[] | undefined;
+  /** The last record of the range, with which the log can later be recognised. */
+  readonly lastRecord?: LastRecord | undefined;
   /** The end of the range (exclusive). */
   readonly nextOffset: bigint;
   /** Asks for {@link StoredCounts.repeats}. */
@@ -108,6 +113,8 @@ const BATCHES = bulkRows<ClaimedBatch>(
     records: ["int8", ({ batch }) => BigInt(batch.events.length + batch.deadLetters.length)],
     least: ["int8", ({ claim }) => claim.nextOffset],
     server_start: ["text", ({ claim }) => claim.serverStart],
+    last_record_offset: ["int8", ({ batch }) => batch.lastRecord?.offset],
+    last_record_checksum: ["int4", ({ batch }) => batch.lastRecord?.checksum],
   },
   { firstParameter: 3 },
 );
@@ -118,7 +125,10 @@ const BATCHES = bulkRows<ClaimedBatch>(
 const ADVANCE = `
 update consumer.checkpoint as known
 set next_offset = greatest(known.next_offset, batch.next_offset), high_water = greatest(known.high_water, batch.next_offset),
-  records = known.records + batch.records, updated_at = now()
+  records = known.records + batch.records, updated_at = now(),
+  last_record_offset = greatest(known.last_record_offset, batch.last_record_offset),
+  last_record_checksum = case when batch.last_record_offset > coalesce(known.last_record_offset, -1)
+    then batch.last_record_checksum else known.last_record_checksum end
 from ${BATCHES.unnest} as batch (${BATCHES.names})
 where known.group_id = $1 and known.topic = $2 and known.partition = batch.partition and known.epoch = batch.epoch
   and known.generation = batch.generation and (batch.least is null or known.next_offset >= batch.least)
@@ -171,7 +181,12 @@ export async function commitBatches(
       throw new Error("Events of the batch expired while it was being stored.");
     for (const { claim, batch } of batches) {
       if (isReread(claim, batch))
-        await trimSkips(tx, claim, { from: firstOffset(batch), to: batch.nextOffset });
+        await trimSkips(
+          tx,
+          claim,
+          { from: firstOffset(batch), to: batch.nextOffset },
+          batch.compactedSinceRead,
+        );
     }
     const outcomes = await write(tx);
     const results: PersistResult[] = [];

@@ -11,6 +11,7 @@ import {
 } from "./instruments/deliveries.ts";
 import { type Instrument, SECONDS, type Unlabelled } from "./instruments/instrument.ts";
 import { HEALTH_GAUGES, type HealthGauges } from "./instruments/health.ts";
+import { LOSS_GAUGES, type LossGauges } from "./instruments/losses.ts";
 import { OPENSEARCH_GAUGES, type OpenSearchGauges } from "./instruments/opensearch.ts";
 import {
   OUTBOX_COUNTERS,
@@ -78,7 +79,7 @@ export interface Histograms extends DeliveryHistograms, OutboxHistograms {
 
 /** The gauges and their labels. They are read at collection time. */
 export interface Gauges
-  extends DeadLetterGauges, DeliveryGauges, HealthGauges, OpenSearchGauges, OutboxGauges {
+  extends DeadLetterGauges, DeliveryGauges, HealthGauges, LossGauges, OpenSearchGauges, OutboxGauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
   "weir.api_keys.age": Unlabelled;
@@ -145,7 +146,7 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
   "weir.persist.skipped": {
     unit: "{offset}",
-    help: "Offsets skipped without storing a record, by cause. NO_RECORD: control records, aborted transactions or compaction.",
+    help: "Offsets skipped without storing a record, by cause. NO_RECORD: control records or aborted transactions. LOST: deleted by retention or compaction.",
     labels: { kind: ["NO_RECORD", "LOST", "ELSEWHERE"] },
   },
   "weir.persist.gaps": {
@@ -338,6 +339,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
     help: "This member's partitions, by state: assigned (being read), stopped (retried automatically) or failed.",
     labels: { group: "a consumer group's name", state: ["assigned", "stopped", "failed"] },
   },
+  ...LOSS_GAUGES,
   "weir.store.default_partition.rows": {
     unit: "{row}",
     help: "Rows in the default table partition. Above zero means that a partition was missing when they arrived.",

@@ -19,6 +19,8 @@ export interface OwnBroker extends AsyncDisposable {
   kill(): Promise<void>;
   /** Restarts it with the same data. */
   start(): Promise<void>;
+  /** Copies its data as a disk snapshot would, and returns a function that kills it and restarts it from that copy. */
+  copyDisk(): Promise<() => Promise<void>>;
   /** The id of its latest process. */
   readonly pid: number;
   /** The broker's own port, bypassing the proxy. */
@@ -134,7 +136,10 @@ async function prepareNode(
   );
   let child: Child | undefined;
   let isDown = false;
-  return {
+  // Unlike Node.js, cp keeps Kafka's index files sparse.
+  const copy = (from: string, to: string) =>
+    runTool("cp", ["-a", from, to], { failure: "The disk could not be copied" });
+  const broker: OwnBroker = {
     address: proxy.address,
     port,
     controllerPort,
@@ -158,10 +163,22 @@ async function prepareNode(
       child?.kill();
       await Promise.all([child?.exited, proxy.down()]);
     },
+    async copyDisk() {
+      const snapshot = join(mkdtempSync(join(folder, "copy-")), "log");
+      process.kill(broker.pid, "SIGSTOP");
+      await copy(layout.logDirs, snapshot).finally(() => process.kill(broker.pid, "SIGCONT"));
+      return async () => {
+        await broker.kill();
+        rmSync(layout.logDirs, { recursive: true });
+        await copy(snapshot, layout.logDirs);
+        await broker.start();
+      };
+    },
     async [Symbol.asyncDispose]() {
       await child?.stop();
       await proxy[Symbol.asyncDispose]();
       rmSync(folder, { recursive: true, force: true });
     },
   };
+  return broker;
 }

@@ -166,6 +166,7 @@ function startWorker(
   });
   const parts: PersistOptions = {
     db,
+    admin,
     store: createEventStore(db),
     writeDeadLetter: createDeadLetterWriter({ producer, topic: letters, group }),
     group,

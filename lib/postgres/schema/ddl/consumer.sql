@@ -12,13 +12,55 @@ begin
   end if;
 end $$;
 
+CREATE FUNCTION consumer.forget_last_record() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  new.last_record_offset := null;
+  new.last_record_checksum := null;
+  return new;
+end $$;
+
+CREATE FUNCTION consumer.record_loss(lost_topic text, lost_partition integer, lost_from bigint, lost_to bigint) RETURNS void
+    LANGUAGE sql
+    AS $$
+  with period as (
+    insert into consumer.loss_period (topic, since, until, is_log_replaced)
+    values (lost_topic, coalesce((select verified_until from consumer.watermark where topic = lost_topic), '-infinity'), clock_timestamp(), false)
+    on conflict (topic, since) do update set until = excluded.until, acknowledged_at = null
+    returning since
+  )
+  insert into consumer.lost_offsets as known (topic, since, partition, from_offset, to_offset, count)
+  select lost_topic, since, lost_partition, lost_from, lost_to, lost_to - lost_from from period
+  on conflict (topic, since, partition) do update
+  set from_offset = least(known.from_offset, excluded.from_offset), to_offset = greatest(known.to_offset, excluded.to_offset),
+    count = known.count + excluded.count
+$$;
+
 CREATE FUNCTION consumer.record_loss_period() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 begin
+  -- What was seen of the old log says nothing about the new one.
+  delete from consumer.log_partition where topic = new.topic and partition = new.partition;
   insert into consumer.loss_period (topic, since, until)
   values (new.topic, coalesce((select stored_until from consumer.watermark where topic = new.topic), '-infinity'), clock_timestamp())
-  on conflict (topic, since) do update set until = excluded.until, acknowledged_at = null;
+  on conflict (topic, since) do update set until = excluded.until, acknowledged_at = null, is_log_replaced = true;
+  return null;
+end $$;
+
+CREATE FUNCTION consumer.record_lost_skip() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if tg_op = 'UPDATE' and new.recorded_at = old.recorded_at then
+    if new.to_offset > old.to_offset then
+      perform consumer.record_loss(new.topic, new.partition, old.to_offset, new.to_offset);
+    end if;
+  -- Reading a range again inserts the rest of an older skip with its original time.
+  elsif new.recorded_at >= now() then
+    perform consumer.record_loss(new.topic, new.partition, new.from_offset, new.to_offset);
+  end if;
   return null;
 end $$;
 
@@ -36,6 +78,8 @@ CREATE TABLE consumer.checkpoint (
     log_id text COLLATE pg_catalog."C",
     log_since timestamp with time zone DEFAULT '-infinity'::timestamp with time zone NOT NULL,
     batches bigint DEFAULT 0 NOT NULL,
+    last_record_offset bigint,
+    last_record_checksum integer,
     CONSTRAINT checkpoint_high_water CHECK (((next_offset IS NULL) OR ((next_offset >= 0) AND (high_water IS NOT NULL) AND (high_water >= next_offset))))
 )
 WITH (fillfactor='50');
@@ -49,6 +93,8 @@ COMMENT ON COLUMN consumer.checkpoint.owner IS 'The worker that last took over t
 COMMENT ON COLUMN consumer.checkpoint.log_id IS 'The id of the topic in the event log. If null, the next read sets it. If empty, the log ends below next_offset, and the partition is stopped until an operator acts.';
 COMMENT ON COLUMN consumer.checkpoint.log_since IS 'When reading the current log began. Older rows with the same offsets are from before the topic was recreated or truncated.';
 COMMENT ON COLUMN consumer.checkpoint.batches IS 'Unused, but Weir 0.5 increments it.';
+COMMENT ON COLUMN consumer.checkpoint.last_record_offset IS 'The offset of the last record that the checkpoint has passed in this log. Null if it is not known.';
+COMMENT ON COLUMN consumer.checkpoint.last_record_checksum IS 'The checksum of that record. If the log has a different record there, it has gone backwards and reused its offsets.';
 
 CREATE TABLE consumer.control (
     revision bigint DEFAULT 1 NOT NULL,
@@ -152,14 +198,42 @@ CREATE TABLE consumer.letter_scan (
 COMMENT ON TABLE consumer.letter_scan IS 'How far consumer.dead_letter has been reconciled with the dead-letter topic. Without a row, a scan starts at the earliest offset.';
 COMMENT ON COLUMN consumer.letter_scan.began_at IS 'When the current scan started. The next one starts a day later.';
 
+CREATE TABLE consumer.log_partition (
+    unread_from bigint NOT NULL,
+    adopted_to bigint NOT NULL,
+    end_offset bigint NOT NULL,
+    partition integer NOT NULL,
+    topic text NOT NULL COLLATE pg_catalog."C",
+    log_id text COLLATE pg_catalog."C"
+);
+COMMENT ON TABLE consumer.log_partition IS 'What Weir has seen of each partition of a Kafka topic, so that it notices when unread records disappear.';
+COMMENT ON COLUMN consumer.log_partition.unread_from IS 'Deleting the offsets below this one loses nothing. They were already gone when Weir first saw the partition, or a checkpoint had passed them.';
+COMMENT ON COLUMN consumer.log_partition.adopted_to IS 'If the partition had no checkpoint when Weir first saw it, its end at that time. Gaps below it may be older than the installation.';
+COMMENT ON COLUMN consumer.log_partition.end_offset IS 'The highest log end offset that Weir has seen.';
+COMMENT ON COLUMN consumer.log_partition.log_id IS 'The id of the topic. Null if the brokers have no topic ids.';
+
 CREATE TABLE consumer.loss_period (
     topic text NOT NULL,
     since timestamp with time zone NOT NULL,
     until timestamp with time zone NOT NULL,
-    acknowledged_at timestamp with time zone
+    acknowledged_at timestamp with time zone,
+    is_log_replaced boolean DEFAULT true NOT NULL
 );
-COMMENT ON TABLE consumer.loss_period IS 'The topic was recreated or truncated, so events that were accepted in this period may be lost.';
+COMMENT ON TABLE consumer.loss_period IS 'Events that were accepted in this period may have left the event log before they were stored.';
 COMMENT ON COLUMN consumer.loss_period.since IS 'The watermark at the time, or -infinity if there was none.';
+COMMENT ON COLUMN consumer.loss_period.is_log_replaced IS 'The topic was recreated or truncated, so Weir cannot count the lost records.';
+
+CREATE TABLE consumer.lost_offsets (
+    from_offset bigint NOT NULL,
+    to_offset bigint NOT NULL,
+    count bigint NOT NULL,
+    since timestamp with time zone NOT NULL,
+    partition integer NOT NULL,
+    topic text NOT NULL
+);
+COMMENT ON TABLE consumer.lost_offsets IS 'The offsets that each partition lost in a loss period. Unlike skips, these rows never expire.';
+COMMENT ON COLUMN consumer.lost_offsets.to_offset IS 'One past the last lost offset.';
+COMMENT ON COLUMN consumer.lost_offsets.count IS 'How many offsets of the range were lost. Compaction leaves records between them.';
 
 CREATE TABLE consumer.member (
     started_at timestamp with time zone NOT NULL,
@@ -249,13 +323,15 @@ CREATE TABLE consumer.skip (
 );
 COMMENT ON TABLE consumer.skip IS 'Offset ranges that a checkpoint passed without processing a record.';
 COMMENT ON COLUMN consumer.skip.to_offset IS 'The end of the range, exclusive.';
-COMMENT ON COLUMN consumer.skip.kind IS 'NO_RECORD: control records, aborted transactions or compaction. LOST: deleted from the event log before they were read. ELSEWHERE: the group had no checkpoint, and started at the event log''s committed offset. RESTART: skipped by a restart.';
+COMMENT ON COLUMN consumer.skip.kind IS 'NO_RECORD: control records or aborted transactions. LOST: deleted from the event log, by retention or compaction, before they were read. ELSEWHERE: the group had no checkpoint, and started at the event log''s committed offset. RESTART: skipped by a restart.';
 
 CREATE TABLE consumer.watermark (
     topic text NOT NULL,
-    stored_until timestamp with time zone NOT NULL
+    stored_until timestamp with time zone NOT NULL,
+    verified_until timestamp with time zone
 );
 COMMENT ON TABLE consumer.watermark IS 'Every record that the topic accepted before this time has been processed.';
+COMMENT ON COLUMN consumer.watermark.verified_until IS 'Like stored_until, which Weir 0.10 also raises past records that the log has lost. Null if only Weir 0.10 or older has written the row.';
 
 ALTER TABLE ONLY consumer.checkpoint
     ADD CONSTRAINT checkpoint_pkey PRIMARY KEY (group_id, topic, partition);
@@ -275,8 +351,14 @@ ALTER TABLE ONLY consumer.foreign_letter
 ALTER TABLE ONLY consumer.letter_scan
     ADD CONSTRAINT letter_scan_pkey PRIMARY KEY (topic, partition);
 
+ALTER TABLE ONLY consumer.log_partition
+    ADD CONSTRAINT log_partition_pkey PRIMARY KEY (topic, partition);
+
 ALTER TABLE ONLY consumer.loss_period
     ADD CONSTRAINT loss_period_pkey PRIMARY KEY (topic, since);
+
+ALTER TABLE ONLY consumer.lost_offsets
+    ADD CONSTRAINT lost_offsets_pkey PRIMARY KEY (topic, since, partition);
 
 ALTER TABLE ONLY consumer.member
     ADD CONSTRAINT member_pkey PRIMARY KEY (group_id, worker);
@@ -322,7 +404,9 @@ CREATE INDEX foreign_letter_page_idx ON consumer.foreign_letter USING btree (top
 COMMENT ON INDEX consumer.foreign_letter_page_idx IS 'Lists the foreign records of a topic by time, among its dead letters.';
 COMMENT ON INDEX consumer.foreign_letter_pkey IS 'Finds a foreign record by its position.';
 COMMENT ON INDEX consumer.letter_scan_pkey IS 'Finds where the reconciliation of a partition continues.';
+COMMENT ON INDEX consumer.log_partition_pkey IS 'Finds what is known about the partitions of a topic.';
 COMMENT ON INDEX consumer.loss_period_pkey IS 'Lists the loss periods of a topic, and finds a period to extend it.';
+COMMENT ON INDEX consumer.lost_offsets_pkey IS 'Lists the lost offsets of a topic, and finds a range to extend it.';
 COMMENT ON INDEX consumer.member_pkey IS 'Finds a worker''s row for its heartbeat, and lists the workers of a consumer group.';
 
 CREATE INDEX replay_letter_idx ON consumer.replay USING btree (group_id, topic, partition, "offset");
@@ -344,8 +428,15 @@ COMMENT ON INDEX consumer.watermark_pkey IS 'Finds the watermark of a topic.';
 
 CREATE TRIGGER delete_copy AFTER UPDATE ON consumer.dead_letter FOR EACH ROW WHEN (((old.replayed_at IS NULL) AND (old.resolved_at IS NULL) AND ((new.replayed_at IS NOT NULL) OR (new.resolved_at IS NOT NULL) OR ((new.letter_topic <> old.letter_topic) OR (new.letter_partition <> old.letter_partition) OR (new.letter_offset <> old.letter_offset))))) EXECUTE FUNCTION event_log.delete_dead_letter_copy();
 
+CREATE TRIGGER forget_last_record BEFORE UPDATE OF log_id, log_since ON consumer.checkpoint FOR EACH ROW WHEN (((new.log_since <> old.log_since) OR ((new.log_id IS NULL) AND (old.log_id IS NOT NULL)))) EXECUTE FUNCTION consumer.forget_last_record();
+
 CREATE TRIGGER record_loss_period AFTER UPDATE OF log_id, log_since ON consumer.checkpoint FOR EACH ROW WHEN (((new.log_since <> old.log_since) OR (NULLIF(new.log_id, ''::text) <> NULLIF(old.log_id, ''::text)))) EXECUTE FUNCTION consumer.record_loss_period();
+
+CREATE TRIGGER record_lost_skip AFTER INSERT OR UPDATE OF to_offset ON consumer.skip FOR EACH ROW WHEN ((new.kind = 'LOST'::text)) EXECUTE FUNCTION consumer.record_lost_skip();
 
 CREATE TRIGGER reject_old_worker BEFORE UPDATE OF records ON consumer.checkpoint FOR EACH ROW WHEN ((new.records > old.records)) EXECUTE FUNCTION delivery.require_version();
 
 CREATE TRIGGER rollup_era AFTER INSERT OR DELETE OR UPDATE OF generation ON consumer.checkpoint FOR EACH ROW EXECUTE FUNCTION events.begin_rollup_era();
+
+ALTER TABLE ONLY consumer.lost_offsets
+    ADD CONSTRAINT lost_offsets_topic_since_fkey FOREIGN KEY (topic, since) REFERENCES consumer.loss_period(topic, since) ON DELETE CASCADE;

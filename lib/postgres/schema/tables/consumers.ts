@@ -21,6 +21,8 @@ export const checkpoints = consumer.table(
     records: int8().notNull().default(0n),
     /** Unused, but Weir 0.5 increments it. */
     batches: int8().notNull().default(0n),
+    lastRecordOffset: int8("last_record_offset"),
+    lastRecordChecksum: integer("last_record_checksum"),
     logId: text("log_id"),
     logSince: timestampMicros("log_since")
       .notNull()
@@ -79,6 +81,8 @@ export interface SeekJson {
   readonly logStart: string;
   readonly logEnd: string;
   readonly topicId: string | null;
+  /** Absent if no records were lost, or Weir 0.10 planned the restart. */
+  readonly lostFrom?: string;
 }
 
 /** Restarts of consumer groups. A group has at most one that has not ended. */

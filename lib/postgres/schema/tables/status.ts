@@ -32,9 +32,11 @@ export const alertState = pgSchema("admin").table("alert_state", {
 export const watermarks = pgSchema("consumer").table("watermark", {
   topic: text().primaryKey(),
   storedUntil: timestampMicros("stored_until").notNull(),
+  /** Like `storedUntil`, which Weir 0.10 also raises past lost records. */
+  verifiedUntil: timestampMicros("verified_until"),
 });
 
-/** The periods whose events may have been lost with a topic. A trigger on the checkpoints adds them. */
+/** The periods whose events may have left the log before they were stored. Triggers on the checkpoints and skips add them. */
 export const lossPeriods = pgSchema("consumer").table(
   "loss_period",
   {
@@ -42,6 +44,7 @@ export const lossPeriods = pgSchema("consumer").table(
     since: timestampMicros().notNull(),
     until: timestampMicros().notNull(),
     acknowledgedAt: timestampMicros("acknowledged_at"),
+    isLogReplaced: boolean("is_log_replaced").notNull().default(true),
   },
   (table) => [primaryKey({ columns: [table.topic, table.since] })],
 );

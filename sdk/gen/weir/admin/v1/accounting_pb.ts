@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/accounting.proto.
  */
 export const file_weir_admin_v1_accounting: GenFile = /*@__PURE__*/
-  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3Qi0wEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDEhYKDmRhdGFiYXNlX2J5dGVzGAcgASgDIhEKD0F1ZGl0TG9nUmVxdWVzdCKQBAoQQXVkaXRMb2dSZXNwb25zZRINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKAUSEQoJbG9nX3N0YXJ0GAQgASgDEg8KB2xvZ19lbmQYBSABKAMSFwoKaGlnaF93YXRlchgGIAEoA0gAiAEBEg4KBnN0b3JlZBgHIAEoAxISCgpkdXBsaWNhdGVzGAggASgDEhQKDGRlYWRfbGV0dGVycxgJIAEoAxIPCgdza2lwcGVkGAogASgDEhMKC3VuYWNjb3VudGVkGAsgASgDEjYKEnVuYWNjb3VudGVkX3JhbmdlcxgMIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEwoLYW5vdGhlcl9sb2cYDSABKAgSFAoMY29udHJhZGljdGVkGA4gASgDEjcKE2NvbnRyYWRpY3RlZF9yYW5nZXMYDyADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhEKCXVuY2hlY2tlZBgQIAEoAxIPCgdleHBpcmVkGBEgASgDEi8KDGxvc3NfcGVyaW9kcxgSIAMoCzIZLndlaXIuYWRtaW4udjEuTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGBMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEINCgtfaGlnaF93YXRlciKgAQoKTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNAoQYWNrbm93bGVkZ2VfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiGAoWQWNrbm93bGVkZ2VMb3NzUmVxdWVzdCJKChdBY2tub3dsZWRnZUxvc3NSZXNwb25zZRIvCgxsb3NzX3BlcmlvZHMYASADKAsyGS53ZWlyLmFkbWluLnYxLkxvc3NQZXJpb2QiJwoLT2Zmc2V0UmFuZ2USDAoEZnJvbRgBIAEoAxIKCgJ0bxgCIAEoAzLOAgoRQWNjb3VudGluZ1NlcnZpY2USYAoIQXVkaXRMb2cSHi53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVxdWVzdBofLndlaXIuYWRtaW4udjEuQXVkaXRMb2dSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWQwARJxCg9BY2tub3dsZWRnZUxvc3MSJS53ZWlyLmFkbWluLnYxLkFja25vd2xlZGdlTG9zc1JlcXVlc3QaJi53ZWlyLmFkbWluLnYxLkFja25vd2xlZGdlTG9zc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSZAoKR2V0U3RvcmFnZRIgLndlaXIuYWRtaW4udjEuR2V0U3RvcmFnZVJlcXVlc3QaIS53ZWlyLmFkbWluLnYxLkdldFN0b3JhZ2VSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWRiBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3Qi0wEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDEhYKDmRhdGFiYXNlX2J5dGVzGAcgASgDIhEKD0F1ZGl0TG9nUmVxdWVzdCKQBAoQQXVkaXRMb2dSZXNwb25zZRINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKAUSEQoJbG9nX3N0YXJ0GAQgASgDEg8KB2xvZ19lbmQYBSABKAMSFwoKaGlnaF93YXRlchgGIAEoA0gAiAEBEg4KBnN0b3JlZBgHIAEoAxISCgpkdXBsaWNhdGVzGAggASgDEhQKDGRlYWRfbGV0dGVycxgJIAEoAxIPCgdza2lwcGVkGAogASgDEhMKC3VuYWNjb3VudGVkGAsgASgDEjYKEnVuYWNjb3VudGVkX3JhbmdlcxgMIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEwoLYW5vdGhlcl9sb2cYDSABKAgSFAoMY29udHJhZGljdGVkGA4gASgDEjcKE2NvbnRyYWRpY3RlZF9yYW5nZXMYDyADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhEKCXVuY2hlY2tlZBgQIAEoAxIPCgdleHBpcmVkGBEgASgDEi8KDGxvc3NfcGVyaW9kcxgSIAMoCzIZLndlaXIuYWRtaW4udjEuTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGBMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEINCgtfaGlnaF93YXRlciLjAQoKTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNAoQYWNrbm93bGVkZ2VfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMAoMbG9zdF9vZmZzZXRzGAQgAygLMhoud2Vpci5hZG1pbi52MS5Mb3N0T2Zmc2V0cxIPCgdzdW1tYXJ5GAUgASgJIkkKC0xvc3RPZmZzZXRzEhEKCXBhcnRpdGlvbhgBIAEoBRIMCgRmcm9tGAIgASgDEgoKAnRvGAMgASgDEg0KBWNvdW50GAQgASgDIhgKFkFja25vd2xlZGdlTG9zc1JlcXVlc3QiSgoXQWNrbm93bGVkZ2VMb3NzUmVzcG9uc2USLwoMbG9zc19wZXJpb2RzGAEgAygLMhkud2Vpci5hZG1pbi52MS5Mb3NzUGVyaW9kIicKC09mZnNldFJhbmdlEgwKBGZyb20YASABKAMSCgoCdG8YAiABKAMyzgIKEUFjY291bnRpbmdTZXJ2aWNlEmAKCEF1ZGl0TG9nEh4ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1JlcXVlc3QaHy53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkMAEScQoPQWNrbm93bGVkZ2VMb3NzEiUud2Vpci5hZG1pbi52MS5BY2tub3dsZWRnZUxvc3NSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5BY2tub3dsZWRnZUxvc3NSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmQKCkdldFN0b3JhZ2USIC53ZWlyLmFkbWluLnYxLkdldFN0b3JhZ2VSZXF1ZXN0GiEud2Vpci5hZG1pbi52MS5HZXRTdG9yYWdlUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of GetStorage.
@@ -154,7 +154,8 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   /**
    * The group has processed every offset below this. The audit ends here, or at log_end if that is lower, which means
    * that the log was truncated or replaced. Absent if the group has no checkpoint for the partition, has stored nothing
-   * from it, or read a different log (another_log); nothing is audited then.
+   * from it, or read a different log (another_log); nothing is audited then. If the log has deleted records of a
+   * partition without a checkpoint, it is the first of their offsets.
    *
    * @generated from field: optional int64 high_water = 6;
    */
@@ -266,7 +267,8 @@ export const AuditLogResponseSchema: GenMessage<AuditLogResponse> = /*@__PURE__*
   messageDesc(file_weir_admin_v1_accounting, 3);
 
 /**
- * The events topic was deleted, recreated or truncated, so events that were accepted in this period may be lost.
+ * Events that were accepted in this period may have left the log before they were stored. Either the log deleted
+ * unread records, or the events topic was deleted, recreated or truncated.
  *
  * @generated from message weir.admin.v1.LossPeriod
  */
@@ -279,7 +281,7 @@ export type LossPeriod = Message<"weir.admin.v1.LossPeriod"> & {
   startTime?: Timestamp | undefined;
 
   /**
-   * When the consumer group began to read the new log. Unset if it has not yet.
+   * When Weir recorded the loss. Unset if the log was replaced, and the consumer group has not begun to read the new one.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 2;
    */
@@ -291,6 +293,20 @@ export type LossPeriod = Message<"weir.admin.v1.LossPeriod"> & {
    * @generated from field: google.protobuf.Timestamp acknowledge_time = 3;
    */
   acknowledgeTime?: Timestamp | undefined;
+
+  /**
+   * The offsets that are known to be lost, in partition order.
+   *
+   * @generated from field: repeated weir.admin.v1.LostOffsets lost_offsets = 4;
+   */
+  lostOffsets: LostOffsets[];
+
+  /**
+   * The cause and the extent of the loss, as a sentence. The wording may change.
+   *
+   * @generated from field: string summary = 5;
+   */
+  summary: string;
 };
 
 /**
@@ -299,6 +315,48 @@ export type LossPeriod = Message<"weir.admin.v1.LossPeriod"> & {
  */
 export const LossPeriodSchema: GenMessage<LossPeriod> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_accounting, 4);
+
+/**
+ * The offsets that one partition has lost in a period.
+ *
+ * @generated from message weir.admin.v1.LostOffsets
+ */
+export type LostOffsets = Message<"weir.admin.v1.LostOffsets"> & {
+  /**
+   * The partition.
+   *
+   * @generated from field: int32 partition = 1;
+   */
+  partition: number;
+
+  /**
+   * The first lost offset.
+   *
+   * @generated from field: int64 from = 2;
+   */
+  from: bigint;
+
+  /**
+   * One past the last lost offset.
+   *
+   * @generated from field: int64 to = 3;
+   */
+  to: bigint;
+
+  /**
+   * How many offsets of that range were lost. Fewer events may be lost, because transaction markers have offsets too.
+   *
+   * @generated from field: int64 count = 4;
+   */
+  count: bigint;
+};
+
+/**
+ * Describes the message weir.admin.v1.LostOffsets.
+ * Use `create(LostOffsetsSchema)` to create a new message.
+ */
+export const LostOffsetsSchema: GenMessage<LostOffsets> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 5);
 
 /**
  * The request of AcknowledgeLoss.
@@ -313,7 +371,7 @@ export type AcknowledgeLossRequest = Message<"weir.admin.v1.AcknowledgeLossReque
  * Use `create(AcknowledgeLossRequestSchema)` to create a new message.
  */
 export const AcknowledgeLossRequestSchema: GenMessage<AcknowledgeLossRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 5);
+  messageDesc(file_weir_admin_v1_accounting, 6);
 
 /**
  * The response of AcknowledgeLoss.
@@ -334,7 +392,7 @@ export type AcknowledgeLossResponse = Message<"weir.admin.v1.AcknowledgeLossResp
  * Use `create(AcknowledgeLossResponseSchema)` to create a new message.
  */
 export const AcknowledgeLossResponseSchema: GenMessage<AcknowledgeLossResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 6);
+  messageDesc(file_weir_admin_v1_accounting, 7);
 
 /**
  * A range of offsets.
@@ -362,7 +420,7 @@ export type OffsetRange = Message<"weir.admin.v1.OffsetRange"> & {
  * Use `create(OffsetRangeSchema)` to create a new message.
  */
 export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 7);
+  messageDesc(file_weir_admin_v1_accounting, 8);
 
 /**
  * Proves that every event is accounted for.
@@ -381,7 +439,7 @@ export const AccountingService: GenService<{
    *
    * Everything is accounted for if each non-empty partition has a high_water between log_start and log_end, and no
    * unaccounted or contradicted offsets. A high_water below log_start means that records left the log before the group
-   * read them. If the topic was ever recreated or truncated, loss_periods says which events may be lost with it.
+   * read them. Once the group has moved past lost records, loss_periods says which events may be lost.
    *
    * The audit reads PostgreSQL in small steps, so it is safe to run in production. It can take minutes on a long log,
    * within the caller's deadline.

@@ -1,0 +1,133 @@
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
+import { type OffsetRange } from "#core/store/log.ts";
+
+import { isDifferentLog } from "../consumers/claims.ts";
+import { bulkRows } from "../db/bulk-rows.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+
+/** What Weir has seen of a partition of a Kafka topic. */
+export interface SeenPartition {
+  /** The topic's id. Undefined if the brokers have none. */
+  readonly logId: string | undefined;
+  /** The first offset that has not been read. If the log deletes it or a later one, that is a loss. */
+  readonly unreadFrom: bigint;
+  /** If Weir adopted the partition with records in it, its end at that time. Gaps below it are no loss. */
+  readonly adoptedTo: bigint;
+  /** The highest log end offset so far. */
+  readonly end: bigint;
+}
+
+/** A partition's offsets as the log reports them. `topicId` is undefined if it reports none. */
+export interface LogOffsets {
+  readonly start: bigint;
+  readonly end: bigint;
+  readonly topicId: string | undefined;
+}
+
+const RANGES = bulkRows<readonly [number, LogOffsets]>(
+  {
+    partition: ["int4", ([partition]) => partition],
+    start_offset: ["int8", ([, { start }]) => start],
+    end_offset: ["int8", ([, { end }]) => end],
+    log_id: ["text", ([, { topicId }]) => topicId],
+  },
+  { firstParameter: 2 },
+);
+
+const IS_SAME_LOG = "known.log_id is not distinct from excluded.log_id";
+
+// Status pages run this too, so it writes only what has changed, and does not wait for a standby.
+const NOTE = `
+insert into consumer.log_partition as known (topic, partition, log_id, unread_from, adopted_to, end_offset)
+select $1, partition, log.log_id, coalesce(high_water, start_offset), case when high_water is null then log.end_offset else 0 end, log.end_offset
+from ${RANGES.unnest} as log (${RANGES.names})
+left join (select partition, high_water from consumer.checkpoint where topic = $1) as checkpoint using (partition)
+cross join set_config('synchronous_commit', 'off', true)
+where not exists (
+  select from consumer.log_partition as seen
+  where seen.topic = $1 and seen.partition = log.partition and seen.log_id is not distinct from log.log_id and seen.end_offset >= log.end_offset)
+order by partition
+on conflict (topic, partition) do update
+set log_id = excluded.log_id,
+  unread_from = case when ${IS_SAME_LOG} then known.unread_from else excluded.unread_from end,
+  adopted_to = case when ${IS_SAME_LOG} then known.adopted_to else excluded.adopted_to end,
+  end_offset = case when ${IS_SAME_LOG} then greatest(known.end_offset, excluded.end_offset) else excluded.end_offset end`;
+
+/**
+ * Remembers where each partition began when Weir first saw it, and the highest end that it has had. It does nothing for
+ * the log in PostgreSQL, which never deletes unread records and is restored together with its checkpoints.
+ */
+export async function noteLogRanges(
+  db: Database,
+  topic: string,
+  ranges: Iterable<readonly [partition: number, LogOffsets]>,
+): Promise<void> {
+  if (topic === POSTGRES_TOPICS.events) return;
+  await db.pool.query({
+    name: "log-partitions.note",
+    text: NOTE,
+    values: [topic, ...RANGES.values([...ranges])],
+  });
+}
+
+const LIST = `
+select partition, seen.log_id, greatest(unread_from, high_water) as unread_from, adopted_to, end_offset
+from consumer.log_partition as seen left join consumer.checkpoint using (topic, partition) where topic = $1`;
+
+interface SeenRow extends Readonly<Record<"unread_from" | "adopted_to" | "end_offset", string>> {
+  readonly partition: number;
+  readonly log_id: string | null;
+}
+
+/** Returns what {@link noteLogRanges} has remembered about a topic, by partition. */
+export async function listSeenPartitions(
+  db: Database,
+  topic: string,
+  signal?: AbortSignal,
+): Promise<ReadonlyMap<number, SeenPartition>> {
+  if (topic === POSTGRES_TOPICS.events) return new Map();
+  const rows = await read<SeenRow>(db, { name: "log-partitions.list", text: LIST, values: [topic] }, signal);
+  return new Map(
+    rows.map((row) => [
+      row.partition,
+      {
+        logId: row.log_id ?? undefined,
+        unreadFrom: BigInt(row.unread_from),
+        adoptedTo: BigInt(row.adopted_to),
+        end: BigInt(row.end_offset),
+      },
+    ]),
+  );
+}
+
+/** The offsets that the log has deleted from a partition's start before they were read, if there are any. */
+export function deletedUnread(
+  seen: SeenPartition | undefined,
+  { start, topicId }: Pick<LogOffsets, "start" | "topicId">,
+): OffsetRange | undefined {
+  if (seen === undefined || isDifferentLog(seen.logId, topicId) || seen.unreadFrom >= start) return undefined;
+  return { from: seen.unreadFrom, to: start };
+}
+
+// Comparing the end that the caller saw lets only one of several workers record the loss.
+const LOWER_END = `
+with lowered as (
+  update consumer.log_partition set end_offset = $4, unread_from = least(unread_from, $4), adopted_to = least(adopted_to, $4)
+  where topic = $1 and partition = $2 and end_offset = $3 returning 1
+)
+select consumer.record_loss($1, $2, $5, $3) from lowered where $5::int8 < $3`;
+
+/**
+ * Records that a partition now ends below the end that was seen, and that the unread offsets between the two are lost.
+ * Returns how many those are, or 0 if another process has recorded them.
+ */
+export async function recordLowerEnd(
+  db: Database,
+  { topic, partition }: { readonly topic: string; readonly partition: number },
+  { end, highestEnd, unreadFrom }: Readonly<Record<"end" | "highestEnd" | "unreadFrom", bigint>>,
+): Promise<bigint> {
+  const from = unreadFrom > end ? unreadFrom : end;
+  const { rowCount } = await db.pool.query(LOWER_END, [topic, partition, highestEnd, end, from]);
+  return rowCount === 1 ? highestEnd - from : 0n;
+}

@@ -1,0 +1,4 @@
+/** @module-tag kafka */
+import { testRestore } from "./restore.suite.ts";
+
+testRestore("platformatic");
