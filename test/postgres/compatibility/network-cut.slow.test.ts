@@ -9,7 +9,7 @@ import { openDatabase } from "../../support/postgres/fixture.ts";
 import { startLossyLink } from "../../support/postgres/lossy-link.ts";
 import { describeNetworkCut, IMPATIENT, LIMIT_MS } from "./network-cut.suite.ts";
 import { createOwnedDatabase } from "../../support/postgres/owned-database.ts";
-import { isSkipped } from "./pgbouncer.ts";
+import { isSkipped } from "../../support/postgres/pgbouncer.ts";
 
 describeNetworkCut({});
 describe.skipIf(isSkipped).concurrent("PgBouncer", () => {

@@ -8,7 +8,7 @@ import { type DatabaseOptions } from "#postgres/db/pool.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
 import { type LossyLink, startLossyLink } from "../../support/postgres/lossy-link.ts";
 import { createOwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
-import { startPgBouncer } from "./pgbouncer.ts";
+import { startPgBouncer } from "../../support/postgres/pgbouncer.ts";
 
 /**
  * Replaces the 40 seconds after which a silent session counts as dead. It is short, because every DROP DATABASE on the

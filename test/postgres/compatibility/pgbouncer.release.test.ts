@@ -5,7 +5,7 @@ import { openBroker } from "../../support/kafka/broker.ts";
 import { createApplication, record } from "../../support/outbox/application.ts";
 import { PARTITIONS, startRelay } from "../../support/outbox/relays.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { isSkipped, leftoversIn, startPgBouncer } from "./pgbouncer.ts";
+import { isSkipped, leftoversIn, startPgBouncer } from "../../support/postgres/pgbouncer.ts";
 
 describe.skipIf(isSkipped)("PgBouncer that shares backends", () => {
   it("serves an outbox, whose relay polls instead of listening and leaves nothing behind", async () => {

@@ -15,7 +15,7 @@ import {
   type OwnedDatabase,
   queryOnce,
 } from "../../support/postgres/owned-database.ts";
-import { isSkipped, leftoversIn, type PgBouncer, startPgBouncer } from "./pgbouncer.ts";
+import { isSkipped, leftoversIn, type PgBouncer, startPgBouncer } from "../../support/postgres/pgbouncer.ts";
 import { EXPECTED_ROUND_TRIP, runRoundTrip } from "./round-trip.ts";
 
 const REJECTED = /pooler is in transaction or statement mode.*pool_mode = session/;

@@ -11,7 +11,7 @@ import { silentLogger } from "../../support/logger.ts";
 import { diagnose } from "../../support/postgres/diagnose.ts";
 import { runMixedLoad } from "./mixed-load.ts";
 import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
-import { isSkipped, startPgBouncer } from "./pgbouncer.ts";
+import { isSkipped, startPgBouncer } from "../../support/postgres/pgbouncer.ts";
 
 const POOLER = { pool_mode: "session", max_client_conn: 15 };
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { beforeAll, expect, test, vi } from "vitest";
 
-import { startPgBouncer } from "../../postgres/compatibility/pgbouncer.ts";
+import { startPgBouncer } from "../../support/postgres/pgbouncer.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { type Application, begin, createApplication } from "../../support/outbox/application.ts";
 import { startDatabaseProxy } from "./database-proxy.ts";

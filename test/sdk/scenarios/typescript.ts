@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll } from "vitest";
 
-import { isSkipped as lacksPgBouncer } from "../../postgres/compatibility/pgbouncer.ts";
+import { isSkipped as lacksPgBouncer } from "../../support/postgres/pgbouncer.ts";
 import { type LibraryName } from "../../support/outbox/inbox-libraries.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
 import { createProject } from "../../support/sdk/installed.ts";

@@ -4,8 +4,8 @@ import { delimiter, join } from "node:path";
 import { postgresOwner } from "../../../dev/database/owner.ts";
 import { startChild, untilReady } from "../../../dev/process/child.ts";
 import { freePort } from "../../../dev/process/ports.ts";
-import { createServiceFolder } from "../../support/local-services.ts";
-import { queryOnce } from "../../support/postgres/owned-database.ts";
+import { createServiceFolder } from "../local-services.ts";
+import { queryOnce } from "./owned-database.ts";
 
 /** The path of PgBouncer, or undefined if it is not installed. Debian puts it outside an ordinary user's PATH. */
 const PGBOUNCER: string | undefined = [...(process.env["PATH"] ?? "").split(delimiter), "/usr/sbin"]
