@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from "vitest";
 
+import { RequestRefusedError } from "#event-log/errors.ts";
 import { createMissingTopics, ensureTopics } from "#event-log/kafka/admin/topics.ts";
 import { diagnoseKafka, type KafkaDiagnosisSettings } from "#event-log/kafka/diagnose.ts";
 import { topicTable } from "#event-log/topics.ts";
@@ -110,6 +111,9 @@ export function describeRestrictions(suite: Suite): void {
       }, SOON);
 
       await using admin = broker.client.createAdmin({ connection: settings.kafka, log: broker.log });
+      // The status skips a check after this error, and raises no alarm.
+      await expect(admin.committedOffsets(`${events}.group`, events)).rejects.toThrow(RequestRefusedError);
+      await expect(admin.partitionCount(await broker.topic(1))).rejects.toThrow(RequestRefusedError);
       expect(await ensureTopics(admin, settings.topics)).toMatchObject([
         { corrected: [], refused: { "max.message.bytes": expect.stringMatching(/authorization failed/i) } },
         { corrected: [], configRefusal: expect.stringMatching(/authoriz/i) },

@@ -5,6 +5,7 @@ import type { Batch, Kafka } from "kafkajs";
 import { createAbortedFilter } from "../aborted-transactions.ts";
 import { type OutgoingHeader } from "../../log.ts";
 import { addCodecs } from "./codecs.ts";
+import { type CoordinatorFinder, keepGroupDenials } from "./coordinator.ts";
 import { adaptFetchSize, type FetchingBroker } from "./fetch-size.ts";
 
 const VERSION = "2.2.4";
@@ -42,6 +43,7 @@ function loadPatched(): typeof import("kafkajs") {
     keepOffsetOutOfRange();
     deliverFilteredBatches();
     adaptFetchSize(load<PatchedClass<FetchingBroker>>("broker/index.js").prototype);
+    keepGroupDenials(load<PatchedClass<CoordinatorFinder>>("cluster/index.js").prototype);
     queue[PATCHED] = true;
   }
   const library = require("kafkajs") as typeof import("kafkajs");
