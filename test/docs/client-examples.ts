@@ -61,8 +61,8 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ),
     { runBy: "test/sdk/python.slow.test.ts" },
   ],
-  "docs/guides/django.md": [{ runBy: "test/docs/python-guides.release.test.ts" }],
-  "docs/guides/sqlalchemy.md": [{ runBy: "test/docs/python-guides.release.test.ts" }],
+  "docs/guides/django.md": [{ runBy: "test/sdk/python-guides.release.test.ts" }],
+  "docs/guides/sqlalchemy.md": [{ runBy: "test/sdk/python-guides.release.test.ts" }],
   "docs/guides/viewer-tokens.md": notRun(
     "The shop's test runs the same calls.",
     "createViewerToken",

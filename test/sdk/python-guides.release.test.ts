@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { outboxUninstallSql } from "#core/outbox/install-sql.ts";
 import { freePort } from "../../dev/process/ports.ts";
-import { bash, env, installPackage, project, python, start, TIMEOUT_MS } from "../sdk/python.ts";
+import { bash, env, installPackage, project, python, start, TIMEOUT_MS } from "./python.ts";
 import { blocksOf } from "../support/markdown.ts";
 import { type Application, createApplication } from "../support/outbox/application.ts";
 import { startWeir } from "../support/weir.ts";
