@@ -1,6 +1,6 @@
 import { type Checks, inspect } from "#postgres/diagnose.ts";
 import { findHold } from "#postgres/restores/hold.ts";
-import { findSequencesBehind } from "#postgres/schema/sequences.ts";
+import { findSequencesBehind } from "#postgres/db/sequences.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { describeHold, HOW_TO_RELEASE } from "./describe.ts";

@@ -15,7 +15,7 @@ import { describeUnsupportedProcesses } from "../db/version-gate.ts";
 import { checkChosenDatabase } from "./chosen-database.ts";
 import { watchMigration } from "./migration-watch.ts";
 import { describeTooOld, TOO_OLD_REMEDY } from "./minimum-version.ts";
-import { repairSequences } from "./sequences.ts";
+import { repairSequences } from "../db/sequences.ts";
 
 /** Options for {@link applyMigrations}. */
 export interface MigrationOptions {

@@ -6,7 +6,7 @@ import { type Budget, createBudget } from "#postgres/db/budget/budget.ts";
 import { servePools } from "#postgres/db/budget/pools.ts";
 import { inspectConnection } from "#postgres/db/connection.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { advanceSequences, listSequences } from "#postgres/schema/sequences.ts";
+import { advanceSequences, listSequences } from "#postgres/db/sequences.ts";
 import { loadConfig } from "#runtime/config.ts";
 
 import { RESTORE_CHECKS } from "../../../server/restores/diagnose.ts";

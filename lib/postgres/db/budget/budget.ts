@@ -5,7 +5,7 @@ import { type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Observation, type Telemetry } from "#runtime/telemetry.ts";
 
-import { createSequenceGuard } from "../../schema/sequences.ts";
+import { createSequenceGuard } from "../sequences.ts";
 import { listenOn } from "../listener.ts";
 import { createNotifiers } from "../notifier.ts";
 import {

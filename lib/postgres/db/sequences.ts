@@ -2,8 +2,8 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
-import { withTimeout } from "../db/connection.ts";
-import { factsOf } from "../db/session.ts";
+import { withTimeout } from "./connection.ts";
+import { factsOf } from "./session.ts";
 
 // Logical replication copies rows but not sequences. Ids then collide, and new deliveries overtake the waiting ones.
 
