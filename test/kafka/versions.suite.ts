@@ -41,7 +41,8 @@ export function describeKafkaVersion(options: OlderKafkaOptions, remark = "with 
       broker = await startOlderKafka(options);
     }, INSTALL_MS);
     afterAll(() => broker[Symbol.asyncDispose]());
-    describe.each(CLIENTS)("with %s", (client) => {
+    // The default client goes first, and so meets a cluster that has no offsets topic yet.
+    describe.each(CLIENTS.toReversed())("with %s", (client) => {
       declareTests(() => broker.address, client);
     });
   });

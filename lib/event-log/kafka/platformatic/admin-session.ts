@@ -29,6 +29,10 @@ const NONE = -1n;
 const RETRIES = 2;
 /** The polling interval while waiting for a new topic's leaders. */
 const LEADER_CHECK_MS = 20;
+/** How long to wait for a group's coordinator, and how often to ask. The real error must surface before the deadline. */
+const COORDINATOR_WAIT_MS = 7_000;
+const COORDINATOR_CHECK_MS = 200;
+const COORDINATOR_ERRORS = ["COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS", "NOT_COORDINATOR"];
 const { TOPIC } = ConfigResourceTypes;
 const { GROUP } = FindCoordinatorKeyTypes;
 const { READ_UNCOMMITTED, READ_COMMITTED } = FetchIsolationLevels;
@@ -77,7 +81,7 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
       return offset === NONE ? undefined : offset;
     },
     async committedOffsets(group, topic) {
-      const [response] = await admin.listConsumerGroupOffsets({ groups: [group] });
+      const [response] = await withCoordinator(() => admin.listConsumerGroupOffsets({ groups: [group] }));
       const committed = response?.topics.find(({ name }) => name === topic)?.partitions ?? [];
       return new Map(
         committed
@@ -85,11 +89,13 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
           .map(({ partitionIndex, committedOffset }) => [partitionIndex, committedOffset]),
       );
     },
-    groupMembers: (group) => groupMembers(admin, group),
+    groupMembers: (group) => withCoordinator(() => groupMembers(admin, group)),
     async commitOffsets(groupId, name, offsets) {
       const partitionOffsets = Array.from(offsets, ([partition, offset]) => ({ partition, offset }));
       try {
-        await admin.alterConsumerGroupOffsets({ groupId, topics: [{ name, partitionOffsets }] });
+        await withCoordinator(() =>
+          admin.alterConsumerGroupOffsets({ groupId, topics: [{ name, partitionOffsets }] }),
+        );
         return true;
       } catch (error) {
         if (isProtocolError(error, "UNKNOWN_MEMBER_ID")) return false;
@@ -147,6 +153,23 @@ async function waitForLeaders(admin: Admin, topic: string): Promise<void> {
       if (!(error instanceof TopicMissingError)) throw error;
     }
     await sleep(LEADER_CHECK_MS);
+  }
+}
+
+/**
+ * Repeats a request while the group has no coordinator. A new cluster creates its offsets topic at the first such
+ * request, which takes longer than the library's retries.
+ */
+async function withCoordinator<T>(request: () => Promise<T>): Promise<T> {
+  const until = performance.now() + COORDINATOR_WAIT_MS;
+  for (;;) {
+    try {
+      return await request();
+    } catch (error) {
+      const isTransient = COORDINATOR_ERRORS.some((name) => isProtocolError(error, name));
+      if (!isTransient || performance.now() > until) throw error;
+    }
+    await sleep(COORDINATOR_CHECK_MS);
   }
 }
 
