@@ -235,6 +235,35 @@ def test_a_consumer_without_an_inbox_treats_django_connections_like_a_request(
     assert invoices() == ["a", "b", "c", "late"]
 
 
+def test_an_error_that_is_caught_inside_the_handlers_own_atomic_fails_the_attempt(
+    client: weir.Client, source: str, consuming: Consuming
+) -> None:
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        mistake = event.id if delivery.attempt == 1 else None
+        with suppress(IntegrityError), transaction.atomic(using), connections[using].cursor() as cursor:
+            weir.mark_all_handled(connections[using], "billing", [event])
+            Invoice.objects.using(using).create(id=event.id)
+            if mistake == "a":
+                with suppress(IntegrityError):
+                    Invoice.objects.using(using).create(id=event.id)
+            elif mistake == "b":
+                with suppress(IntegrityError):
+                    cursor.execute("insert into orm_invoices values ('b')")
+            # In the other cases, the handler gets what it has asked for.
+            elif event.id == "c":
+                with suppress(IntegrityError), transaction.atomic(using):
+                    Invoice.objects.using(using).create(id=event.id)
+            elif event.id == "d":
+                Invoice.objects.using(using).create(id=event.id)
+            elif event.id == "e":
+                transaction.set_rollback(True, using)
+
+    name = subscribe(client, source, "abcde")
+    with django_database() as using, consuming(name, handle, on_error=lambda *_: None):
+        assert sorted(attempts(client, name)) == [1, 1, 1, 2, 2]
+    assert invoices() == ["a", "b", "c"]
+
+
 def test_a_frozen_replica_blocks_no_handler_that_marks_its_own_events(
     client: weir.Client, source: str, consuming: Consuming
 ) -> None:

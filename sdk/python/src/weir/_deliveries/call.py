@@ -13,7 +13,7 @@ from opentelemetry.trace import INVALID_SPAN
 
 from .._event import Event, to_event
 from .._inbox.base_transaction import BaseTransaction
-from .._inbox.errors import INVALID_DATA, MarkedWithoutWork, follows_failure, sqlstate_of
+from .._inbox.errors import INVALID_DATA, InboxError, MarkedWithoutWork, follows_failure, sqlstate_of
 from .._inbox.own_marks import OwnMarks
 from .callbacks import Callbacks
 from .handler import (
@@ -38,6 +38,10 @@ NOT_WANTED = "The consumer was stopped, or the delivery withdrawn, while the inb
 EARLIER_MISTAKE = (
     "an earlier attempt committed its mark, and then returned a failure or called fail. "
     "Raise inside a transaction, or use the option inbox."
+)
+SILENT_ROLLBACK = (
+    "The handler caught an SQL error inside atomic(), so the transaction rolled back, and nothing was committed. "
+    "Catch such an error only around a nested atomic()."
 )
 MARKED_AND_RETURNED = (
     "A handler of %s returned an error or a postponement after it called mark_all_handled. If its transaction has "
@@ -188,6 +192,8 @@ class Call:
 
     def judge_own_marks(self, marks: OwnMarks, tasks: Sequence[Task]) -> None:
         """Keeps a handler with a transaction of its own from skipping work, because of marks that came too early."""
+        for at in marks.rolled_back:
+            self.failed.setdefault(tasks[at], InboxError("NOT_COMMITTED", SILENT_ROLLBACK))
         failed = {task: at for at, task in enumerate(tasks) if task in self.failed}
         unacknowledged = dict(failed)
         for at, task in enumerate(tasks):

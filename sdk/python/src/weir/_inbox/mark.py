@@ -8,7 +8,8 @@ from typing import Any, Protocol
 from .._event import Event
 from .._libraries import is_a
 from .errors import INVALID_DATA, InboxError, follows_failure, marked_twice, sqlstate_of
-from .own_marks import Mark, note, running
+from .own_marks import Mark, note, note_rollback, running
+from .silent_rollback import on_silent_rollback
 from .statements import (
     END_IF_READ_ONLY,
     IS_READ_ONLY,
@@ -59,6 +60,8 @@ def mark_all_handled(connection: Connection | SqlAlchemyTx, consumer: str, event
     for statement in marking.statements():
         with marking.watching():
             marking.row = fetch_row(connection, statement)
+    if marking.calls:
+        on_silent_rollback(connection, lambda: note_rollback(marking.transaction, marking.calls))
     return marking.new
 
 
@@ -103,6 +106,7 @@ class Marking:
     """What the blocking and the asynchronous function share. They run each of its statements, and set `row`."""
 
     row: Row
+    transaction: str
 
     def __init__(self, connection: object, consumer: str, events: Iterable[Event]) -> None:
         self.consumer, self.events, self.new = consumer, list(events), list[Event]()
@@ -145,6 +149,7 @@ class Marking:
             # The application's pool would otherwise hand the session out again and again.
             self.is_read_only = True
             yield f"select {END_IF_READ_ONLY}", ()
+        self.transaction = transaction
         yield MARK_ALL_IN_HANDLER if self.calls else MARK_ALL, (self.consumer, identities(self.events), transaction)
         if self.value() is None:
             raise TypeError(

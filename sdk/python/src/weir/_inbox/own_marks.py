@@ -34,6 +34,8 @@ class OwnMarks:
         self.marks = defaultdict[int, list[Mark]](list)
         self.skipped: set[int] = set()
         """The events that it was told to skip, although an earlier call had not finished their work."""
+        self.rolled_back: set[int] = set()
+        """The events whose transaction has rolled back without an error that the handler could see."""
         self.errors: list[BaseException] = []
         """The errors of marking that are the database's fault, such as a closed connection or a locked row."""
 
@@ -93,6 +95,15 @@ def doubt(mark: Mark, transactions: list[str]) -> None:
             del doubtful[next(iter(doubtful))]
 
 
+def note_rollback(transaction_id: str, calls: Iterable[OwnMarks]) -> None:
+    for call in calls:
+        call.rolled_back.update(
+            position
+            for position, marks in call.marks.items()
+            if any(mark.is_new and mark.transaction_id == transaction_id for mark in marks)
+        )
+
+
 def note(event: Event, mark: Mark) -> list[str] | None:
     """If an earlier call may have left the event's work undone, it returns the transactions that decide that."""
     if mark.is_new:
@@ -101,4 +112,5 @@ def note(event: Event, mark: Mark) -> list[str] | None:
     if (found := running.get(id(event))) is None:
         return None
     found[0].marks[found[1]].append(mark)
+    found[0].rolled_back.discard(found[1])
     return doubtful.get(mark.key)
