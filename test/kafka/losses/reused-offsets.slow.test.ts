@@ -38,14 +38,13 @@ test.concurrent("a duplicate, a dead letter, a transaction marker or a deleted r
   await using worker = fixture.work();
   const [record] = eventRecords(fixture, 1);
   const endings = [
-    () => fixture.publish(record!, record!),
-    () => fixture.publish({ ...record!, headers: [] }),
-    () => broker.transactions(events, [["abort", "aborted"]]),
-    () => broker.deleteRecords(events, 0, 5n),
-  ];
-  for (const ending of endings) {
+    [2n, () => fixture.publish(record!, record!)],
+    [3n, () => fixture.publish({ ...record!, headers: [] })],
+    [5n, () => broker.transactions(events, [["abort", "aborted"]])],
+    [5n, () => broker.deleteRecords(events, 0, 5n)],
+  ] as const;
+  for (const [end, ending] of endings) {
     await ending();
-    const { end } = (await broker.admin.logRanges(events)).get(0)!;
     await expect.poll(() => fixture.checkpoint(0), patiently).toBe(end);
     await worker.persist.resumed!({ topic: events, partition: 0 });
     await raiseWatermark(fixture);
