@@ -19,6 +19,7 @@ test.each([
   [Object.assign(new Error("Upstream failed"), { status: 503 }), "Error: Upstream failed (status 503)"],
   [cycle, "Error: b; which caused Error: a"],
   [new Error("a", { cause: { authorization: "secret" } }), "Error: a"],
+  [new Error(`syntax error at or near "'Ada "L"'"`), "Error: syntax error"],
   [{ status: 1 }, 'The handler threw {"status":1}'],
   [1n, "The handler failed."],
 ])("describes %s", (thrown, text) => {

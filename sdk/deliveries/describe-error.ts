@@ -104,12 +104,19 @@ function describeOne(error: unknown): string {
 
 /** PostgreSQL ends these messages with a value that does not fit its type. Prisma adds a backtick. */
 const INVALID_VALUE =
-  /(invalid input (?:syntax|value) for [^:\n]+|malformed \w+ literal|out of range): ".*"(?=`?\s*$)/s;
+  /(invalid input (?:syntax|value) for [^:\n]+|malformed \w+ literal|out of range| in ts(?:query|vector)|invalid cidr value|in "macaddr8?" value|not a valid identifier|invalid size): ".*"(?=`?\s*$)/s;
 const OUT_OF_RANGE_VALUE = /"[^"]*" (?=is out of range for type )/;
+const UNRECOGNIZED_VALUE = /(invalid value|time zone) ".*"(?= for "| not recognized)/s;
+/** A syntax error can quote a literal, or part of a JSON path. A keyword, name, operator or placeholder of SQL stays. */
+const NEAR_VALUE = / at or near "(?!(?:[A-Za-z_]\w*|[^\w\s'"]+|\$\d+)"(?! of jsonpath)).*"/s;
 
 /** An error's text with the reason first, and without the values of a query, which can be personal data. */
 function withoutParameters(error: Error | string): string {
-  const text = String(error).replace(INVALID_VALUE, "$1").replace(OUT_OF_RANGE_VALUE, "");
+  const text = String(error)
+    .replace(INVALID_VALUE, "$1")
+    .replace(OUT_OF_RANGE_VALUE, "")
+    .replace(UNRECOGNIZED_VALUE, "$1")
+    .replace(NEAR_VALUE, "");
   // Prisma prints source code and the call's arguments, and then the reason on the last line.
   const prisma = /^(.*?) ?\nInvalid (`[^`]+`) invocation.*\n(.+)$/s.exec(text.trimEnd());
   if (prisma && !text.startsWith("PrismaClientInitializationError"))

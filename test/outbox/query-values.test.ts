@@ -22,6 +22,11 @@ const FAILURES = [
   ["select $1::text::int", "98765432109", "is out of range for type integer"],
   ["select $1::text::int[]", ADA, "malformed array literal"],
   ["select $1::text::jsonb", ADA, "invalid input syntax for type json"],
+  ["select $1::text::tsquery", ADA, "syntax error in tsquery"],
+  ["select $1::text::jsonpath", "$ 98765432109", "syntax error"],
+  ["select to_date($1::text, 'YYYY')", "Ada", 'invalid value for "YYYY"'],
+  ["select (now() at time zone $1::text)::text", ADA, "time zone not recognized"],
+  ["select $1::text order from", ADA, 'syntax error at or near "from"'],
   ["select nothing, $1::text", ADA, "does not exist"],
 ] as const;
 

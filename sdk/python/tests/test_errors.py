@@ -31,6 +31,12 @@ def test_a_database_error_starts_with_its_cause_and_has_no_parameters(rule: str,
     assert "Lovelace" not in text
 
 
+def test_the_advice_for_a_handlers_mistake_comes_before_its_cause() -> None:
+    error = weir.InboxError("NOT_COMMITTED", "Use a savepoint.")
+    error.__cause__ = ValueError("aborted")
+    assert describe(error).endswith("InboxError: Use a savepoint. Cause: ValueError: aborted")
+
+
 def test_a_call_does_not_drop_the_selection_of_another_methods_request(client: weir.Client) -> None:
     request: Any = pb.RetrySelectedDeliveriesRequest(
         subscription="subscriptions/a", selection=pb.DeliverySelection(consumer_version="bad")

@@ -114,6 +114,55 @@ def test_a_traceback_keeps_the_reason_and_the_frames_but_no_value(library: str) 
         assert formatted(raised.value) == original
 
 
+def shown_texts(error: BaseException) -> list[str]:
+    return [formatted(redacted(error)), describe(error), describe(RuntimeError(repr(error)))]
+
+
+@pytest.mark.parametrize(
+    ("sql", "value", "reason"),
+    [
+        ("select 1 where 'a' in %s", (ADA, "b"), "syntax error"),
+        ("select 1 where 'a' in %s", f"\\{ADA}", "syntax error"),
+        ("select 1 where 1 in %s", int(NUMBER), "syntax error"),
+        ("select %s order from", ADA, 'syntax error at or near "from"'),
+        ("select (%s,)", ADA, 'syntax error at or near ")"'),
+        ("select %s::tsquery", ADA, "syntax error in tsquery"),
+        ("select %s::tsvector", f"'{ADA}", "syntax error in tsvector"),
+        ("select %s::jsonpath", f"$ {NUMBER}", "syntax error"),
+        ("select parse_ident(%s)", ADA, "not a valid identifier"),
+        ("select to_date(%s, 'YYYY')", "Ada", 'invalid value for "YYYY"'),
+        ("select now() at time zone %s", ADA, "time zone not recognized"),
+    ],
+)
+def test_a_parser_quotes_a_keyword_but_no_value(sql: str, value: Any, reason: str) -> None:  # noqa: ANN401
+    with (
+        django_database() as alias,
+        django.db.connections[alias].cursor() as cursor,
+        pytest.raises(django.db.Error) as raised,
+    ):
+        cursor.execute(sql, [value])
+    assert values_in(str(raised.value))
+    for text in shown_texts(raised.value):
+        assert values_in(text) == [], text
+        assert reason in text
+
+
+@pytest.mark.parametrize(
+    ("kind", "reason"),
+    [
+        (sqlalchemy.Enum("paid", name="state", validate_strings=True), "not among the defined enum values"),
+        (sqlalchemy.Boolean(), "Not a boolean value"),
+    ],
+)
+def test_a_type_of_sqlalchemy_quotes_no_value(kind: sqlalchemy.types.TypeEngine[Any], reason: str) -> None:
+    engine = sqlalchemy.create_engine(url_for("psycopg"), poolclass=sqlalchemy.NullPool)
+    with engine.connect() as connection, pytest.raises(sqlalchemy.exc.StatementError) as raised:
+        connection.execute(sqlalchemy.select(sqlalchemy.literal(f"{ADA}' {NUMBER}", kind)))
+    for text in shown_texts(raised.value):
+        assert values_in(text) == [], text
+        assert reason in text
+
+
 def test_an_error_without_query_values_is_logged_as_it_is() -> None:
     class BrokenError(Exception):
         def __str__(self) -> str:

@@ -6,6 +6,14 @@ import re
 REST = r".*?(?=\n\[SQL: |\Z)"
 # In the repr of an error, a line break is an escape sequence.
 NEW_LINE = r"(?:\n|\\n)"
+# PostgreSQL ends a message with one of these, a colon and the value.
+BEFORE_VALUE = (
+    r"invalid input (?:syntax|value) for [^:\n]+|malformed \w+ literal|out of range| in ts(?:query|vector)"
+    r'|invalid cidr value|in "macaddr8?" value|not a valid identifier|invalid size'
+)
+# A keyword, name, operator or placeholder of SQL. In a JSON path, those can be part of a parameter.
+HARMLESS_TOKEN = r"""(?:[A-Za-z_]\w*|[^\w\s'"]+|\$\d+)"(?! of jsonpath)"""
+NOT_IN_ENUM = "is not among the defined enum values"
 # What a pattern's first group matches is kept.
 QUERY_VALUES = [
     re.compile(pattern, re.DOTALL)
@@ -16,10 +24,16 @@ QUERY_VALUES = [
         # The detail of a deadlock names only processes and locks.
         rf"(){NEW_LINE}(?:DETAIL:  (?!Process \d)|CONTEXT:  |QUERY:  |LINE \d+: ){REST}",
         # PostgreSQL and asyncpg quote a value that does not fit its type.
-        rf'(invalid input (?:syntax|value) for [^:\n]+|malformed \w+ literal|out of range): "{REST}',
+        rf'({BEFORE_VALUE}): "{REST}',
+        r'(invalid value|time zone) ".*"(?= for "| not recognized)',
         r'()"[^"]*" (?=is out of range for type )',
         rf"(invalid input for query argument \$\d+){REST}",
         r"(invalid UUID) '.*",
+        # Django and psycopg2 put the parameters into the SQL, so a syntax error can quote one.
+        rf'() at or near "(?!{HARMLESS_TOKEN}){REST}',
+        # SQLAlchemy's own types quote a value that they refuse.
+        rf"\A([^']*)'.*' (?={NOT_IN_ENUM})",
+        rf"(Not a boolean value): {REST}",
     )
 ]
 
@@ -63,7 +77,9 @@ def redacted(error: BaseException) -> BaseException:
 
 
 def shown_cause(error: BaseException) -> BaseException | None:
-    return error.__cause__ if error.__suppress_context__ else error.__context__
+    """The cause that a traceback would show, unless it is the KeyError of SQLAlchemy's Enum, which is only a value."""
+    cause = error.__cause__ if error.__suppress_context__ else error.__context__
+    return None if isinstance(cause, KeyError) and NOT_IN_ENUM in texts_of(error)[0] else cause
 
 
 def texts_of(error: BaseException) -> list[str]:

@@ -14,7 +14,8 @@ from connectrpc.code import Code
 from protobuf.wkt import Duration, Timestamp
 
 from .._errors import WeirError, backoff, decoded_errors
-from .._redaction import without_query_values
+from .._inbox.errors import InboxError
+from .._redaction import shown_cause, without_query_values
 from ..gen.weir.v1 import delivery_pb as pb
 from .handler import PostponeDelivery, RejectDelivery, RetryDelivery
 from .leases import MAX_BATCH, Calls, Lease, Leases
@@ -73,8 +74,13 @@ def describe(error: BaseException) -> str:
             return
         seen.append(each)
         text = "".join(traceback.format_exception_only(each)).strip().removeprefix(f"{RejectDelivery.__module__}.")
+        # Its advice matters more than its cause, and a list of deliveries shows only the start of an error.
+        if each is error and isinstance(each, InboxError) and each.reason == "NOT_COMMITTED":
+            texts.append(without_query_values(text).encode(errors="replace"))
+            visit(shown_cause(each), " Cause: ")
+            return
         start = len(texts)
-        visit(each.__cause__ if each.__suppress_context__ else each.__context__, prefix)
+        visit(shown_cause(each), prefix)
         separator = "; which caused " if len(texts) > start else prefix
         texts.append((separator + without_query_values(text)).encode(errors="replace"))
         for number, member in enumerate(each.exceptions if isinstance(each, BaseExceptionGroup) else (), 1):
