@@ -134,6 +134,17 @@ def tx_has_the_type_of_the_session(blocking: sessionmaker[Session], other: async
     assert_type(weir.django.create_inbox(name="a"), weir.Inbox[BaseDatabaseWrapper])
 
 
+def test_django_refuses_an_async_handler_with_either_client(client: weir.Client, alias: str) -> None:
+    async def handle(event: weir.Event, delivery: object) -> None:
+        pass
+
+    inbox: Any = weir.django.create_inbox(name="billing", using=alias)
+    with pytest.raises(TypeError, match=r"Django's inbox.*ordinary function"):
+        client.consume("billing", handle, inbox=inbox)
+    with pytest.raises(TypeError, match=r"Django's inbox.*ordinary function"):
+        asyncio.run(async_client().consume("billing", handle, inbox=inbox))
+
+
 def test_django_catches_an_error_only_around_atomic(client: weir.Client, source: str, alias: str) -> None:
     def handle(event: weir.Event, delivery: weir.InboxDelivery[BaseDatabaseWrapper]) -> None:
         close_old_connections()
@@ -363,6 +374,7 @@ def roll_back_and_commit(session: Session) -> None:
         (catch_failed_flush, "only around a savepoint"),
         (catch_failed_statement, "only around a savepoint"),
         (roll_back_and_commit, "rolled back the inbox's transaction"),
+        (Session.rollback, "begin_nested()"),
         (Session.close, "closed its session"),
         (lambda it: it.scalar(sqlalchemy.func.weir.mark_handled("billing", "/", "a", None)), "already marked"),
     ],
@@ -394,7 +406,7 @@ def test_an_async_session_must_be_awaited(client: weir.Client, source: str, driv
         session.add(Bill(id="b"))
 
     name, kept = subscribe(client, source, "a"), list[AsyncSession]()
-    assert "Await each" in consume_once_async(driver, name, forget)
+    assert "did not await execute(). Await each" in consume_once_async(driver, name, forget)
     assert (consume_once_async(driver, name, handle), invoices()) == ("", ["a", "b"])
     with pytest.raises(weir.InboxError, match="after its call had ended"):
         _ = kept[0].flush()
@@ -452,5 +464,8 @@ def test_the_limit_follows_the_pool_and_what_cannot_work_is_refused() -> None:
         limit(url_for("asyncpg"))
     with pytest.raises(TypeError, match="bound to an engine"):
         weir.create_inbox(sessionmaker(), name="a")
+    for wrong in (AsyncSession(), sqlalchemy.create_engine(url_for("psycopg"))):
+        with pytest.raises(TypeError, match=r"^Pass a sessionmaker or async_sessionmaker"):
+            weir.create_inbox(wrong, name="a")  # type: ignore[call-overload]
     with pytest.raises(TypeError, match="alias of a PostgreSQL database"):
         weir.django.create_inbox(name="a", using="unknown")

@@ -207,7 +207,7 @@ def test_a_pool_or_the_other_kind_of_session_is_refused() -> None:
     for pool in (ConnectionPool(open=False), sqlalchemy.create_engine(url_for("psycopg")), sessionmaker()):
         with pytest.raises(TypeError, match="not a pool"):
             weir.record(pool, EVENT)  # type: ignore[arg-type]
-    with pytest.raises(TypeError, match=r"cannot use this AsyncSession.*await weir\.record_async"):
+    with pytest.raises(TypeError, match=r"^Use `await weir\.record_async.*this AsyncSession"):
         weir.record(AsyncSession(), EVENT)
     with pytest.raises(TypeError, match=r"cannot use this Session.*weir\.record takes"):
         asyncio.run(weir.record_async(Session(), EVENT))  # type: ignore[arg-type]

@@ -15,6 +15,11 @@ WRONG_TX = (
     "weir.record takes those of psycopg and SQLAlchemy. If yours is asynchronous, as with asyncpg, "
     "await weir.record_async. With Django, call weir.django.record(event)."
 )
+ASYNC_EXECUTORS = (
+    ("sqlalchemy.ext.asyncio", "AsyncSession", "async_scoped_session", "AsyncConnection"),
+    ("psycopg", "AsyncConnection"),
+    ("asyncpg", "Connection"),
+)
 
 
 class Executor(Protocol):
@@ -48,6 +53,8 @@ def record(tx: Executor, event: NewEvent, *, limits: Limits | None = None) -> st
         execute_with_psycopg(tx, entry)
     elif is_a(tx, "sqlalchemy", "Connection") or is_a(tx, "sqlalchemy.orm", "Session", "scoped_session"):
         execute_with_sqlalchemy(tx, entry)
+    elif any(is_a(tx, *each) for each in ASYNC_EXECUTORS):
+        raise TypeError(f"Use `await weir.record_async(tx, event)`, because this {tx.__class__.__name__} is async.")
     else:
         raise TypeError(WRONG_TX.format("weir.record", tx.__class__.__name__))
     return entry.name

@@ -147,10 +147,11 @@ class Consumer:
         if self.on_error is not None:
             checked("on_error", self.on_error, "the error", "the delivery", is_async=self.is_async)
         if self.inbox is not None and not isinstance(self.inbox, AsyncInbox if self.is_async else Inbox):
-            pool = "a blocking ConnectionPool, a sessionmaker or Django"
+            pool, advice = "a blocking ConnectionPool, a sessionmaker or Django", ""
             if self.is_async:
                 pool = "an AsyncConnectionPool, a pool of asyncpg or an async_sessionmaker"
-            raise TypeError(f"For this client, inbox must be what create_inbox returns for {pool}.")
+                advice = " Django's inbox needs Client, and a handler that is an ordinary function."
+            raise TypeError(f"For this client, inbox must be what create_inbox returns for {pool}.{advice}")
         if self.concurrency is not None and not (isinstance(self.concurrency, int) and self.concurrency >= 1):
             raise ValueError(f"concurrency must be an integer of at least 1, not {self.concurrency!r}.")
         if not isinstance(self.prefetch, bool | None):

@@ -193,7 +193,10 @@ def handler_of(handlers: Mapping[str, Callable[..., object]], event: Event) -> C
 def checked(name: str, function: Any, *arguments: str, is_async: bool) -> Callable[..., object]:  # noqa: ANN401
     """A handler that cannot be called would use up an attempt of every waiting delivery."""
     if not is_async and inspect.iscoroutinefunction(function):
-        raise TypeError(f"{name} must be an ordinary function, not async. For an async one, use AsyncClient.")
+        raise TypeError(
+            f"{name} must be an ordinary function, not async. For an async one, use AsyncClient, "
+            "unless you use Django's inbox, which needs an ordinary function."
+        )
     try:
         # A decorator may supply some arguments of the function that it wraps.
         inspect.signature(function, follow_wrapped=False).bind(*arguments)

@@ -33,7 +33,8 @@ class Gate:
         self.name, self.is_open = name, True
         self.failure: BaseException | None = None
         """Why the transaction must not commit."""
-        self.unfinished = 0
+        self.unfinished: list[str] = []
+        """The name of each coroutine that has not ended."""
         self.running: set[asyncio.Event] = set()
         """An event for each coroutine that has passed the gate, which is set when the coroutine ends."""
         self.on_lost_work: Callable[[InboxError], None] | None = None
@@ -50,7 +51,10 @@ class Gate:
     def close(self) -> None:
         self.is_open = False
         if self.unfinished:
-            message = "The handler did not await a call of tx, of a cursor or of record. Await each of them."
+            message = (
+                f"The handler did not await {self.unfinished[0]}(). "
+                "Await each call of tx, of a cursor, of delivery.record and of weir.record_async."
+            )
             self.failure = self.failure or InboxError("NOT_COMMITTED", message)
 
     def track(self, coroutine: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]:
@@ -63,11 +67,12 @@ class Gate:
                 return cast(T, self.guard(await coroutine))
             finally:
                 coroutine.close()
-                self.unfinished -= 1
+                self.unfinished.remove(name)
                 self.running.remove(ended)
                 ended.set()
 
-        self.unfinished += 1
+        name = getattr(coroutine, "__name__", "a coroutine")
+        self.unfinished.append(name)
         return tracked()
 
     def call(self, method: Callable[..., object], /, *arguments: object, **options: object) -> object:

@@ -109,6 +109,11 @@ def lender_of(pool: Any) -> Lender:  # noqa: ANN401
         return lend_sessions(pool)
     if is_a(pool, "asyncpg", "Pool"):
         return Lender(AsyncpgLoan, pool, pool=pool, size=pool.get_max_size())
+    if type(pool).__module__.startswith("sqlalchemy."):
+        raise TypeError(
+            f"Pass a sessionmaker or async_sessionmaker to create_inbox, not this {type(pool).__name__}. "
+            "The inbox opens a session for each call of the handler."
+        )
     if not is_a(pool, "psycopg_pool", "ConnectionPool", "AsyncConnectionPool"):
         raise TypeError(
             "create_inbox needs a pool of psycopg_pool or asyncpg, or SQLAlchemy's sessionmaker or async_sessionmaker, "

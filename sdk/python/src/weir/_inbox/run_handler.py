@@ -31,7 +31,7 @@ class HandlerRun(NamedTuple):
     """The result of running a handler in a test."""
 
     recorded: list[Event]
-    """The events that the handler recorded in calls that would have committed, as a consumer would get them."""
+    """The events that the handler's successful calls passed to `delivery.record`, as a consumer would get them."""
     failures: dict[int, BaseException]
     """The error of each event that ultimately failed, by the event's index in the batch."""
 
@@ -39,11 +39,14 @@ class HandlerRun(NamedTuple):
 def run_handler(
     handler: Handlers[InboxDelivery[Any]], event: NewEvent | Event, *, tx: object = None, is_last_attempt: bool = False
 ) -> HandlerRun:
-    """Runs a handler of `consume`, or a dictionary of handlers, as the option `inbox` would.
+    """Runs a handler of `consume`, or a dictionary of handlers, with the delivery of the option `inbox`.
 
     It raises the error that the handler raises, or a failure that the handler returns. No event is skipped as a
     duplicate. `tx` is a connection or session that you roll back, or a test double. The handler runs in the calling
     thread, so it shares the transaction of Django's TestCase.
+
+    `tx` becomes `delivery.tx` unchanged, and is not flushed, committed or checked. So a caught SQL error, a rollback or
+    a missing `await` on `tx` passes here, although it fails in a consumer.
     """
     return without_failure(run_blocking(handler, [event], tx, is_last_attempt, takes_batches=False))
 

@@ -48,9 +48,8 @@ NO_BEGIN = NO_REPLY % "when the inbox tried to begin, so the handler was not cal
 NO_COMMIT = NO_REPLY % "when the inbox tried to commit. If the work was committed, the retry will skip it"
 CONNECTION_LOST = "The database connection failed during the transaction. The cause or PostgreSQL's log says why."
 CAUGHT_ERROR = (
-    "The transaction was rolled back, because one of its statements failed and the handler went on. "
-    "Catch an SQL error only around a savepoint, which tx.transaction() makes, or SQLAlchemy's begin_nested(), "
-    "or Django's atomic()."
+    "Catch an SQL error only around a savepoint: tx.transaction(), SQLAlchemy's begin_nested() or Django's atomic(). "
+    "The transaction was rolled back, because one of its statements failed and the handler went on."
 )
 SERVER_CHANGED = (
     "The database went down, became read-only or moved to another server during the transaction. "
@@ -58,7 +57,8 @@ SERVER_CHANGED = (
 )
 OWN_ROLLBACK = (
     "The handler rolled back the inbox's transaction, or closed its session. "
-    "Raise an error instead, or return to commit."
+    "To go on after an SQL error, catch it around a savepoint: SQLAlchemy's begin_nested(), tx.transaction() "
+    "or Django's atomic(). Otherwise raise an error to roll back, or return to commit."
 )
 FAILED_AFTER_COMMIT = "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT."
 OWN_COMMIT = (
