@@ -20,16 +20,16 @@ export function ageFromOf(headers: readonly RecordHeader[]): number | undefined 
   return timeOf(headers, AGE_FROM);
 }
 
+// Fixed limits, so that a worker with a wrong clock still believes the times that a server has given.
 const YEAR_2000 = Date.UTC(2000, 0, 1);
-/** Also the default limit of Kafka 4. */
-const MAX_AHEAD_MS = 3_600_000;
+const YEAR_2200 = Date.UTC(2200, 0, 1);
 
 /**
  * Returns a record's time, or the time at which it was stored if the record's cannot be true. Another producer can omit
  * the timestamp, which Kafka shows as -1, or give it in seconds or microseconds. All times are in milliseconds since 1970.
  */
 export function plausibleTime(recordTime: number, storeTime: number): number {
-  return recordTime < YEAR_2000 || recordTime > storeTime + MAX_AHEAD_MS ? storeTime : recordTime;
+  return recordTime < YEAR_2000 || recordTime >= YEAR_2200 ? storeTime : recordTime;
 }
 
 function timeOf(headers: readonly RecordHeader[], header: string): number | undefined {
