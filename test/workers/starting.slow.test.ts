@@ -278,9 +278,7 @@ test.concurrent("a truncated log stays rejected after a takeover, even if it has
   await fixture.publish(...eventRecords(fixture, 60));
   await using next = fixture.work();
   await expect.poll(() => next.persist.progress, soon).toMatchObject([{ state: "failed" }]);
-  expect(next.role.unhealthyReason).toMatch(
-    / is 50, and the log has gone backwards; its end offset is now 65\./,
-  );
+  expect(next.role.unhealthyReason).toMatch(/ is 50, and the log went backwards before it grew to 65\./);
   expect(await fixture.rows()).toBe(0);
 }, 60_000);
 

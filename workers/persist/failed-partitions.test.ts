@@ -25,7 +25,7 @@ it("names each partition, and gives one statement per log start offset", () => {
   );
   expect(text).toContain("; the committed offset of events/2 in group weir's is 7, ");
   expect(text).toContain(
-    " of events/3 in group weir's is 7, and was beyond the log end offset, which is now 9; ",
+    " of events/3 in group weir's is 7, and the log went backwards before it grew to 9; ",
   );
   expect(text).toContain(" of events/4 in group weir's is 7, and the topic has since been recreated. ");
   const where =

@@ -1,4 +1,5 @@
 import { type TopicPartition } from "#event-log/log.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 /** A partition whose log does not match its checkpoint. */
 export interface FailedPartition extends TopicPartition {
@@ -24,14 +25,15 @@ export function describeFailed(failed: readonly FailedPartition[]): string {
       return `${what}, and the log has other records at offsets that were already read`;
     return offset > logEnd
       ? `${what}, beyond the log end offset ${logEnd}`
-      : `${what}, and the log has gone backwards; its end offset is now ${logEnd}`;
+      : `${what}, and the log went backwards before it grew to ${logEnd}`;
   });
+  const restart = weirCommand(`consumers restart ${failed[0]!.group} --to earliest`);
   const starts = Map.groupBy(failed, ({ logStart }) => logStart);
   const statements = [...starts].map(([start, partitions]) => rewindSql(start, partitions));
   return (
     `FAILED: ${found.join("; ")}. The log was recreated or replaced by an older copy, so it will not be read. ` +
     `If it was moved and holds the same records at the same offsets, see docs/operating/runbook.md. ` +
-    `To read it from the start, run: ${statements.join(" ")}`
+    `To read it from the start, run \`${restart}\`. If no server is running, run: ${statements.join(" ")}`
   );
 }
 
