@@ -27,6 +27,9 @@ test.each([
     };
     const request = create(CreateEventRequestSchema, { waitFor: Stage.STORED });
     await service.createEvent(request, context as unknown as HandlerContext);
-    expect(wait).toHaveBeenCalledExactlyOnceWith([position], { timeoutMs, signal });
+    expect(wait).toHaveBeenCalledExactlyOnceWith([{ ...position, acceptTime: 0, event: acceptance.event }], {
+      timeoutMs,
+      signal,
+    });
   },
 );
