@@ -1,6 +1,6 @@
 import { INBOUND_PATH } from "#core/sources/name.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
-import { noteLogRanges } from "#postgres/accounting/log-partitions.ts";
+import { noteLogRanges } from "#postgres/consumers/log-partitions.ts";
 import { hideKey } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 

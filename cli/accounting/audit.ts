@@ -78,8 +78,9 @@ async function audit(options: Options): Promise<number> {
   const partitions: PartitionAudit[] = [];
   const subject = { group: "", topic: "" };
   let lossPeriods: readonly Loss[] = [];
+  let acknowledged: readonly LossPeriod[] = [];
   try {
-    if (options.acknowledgeLoss) await client.accounting.acknowledgeLoss({});
+    if (options.acknowledgeLoss) acknowledged = (await client.accounting.acknowledgeLoss({})).lossPeriods;
     for await (const each of client.accounting.auditLog({}, { timeoutMs: options.timeout * 1_000 })) {
       Object.assign(subject, { group: each.group, topic: each.topic });
       lossPeriods = each.lossPeriods.map(toLoss);
@@ -104,6 +105,8 @@ async function audit(options: Options): Promise<number> {
     }
   } catch (error) {
     reportFailure(error, `weir audit at ${url}`);
+    if (acknowledged.length > 0)
+      process.stderr.write("The loss was acknowledged. Repeat the audit without --acknowledge-loss.\n");
     return 3;
   }
   const unaccounted = partitions.reduce((sum, each) => sum + each.unaccounted, 0);

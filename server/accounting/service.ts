@@ -14,7 +14,7 @@ import {
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
-import { deletedUnread, listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
+import { deletedUnread, listSeenPartitions } from "#postgres/consumers/log-partitions.ts";
 import {
   acknowledgeLossPeriods,
   listLossPeriods,

@@ -8,7 +8,7 @@ import {
   type RestartConsumerRequest,
   type RestartConsumerResponseSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
-import { listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
+import { listSeenPartitions } from "#postgres/consumers/log-partitions.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 

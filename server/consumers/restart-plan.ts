@@ -1,7 +1,7 @@
 import { type Result } from "#core/reason.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { type LogRange } from "#event-log/log.ts";
-import { deletedUnread, type SeenPartition } from "#postgres/accounting/log-partitions.ts";
+import { deletedUnread, type SeenPartition } from "#postgres/consumers/log-partitions.ts";
 import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { type RestartKind, type Seek } from "#postgres/consumers/restarts.ts";

@@ -1,7 +1,7 @@
 import { EventLogError } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin, type GroupMember as JoinedMember, type LogRange } from "#event-log/log.ts";
-import { noteLogRanges } from "#postgres/accounting/log-partitions.ts";
+import { noteLogRanges } from "#postgres/consumers/log-partitions.ts";
 import { type Checkpoint, listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import {
   type GroupControl,

@@ -5,7 +5,7 @@ import { type StoredLog } from "#core/store/log.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { countUnread } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
-import { deletedUnread, listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
+import { countDeletedUnread } from "#postgres/consumers/log-partitions.ts";
 import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
 import { accountingDeletedUntil } from "#postgres/accounting/retention.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -69,7 +69,7 @@ export async function notFound(
     ([partition, { logId }]) =>
       ranges?.has(partition) && isDifferentLog(logId, ranges.get(partition)!.topicId),
   );
-  const [{ hasRemovedEvents, since }, unread, deletedUntil, losses, seen] = await runRead(
+  const [{ hasRemovedEvents, since }, unread, deletedUntil, losses, deleted] = await runRead(
     { method: "journey", share: "operator", signal },
     async () =>
       [
@@ -77,16 +77,13 @@ export async function notFound(
         await countUnread(database, group, signal),
         await accountingDeletedUntil(database, topic, signal),
         await listLossPeriods(database, { topic, isLogGone }, signal),
-        await listSeenPartitions(database, topic, signal),
+        await countDeletedUnread(database, topic, ranges, signal),
       ] as const,
   );
   const day = since === undefined ? undefined : new Date(since).toISOString().slice(0, "YYYY-MM-DD".length);
   const waiting = ranges && inFlight(ranges, passed);
   const others = otherTimes(facts, target.time).length;
-  const hasDeletedUnread = [...(ranges ?? [])].some(([partition, range]) =>
-    deletedUnread(seen.get(partition), range),
-  );
-  const loss = describeLosses(losses, hasDeletedUnread);
+  const loss = describeLosses(losses, deleted > 0n);
   const sentences = [
     `Event ${name}${target.time === undefined ? "" : " with this time"} was not found among stored events or dead letters.`,
     ...(unsearched.length > 0

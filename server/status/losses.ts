@@ -1,4 +1,5 @@
 import { type Admin } from "#event-log/log.ts";
+import { countDeletedUnread } from "#postgres/consumers/log-partitions.ts";
 import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { weirCommand } from "#runtime/installation.ts";
@@ -24,9 +25,28 @@ export async function findLosses(
   const { database, topic } = sources;
   const state = await stateOfLog(sources, snapshot);
   const periods = await listLossPeriods(database, { topic, isLogGone: state !== "same" }, signal);
-  return periods
-    .filter(({ acknowledgedAt }) => acknowledgedAt === undefined)
-    .map((period) => describeLoss(sources, period, state === "deleted"));
+  const deleted =
+    state === "same" ? await countDeletedUnread(database, topic, snapshot.log?.ranges, signal) : 0n;
+  return [
+    ...periods
+      .filter(({ acknowledgedAt }) => acknowledgedAt === undefined)
+      .map((period) => describeLoss(sources, period, state === "deleted")),
+    ...(deleted > 0n ? [describeOngoingLoss(topic, deleted)] : []),
+  ];
+}
+
+/** The loss gets its period only when the group moves past it, and can grow until then. */
+function describeOngoingLoss(topic: string, records: bigint): Finding {
+  return {
+    code: "EVENTS_MAY_BE_LOST",
+    severity: "problem",
+    resource: "",
+    part: "events topic",
+    title: "Events are being lost",
+    detail:
+      `Kafka has deleted records of ${topic} that were not stored: up to ${records.toLocaleString("en")} so far. ` +
+      "Get the consumer group running, so that it stores the remaining events and records the loss.",
+  };
 }
 
 /** A log that cannot be read counts as the same. /readyz reports that the log is unavailable. */

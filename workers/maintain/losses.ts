@@ -1,4 +1,5 @@
 import { type Task } from "#core/store/maintenance.ts";
+import { countDeletedUnread } from "#postgres/consumers/log-partitions.ts";
 import { listLossPeriods } from "#postgres/accounting/loss-periods.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -17,8 +18,14 @@ export function lossesTask({ db, telemetry, resources, eventLog }: WorkerContext
     everyMs: 0,
     // After a failure the last count stays, so that a database outage does not end the alert.
     async run(_now, signal) {
+      // Only a log that applies its own retention deletes unread records. The readiness probe reports an unavailable log.
+      const ranges = eventLog.applyRetention
+        ? undefined
+        : await eventLog.admin.logRanges(topic).catch(() => undefined);
+      // The group may be paused while Kafka deletes its backlog. That loss has no period yet.
+      const ongoing = (await countDeletedUnread(db, topic, ranges, signal)) > 0n ? 1 : 0;
       const periods = await listLossPeriods(db, { topic, isLogGone: false }, signal);
-      unacknowledged = periods.filter(({ acknowledgedAt }) => acknowledgedAt === undefined).length;
+      unacknowledged = ongoing + periods.filter(({ acknowledgedAt }) => acknowledgedAt === undefined).length;
     },
   };
 }

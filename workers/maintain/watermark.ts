@@ -2,7 +2,7 @@ import { type Task } from "#core/store/maintenance.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin } from "#event-log/log.ts";
-import { deletedUnread, listSeenPartitions } from "#postgres/accounting/log-partitions.ts";
+import { deletedUnread, listSeenPartitions } from "#postgres/consumers/log-partitions.ts";
 import { raiseWatermark } from "#postgres/accounting/loss-periods.ts";
 import { listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { rejectLog } from "#postgres/consumers/claims.ts";

@@ -1,6 +1,6 @@
 import { EventLogError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
-import { listSeenPartitions, noteLogRanges, recordLowerEnd } from "#postgres/accounting/log-partitions.ts";
+import { listSeenPartitions, noteLogRanges, recordLowerEnd } from "#postgres/consumers/log-partitions.ts";
 import { isDifferentLog, rejectLog } from "#postgres/consumers/claims.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";

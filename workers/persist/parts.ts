@@ -1,7 +1,7 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type OffsetRange } from "#core/store/log.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
-import { type SeenPartition } from "#postgres/accounting/log-partitions.ts";
+import { type SeenPartition } from "#postgres/consumers/log-partitions.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { type Batch } from "#postgres/persist/commit.ts";
 

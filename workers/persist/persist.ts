@@ -6,7 +6,7 @@ import {
   type LogRange,
   type TopicPartition,
 } from "#event-log/log.ts";
-import { listSeenPartitions, noteLogRanges } from "#postgres/accounting/log-partitions.ts";
+import { listSeenPartitions, noteLogRanges } from "#postgres/consumers/log-partitions.ts";
 import { type Claim, REJECTED_LOG, setLastRecord, setLogId, takeOver } from "#postgres/consumers/claims.ts";
 import { type Skip } from "#postgres/consumers/skips.ts";
 import { skipRange } from "#postgres/persist/commit.ts";

@@ -1,6 +1,5 @@
 import { type OffsetRange } from "#core/store/log.ts";
 
-import { INFINITE_MICROS } from "../db/encoding/columns.ts";
 import { and, eq, getTableColumns, isNull, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
@@ -62,14 +61,15 @@ export async function listLossPeriods(
     .select(FIELDS)
     .from(lossPeriods)
     .where(eq(lossPeriods.topic, topic))
-    .orderBy(lossPeriods.since);
+    .orderBy(lossPeriods.until);
   const ended = rows.map(toLossPeriod);
   if (!isLogGone) return ended;
   const [watermark] = await ormRead(db, signal).select().from(watermarks).where(eq(watermarks.topic, topic));
   const since = watermark?.storedUntil;
-  const offsets = ended.find((each) => each.since === since)?.offsets ?? [];
+  const extended = ended.find((each) => each.since === since && each.acknowledgedAt === undefined);
+  const offsets = extended?.offsets ?? [];
   return [
-    ...ended.filter((each) => each.since !== since),
+    ...ended.filter((each) => each !== extended),
     { since, until: undefined, acknowledgedAt: undefined, isLogReplaced: true, offsets },
   ];
 }
@@ -87,7 +87,7 @@ export async function acknowledgeLossPeriods(db: Database, topic: string): Promi
 function toLossPeriod(row: typeof lossPeriods.$inferSelect & { readonly offsets: OffsetsJson }): LossPeriod {
   const { since, until, acknowledgedAt, isLogReplaced, offsets } = row;
   return {
-    since: since === -INFINITE_MICROS ? undefined : since,
+    since: since > 0n ? since : undefined,
     until,
     acknowledgedAt: acknowledgedAt ?? undefined,
     isLogReplaced,

@@ -1,6 +1,6 @@
 import { type EventWriter } from "#core/store/writer.ts";
 
-import { type LogOffsets } from "../accounting/log-partitions.ts";
+import { type LogOffsets } from "./log-partitions.ts";
 import { bulkRows } from "../db/bulk-rows.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
 import { adoptClearedCheckpoints, isDifferentLog, type LastRecord, REJECTED_LOG } from "./claims.ts";

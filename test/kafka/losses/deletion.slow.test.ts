@@ -69,16 +69,19 @@ test("records that Kafka deletes unread are reported until the loss is acknowled
   const [second, other] = [await publish(10), await publish(3, 1)];
   await broker.deleteRecords(weir.topic, 0, 16n);
   await broker.deleteRecords(weir.topic, 1, 2n);
+  expect((await readStatus(weir)).problems["events topic"]).toContain("up to 8 so far");
   const plan = await group("restart", "--to", "stored", "--plan");
   expect(plan).toMatch(/6 lost\n.*2 lost[^]*deleted up to 8 records that Weir had not stored/);
   expect(await unacknowledged()).toEqual([]);
   await group("restart", "--to", "stored", "--yes");
   await untilStored([...second.slice(6), other[2]!]);
   expect(weir.log().filter(({ level }) => level === "error")).toMatchObject([{ records: 6 }, { records: 2 }]);
-  const [again] = await unacknowledged();
+  const [acknowledged, again] = await losses();
+  expect(acknowledged).toEqual({ ...loss, acknowledgeTime: expect.any(String) });
   expect(again).toMatchObject({
+    acknowledgeTime: null,
     lostOffsets: [
-      { partition: 0, to: 16 },
+      { partition: 0, from: 10, to: 16, count: 6 },
       { partition: 1, from: 0, to: 2 },
     ],
   });

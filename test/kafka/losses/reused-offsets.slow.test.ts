@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 
 import { createEventStore } from "#event-store/postgres/index.ts";
-import { noteLogRanges } from "#postgres/accounting/log-partitions.ts";
+import { noteLogRanges } from "#postgres/consumers/log-partitions.ts";
 import { listCheckpoints, moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { REJECTED_LOG } from "#postgres/consumers/claims.ts";
 import { transaction } from "#postgres/db/tx.ts";

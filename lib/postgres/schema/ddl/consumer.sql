@@ -21,17 +21,28 @@ begin
   return new;
 end $$;
 
+CREATE FUNCTION consumer.open_loss_period(lost_topic text, watermark timestamp with time zone, is_replaced boolean) RETURNS timestamp with time zone
+    LANGUAGE plpgsql
+    AS $$
+declare
+  start timestamptz := coalesce(watermark, '-infinity');
+begin
+  while exists (select from consumer.loss_period where topic = lost_topic and since = start and acknowledged_at is not null) loop
+    start := case when isfinite(start) then start - interval '1 microsecond' else 'epoch' end;
+  end loop;
+  insert into consumer.loss_period as known (topic, since, until, is_log_replaced) values (lost_topic, start, clock_timestamp(), is_replaced)
+  on conflict (topic, since) do update
+  set until = excluded.until, acknowledged_at = null, is_log_replaced = known.is_log_replaced or is_replaced;
+  return start;
+end $$;
+
 CREATE FUNCTION consumer.record_loss(lost_topic text, lost_partition integer, lost_from bigint, lost_to bigint) RETURNS void
     LANGUAGE sql
     AS $$
-  with period as (
-    insert into consumer.loss_period (topic, since, until, is_log_replaced)
-    values (lost_topic, coalesce((select verified_until from consumer.watermark where topic = lost_topic), '-infinity'), clock_timestamp(), false)
-    on conflict (topic, since) do update set until = excluded.until, acknowledged_at = null
-    returning since
-  )
   insert into consumer.lost_offsets as known (topic, since, partition, from_offset, to_offset, count)
-  select lost_topic, since, lost_partition, lost_from, lost_to, lost_to - lost_from from period
+  values (
+    lost_topic, consumer.open_loss_period(lost_topic, (select verified_until from consumer.watermark where topic = lost_topic), false),
+    lost_partition, lost_from, lost_to, lost_to - lost_from)
   on conflict (topic, since, partition) do update
   set from_offset = least(known.from_offset, excluded.from_offset), to_offset = greatest(known.to_offset, excluded.to_offset),
     count = known.count + excluded.count
@@ -43,9 +54,7 @@ CREATE FUNCTION consumer.record_loss_period() RETURNS trigger
 begin
   -- What was seen of the old log says nothing about the new one.
   delete from consumer.log_partition where topic = new.topic and partition = new.partition;
-  insert into consumer.loss_period (topic, since, until)
-  values (new.topic, coalesce((select stored_until from consumer.watermark where topic = new.topic), '-infinity'), clock_timestamp())
-  on conflict (topic, since) do update set until = excluded.until, acknowledged_at = null, is_log_replaced = true;
+  perform consumer.open_loss_period(new.topic, (select stored_until from consumer.watermark where topic = new.topic), true);
   return null;
 end $$;
 
@@ -220,7 +229,7 @@ CREATE TABLE consumer.loss_period (
     is_log_replaced boolean DEFAULT true NOT NULL
 );
 COMMENT ON TABLE consumer.loss_period IS 'Events that were accepted in this period may have left the event log before they were stored.';
-COMMENT ON COLUMN consumer.loss_period.since IS 'The watermark at the time, or -infinity if there was none.';
+COMMENT ON COLUMN consumer.loss_period.since IS 'The watermark at the time. If there was none, -infinity or a time at the start of 1970.';
 COMMENT ON COLUMN consumer.loss_period.is_log_replaced IS 'The topic was recreated or truncated, so Weir cannot count the lost records.';
 
 CREATE TABLE consumer.lost_offsets (

@@ -1,7 +1,7 @@
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type OffsetRange } from "#core/store/log.ts";
 
-import { isDifferentLog } from "../consumers/claims.ts";
+import { isDifferentLog } from "./claims.ts";
 import { bulkRows } from "../db/bulk-rows.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -108,6 +108,23 @@ export function deletedUnread(
 ): OffsetRange | undefined {
   if (seen === undefined || isDifferentLog(seen.logId, topicId) || seen.unreadFrom >= start) return undefined;
   return { from: seen.unreadFrom, to: start };
+}
+
+/**
+ * Counts the offsets that the log has deleted unread, and that the group has not moved past yet, as while it is paused. Read
+ * the ranges first, so that records which are stored and deleted in between do not count.
+ */
+export async function countDeletedUnread(
+  db: Database,
+  topic: string,
+  ranges: ReadonlyMap<number, Pick<LogOffsets, "start" | "topicId">> | undefined,
+  signal: AbortSignal,
+): Promise<bigint> {
+  if (ranges === undefined) return 0n;
+  const seen = await listSeenPartitions(db, topic, signal);
+  return [...ranges]
+    .flatMap(([partition, range]) => deletedUnread(seen.get(partition), range) ?? [])
+    .reduce((sum, { from, to }) => sum + to - from, 0n);
 }
 
 // Comparing the end that the caller saw lets only one of several workers record the loss.
