@@ -31,7 +31,7 @@ const ROLL_BACK = new Error("Some events of the batch have failed.");
 /** A delivery that waits this long for the inbox's connection limit is released, so that another process can handle it. */
 const PERMIT_WAIT_MS = 10_000;
 const NO_PERMIT =
-  "wait for a long time, because other handlers are using its connections. No attempt is used. To run more handlers at once, enlarge the pool.";
+  "are waiting for other handlers to finish with its connections. This is not an error, and uses no attempt. If you want more handlers to run at once, enlarge the pool.";
 /** The SQLSTATEs of an event that cannot be marked, such as one whose id has a character that the database's encoding lacks. */
 const INVALID_DATA = ["22008", "22021", "22P05"];
 const EARLIER_MISTAKE =

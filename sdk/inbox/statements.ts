@@ -16,13 +16,15 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 export interface Begun {
   readonly transactionId: string;
   readonly processId: string;
-  /** Identifies the server, until it restarts. Another server may use the same transaction id for something else. */
+  /** Identifies the server, until it restarts or recovers from a crash. Another server may use the same transaction id for something else. */
   readonly server: string;
   /** The positions of the events that are new. */
   readonly positions: readonly number[];
 }
 
-const SERVER = "extract(epoch from pg_postmaster_start_time())::text";
+/** When one backend is killed, PostgreSQL recovers without a new start time, but it resets its statistics. */
+const SERVER = `concat(extract(epoch from pg_postmaster_start_time()), '+',
+  extract(epoch from pg_stat_get_bgwriter_stat_reset_time()))`;
 const IS_SESSION_READ_ONLY =
   "(pg_is_in_recovery() or current_setting('default_transaction_read_only')::bool)";
 

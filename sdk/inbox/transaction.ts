@@ -8,6 +8,7 @@ import { createTimers, pause, type Timer, within } from "../timers.ts";
 import { connectionLimitOf, type Holder } from "./connection-limit.ts";
 import type { Connection, Driver } from "./driver.ts";
 import { createGuard } from "./guard.ts";
+import { CLOSE_WAIT_MS, skipIdleTimeouts } from "./idle-timeouts.ts";
 import { type Inbox, type InboxCall, InboxError, type OpenTransaction } from "./inbox.ts";
 import {
   AWAITED_BUILDER,
@@ -42,8 +43,6 @@ const CONNECTION_WAIT_MS = 10_000;
 const REPLY_WAIT_MS = 20_000;
 /** A rollback waits behind the handler's statements. After this long, those are cancelled. */
 const ROLLBACK_WAIT_MS = 1_000;
-/** How long a pool gets to notice that its other connections have closed too, as they do in a restart. */
-const CLOSE_WAIT_MS = 100;
 /** The database's timeouts are this much longer than `maxLeaseMs`, so that a process that still runs reports the real cause. */
 const TIMEOUT_MARGIN_MS = 5_000;
 
@@ -282,7 +281,9 @@ export function createTransactionRunner(
         call.onPermit?.();
         progress.limitWait("connection");
         const timeoutMs = call.maxLeaseMs + TIMEOUT_MARGIN_MS + CONNECTION_WAIT_MS;
-        await driver.transact(run, { timeoutMs, closing: closing.signal }).catch((error: unknown) => {
+        const transactionLimits = { timeoutMs, closing: closing.signal };
+        const isWanted = (): boolean => !progress.failure;
+        await skipIdleTimeouts(driver, run, transactionLimits, isWanted).catch((error: unknown) => {
           progress.isClosed = true;
           throw error;
         });

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { postgresOwner } from "../../dev/database/owner.ts";
 import { createInbox, markHandled } from "../../sdk/outbox.ts";
+import { within } from "../../sdk/timers.ts";
 import { createCertificate } from "../support/certificate.ts";
 import {
   createServiceFolder,
@@ -81,6 +82,50 @@ describe("a crash loses no work that could be acknowledged", () => {
       await tx.query("insert into work (id) values ('own'); commit");
     }
     expect(await rowsAfterCrash("own")).toHaveLength(1);
+  });
+});
+
+test("a crash from which PostgreSQL recovers by itself is not the handler's fault", async () => {
+  using bystander = await begin(shop.owner);
+  bystander.on("error", () => {});
+  const { rows } = await bystander.query("select pg_backend_pid() as pid");
+  const running = runInbox(createInbox(shop.owner, { name }), async (tx) => {
+    process.kill(rows[0].pid, "SIGKILL");
+    await tx.query("select pg_sleep(30)").catch(() => {});
+    await vi.waitFor(() => queryOnce(shop.ownerUrl, "select"), { timeout: 30_000 });
+  });
+  await expect(running).rejects.toMatchObject({ reason: "DATABASE_ERROR" });
+});
+
+describe("after idle_session_timeout has closed connections that the pool still offers", () => {
+  test.each(INSTALLED_LIBRARIES)("%s uses another connection", async (id) => {
+    const library = await connectLibrary(id, shop.ownerUrl);
+    const inbox = library.createInbox(name);
+    const setTimeoutIn = (tx: object) => library.query(tx, "set idle_session_timeout = '100ms'");
+    await Promise.all([1, 2, 3].map(() => runInbox(inbox, setTimeoutIn)));
+    // While the event loop is blocked, the pool cannot notice that its connections close.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400);
+    const handler = vi.fn<() => void>();
+    // Drizzle's own transaction keeps a connection on which BEGIN has failed, so its pool never ends.
+    await runInbox(inbox, handler).finally(() => within(1_000, library.close()));
+    expect(handler).toHaveBeenCalledOnce();
+    expect(library.pool?.totalCount ?? 0).toBeLessThanOrEqual(id === "a function of Drizzle" ? 1 : 0);
+  });
+
+  const TIME_OUT = "do $$ begin raise sqlstate '57P05'; end $$";
+
+  test("the inbox gives up if every connection fails", async () => {
+    const transact = vi.fn<() => Promise<unknown>>(() => shop.owner.query(TIME_OUT));
+    const running = runInbox(createInbox(transact, { name }), () => {});
+    await expect(running).rejects.toMatchObject({ reason: "DATABASE_ERROR", cause: { code: "57P05" } });
+    expect(transact).toHaveBeenCalledTimes(4);
+  });
+
+  test("a handler that gets the same error from elsewhere is not called again", async () => {
+    const handler = vi.fn<() => Promise<unknown>>(() => shop.owner.query(TIME_OUT));
+    const running = runInbox(createInbox(shop.owner, { name }), handler);
+    await expect(running).rejects.toMatchObject({ code: "57P05" });
+    expect(handler).toHaveBeenCalledOnce();
   });
 });
 
