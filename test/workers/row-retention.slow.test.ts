@@ -97,7 +97,8 @@ test("retention removes only expired rows that nothing needs, so the audit and t
   );
   expect(await letters()).toEqual(["unresolved", "recent", "logged", "replayed"]);
   expect(await column("select to_offset from consumer.replay")).toEqual(["5"]);
-  expect(await cli("audit")).toMatchObject({ code: 0 });
+  // The recent skip of lost records is a loss, so the audit passes only once that is acknowledged.
+  expect(await cli("audit", "--acknowledge-loss")).toMatchObject({ code: 0 });
   expect(await cli("where", "/old", "replayed")).toMatchObject({ code: 0 });
   expect(await cli("where", "/old", "dismissed")).toMatchObject({
     code: 1,
