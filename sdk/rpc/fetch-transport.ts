@@ -2,6 +2,7 @@ import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { isWorkerd } from "../workerd.ts";
 import { errorOfResponse } from "./http-error.ts";
+import { fetchUncached } from "./next-fetch.ts";
 import type { ClientOptions } from "./options.ts";
 
 /** Creates a Connect-Web transport in binary protobuf. It follows no redirect, and a client cannot send a stream on it. */
@@ -12,7 +13,7 @@ export function createFetchTransport(baseUrl: string, userFetch: ClientOptions["
     async fetch(url, init = {}) {
       // workerd lacks "error". Elsewhere, "manual" would make fetch copy each request.
       const redirect = isWorkerd() ? "manual" : "error";
-      const response = await (userFetch ?? fetch)(url as string, { ...init, redirect });
+      const response = await fetchUncached(userFetch ?? fetch, url as string, { ...init, redirect });
       const type = response.headers.get("content-type")?.toLowerCase();
       const sent = init.headers instanceof Headers ? init.headers : new Headers(init.headers);
       if (response.status !== 200 || type !== sent.get("content-type")) throw await errorOfResponse(response);

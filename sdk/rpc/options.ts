@@ -5,7 +5,10 @@ import { reportUnknownKeys } from "./unknown-keys.ts";
 
 /** Options shared by all Weir clients. */
 export interface WeirClientOptions extends LoggerOptions {
-  /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. Redirects are not followed. */
+  /**
+   * Weir's http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. In a browser, it may be only a
+   * path, such as "/weir". Redirects are not followed.
+   */
   readonly baseUrl: string;
   /**
    * The bearer token, or a function that returns a token. The function is called before every request, so it can
@@ -49,6 +52,11 @@ export function checkOptions(options: ClientOptions): void {
         "transport must be a Connect transport, such as the result of createRouterTransport",
       );
     if (fetch !== undefined) throw new TypeError("Set either fetch or transport, not both");
+  } else if (typeof baseUrl === "string" && baseUrl.startsWith("/")) {
+    if (!(globalThis as { location?: unknown }).location)
+      throw new TypeError(
+        `baseUrl must be an absolute http or https URL outside a browser, not "${baseUrl}"`,
+      );
   } else if (!baseUrl || !URL.canParse(baseUrl) || !/^https?:$/.test(new URL(baseUrl).protocol)) {
     throw new TypeError(`baseUrl must be an absolute http or https URL, not "${baseUrl}"`);
   }

@@ -85,3 +85,49 @@ test("an unknown option gets one warning, without its value", async () => {
     ],
   ]);
 });
+
+function stubGlobal(name: string | symbol, value: unknown): void {
+  vi.stubGlobal(name, value);
+  onTestFinished(() => void vi.unstubAllGlobals());
+}
+
+test("baseUrl may be a path only in a browser", async () => {
+  const create = (baseUrl: string): WeirClient => createWeirClient({ ...options, baseUrl });
+  expect(() => create("/weir")).toThrow("absolute http or https URL outside a browser");
+  const fetch = vi.fn<(url: string) => Promise<never>>(refuse);
+  stubGlobal("location", new URL("https://shop.example/orders"));
+  stubGlobal("fetch", fetch);
+  await expect(create("/weir").search.getEvent({})).rejects.toThrow("replaced");
+  expect(fetch.mock.calls[0]![0]).toBe("/weir/weir.v1.SearchService/GetEvent");
+  expect(() => create("events.example.com")).toThrow("absolute http or https URL");
+});
+
+type Fetch = (url: string, init: RequestInit & { next?: { internal?: boolean } }) => Promise<Response>;
+
+test.each<[string, (next: Fetch, above: (inner: Fetch) => Fetch) => Fetch, string[]]>([
+  ["alone", (next) => next, ["below"]],
+  ["under a wrapper", (next, above) => above(next), ["above", "below, as internal"]],
+  [
+    "under a wrapper that copies its properties",
+    (next, above) => Object.assign(above(next), next),
+    ["above", "below, as internal"],
+  ],
+])("calls skip the cache of Next.js %s, and no other wrapper", async (_, wrap, expected) => {
+  const seen: string[] = [];
+  const below: Fetch = (_url, init) => (seen.push(init.next ? "below, as internal" : "below"), refuse());
+  // The outline of `createPatchedFetcher` in Next.js 16.
+  const store = { isDraftMode: false };
+  const next: Fetch = async (url, init) =>
+    init.next?.internal || store.isDraftMode ? await below(url, init) : new Response("cached");
+  const wrapped = wrap(
+    Object.assign(next, { _nextOriginalFetch: below }),
+    (inner) => (url, init) => (seen.push("above"), inner(url, init)),
+  );
+  stubGlobal(Symbol.for("next-patch"), true);
+  stubGlobal("fetch", wrapped);
+  for (const weir of [createWeirClient(options), createWeirClient({ ...options, fetch: wrapped })]) {
+    await expect(weir.subscriptions.pauseSubscription({})).rejects.toThrow("replaced");
+    await expect(first(weir.tail())).rejects.toThrow("replaced");
+    expect(seen.splice(0)).toEqual([...expected, ...expected]);
+  }
+});
