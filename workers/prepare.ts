@@ -7,7 +7,7 @@ import { type EventLog } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
-import { DISK_REMEDY } from "#postgres/db/disk.ts";
+import { DISK_REMEDY } from "#postgres/db/health/disk.ts";
 import { classify, FULL_DISK, isDiskFull, isOutOfSlots, isStopped } from "#postgres/db/errors.ts";
 import { isUnverified } from "#postgres-client/client.ts";
 import { TlsError, VERIFY_REMEDY } from "#postgres-client/tls.ts";

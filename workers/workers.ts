@@ -1,6 +1,6 @@
 import { createChoiceWatch } from "#event-store/watch.ts";
 import { createFaultReporter } from "#postgres/consumers/fault-reporter.ts";
-import { probe, probeWrites } from "#postgres/db/probe.ts";
+import { probe, probeWrites } from "#postgres/db/health/probe.ts";
 import { listenForActivity } from "#postgres/log/progress-hints.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { listProcessFaults } from "#runtime/process-faults.ts";

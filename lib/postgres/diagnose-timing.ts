@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { queryRow } from "./db/connection.ts";
+import { queryRow } from "./db/sessions/connection.ts";
 
 /** Waits for `work`, and returns how long that took. */
 export async function millisecondsOf(work: Promise<unknown>): Promise<number> {

@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { queryRow } from "./db/connection.ts";
+import { queryRow } from "./db/sessions/connection.ts";
 
 /** The settings that decide how much write-ahead log (WAL) an event causes. */
 export interface WalSettings {

@@ -9,14 +9,14 @@ import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { requiredUpgrade } from "#runtime/versions/safe.mjs";
 
-import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
-import { DISK_REMEDY, testDisk } from "./db/disk.ts";
+import { type ConnectionFacts, inspectConnection, queryRow } from "./db/sessions/connection.ts";
+import { DISK_REMEDY, testDisk } from "./db/health/disk.ts";
 import { conditionOf, FULL_DISK, isDiskFull, isOutOfSlots, isPermissionDenied } from "./db/errors.ts";
 import { createDatabase, type Database, type DatabaseTarget } from "./db/pool.ts";
 import { type PoolSettings } from "./db/budget/pools.ts";
 import { judgeBudgets } from "./db/budget/diagnose.ts";
-import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
-import { unmetRequirements, VERSIONS } from "./db/session.ts";
+import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/health/read-only.ts";
+import { unmetRequirements, VERSIONS } from "./db/sessions/session.ts";
 import { readSlots } from "./db/budget/slots.ts";
 import { describeUnsupportedProcesses, findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import { measureClockOffset, millisecondsOf } from "./diagnose-timing.ts";

@@ -3,7 +3,7 @@ import pg from "pg";
 import { TlsError, tlsRemedy } from "#postgres-client/tls.ts";
 
 import { SLOTS_REMEDY } from "./db/budget/slots.ts";
-import { DISK_REMEDY } from "./db/disk.ts";
+import { DISK_REMEDY } from "./db/health/disk.ts";
 import { isDiskFull, isOutOfSlots, isPermissionDenied, isStopped } from "./db/errors.ts";
 
 /** What to do about a server that is not running. It cannot say why, so this names the cause that is easiest to miss. */

@@ -1,6 +1,6 @@
 import { expiryTime, forecastFullDay, type Outlook, type RetentionPlan } from "#core/store/forecast.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { readDatabaseSize } from "#postgres/db/size.ts";
+import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
 
 import { type Finding } from "../status/finding.ts";

@@ -21,7 +21,7 @@ import {
   type LossPeriod,
 } from "#postgres/accounting/loss-periods.ts";
 import { conditionOf } from "#postgres/db/errors.ts";
-import { readDatabaseSize } from "#postgres/db/size.ts";
+import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { countKeptEvents } from "#postgres/retention/kept-events.ts";
 import { weirCommand } from "#runtime/installation.ts";
 

@@ -1,6 +1,6 @@
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { probeWrites } from "#postgres/db/probe.ts";
+import { probeWrites } from "#postgres/db/health/probe.ts";
 import { type DeliveryOverview, readOverview } from "#postgres/deliveries/statistics.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";

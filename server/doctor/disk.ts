@@ -1,4 +1,4 @@
-import { readDatabaseSize } from "#postgres/db/size.ts";
+import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
 import { type Config } from "#runtime/config.ts";

@@ -1,8 +1,8 @@
 import { type ConnectRouter } from "@connectrpc/connect";
 import { type ClusterHealth } from "#event-store/index.ts";
 import { Health } from "#gen/health/v1/health_pb.ts";
-import { probeWrites } from "#postgres/db/probe.ts";
-import { findReadOnlyCause } from "#postgres/db/read-only.ts";
+import { probeWrites } from "#postgres/db/health/probe.ts";
+import { findReadOnlyCause } from "#postgres/db/health/read-only.ts";
 import { type Dependency, dependencyName } from "#runtime/dependency.ts";
 import { type Probe } from "#runtime/service.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";

@@ -3,7 +3,7 @@ import { weirCommand } from "#runtime/installation.ts";
 import { isPermissionDenied } from "#postgres/db/errors.ts";
 import { listMigrations, pendingMigrations } from "#postgres/schema/migrate.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { probe } from "#postgres/db/probe.ts";
+import { probe } from "#postgres/db/health/probe.ts";
 
 /** Tracks whether the database has all the migrations that this code needs. */
 export interface SchemaWatch {

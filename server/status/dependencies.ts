@@ -1,7 +1,7 @@
 import { SLOTS_REMEDY } from "#postgres/db/budget/slots.ts";
-import { DISK_REMEDY } from "#postgres/db/disk.ts";
+import { DISK_REMEDY } from "#postgres/db/health/disk.ts";
 import { FULL_DISK, NO_SLOTS } from "#postgres/db/errors.ts";
-import { outageOf } from "#postgres/db/probe.ts";
+import { outageOf } from "#postgres/db/health/probe.ts";
 import { type Outage } from "#runtime/dependency.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";

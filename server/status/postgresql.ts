@@ -1,8 +1,8 @@
 import { describeShortage, readSlots, SLOTS_REMEDY } from "#postgres/db/budget/slots.ts";
-import { DISK_REMEDY, hasFullDisk } from "#postgres/db/disk.ts";
+import { DISK_REMEDY, hasFullDisk } from "#postgres/db/health/disk.ts";
 import { FULL_DISK, NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findReadOnlyCause } from "#postgres/db/read-only.ts";
+import { findReadOnlyCause } from "#postgres/db/health/read-only.ts";
 import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type Finding } from "./finding.ts";

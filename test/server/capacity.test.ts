@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from "vitest";
 
-import { readDatabaseSize } from "#postgres/db/size.ts";
+import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
 import { loadConfig } from "#runtime/config.ts";
 

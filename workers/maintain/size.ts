@@ -1,5 +1,5 @@
 import { type Task } from "#core/store/maintenance.ts";
-import { readDatabaseSize } from "#postgres/db/size.ts";
+import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
 
 import { type WorkerContext } from "../context.ts";

@@ -1,5 +1,5 @@
 import { conditionOf } from "#postgres/db/errors.ts";
-import { shouldReplaceReadOnly } from "#postgres/db/login-backoff.ts";
+import { shouldReplaceReadOnly } from "#postgres/db/sessions/login-backoff.ts";
 
 import { type ConsumerAdmin } from "../consumer/member.ts";
 import { type Admin, type FetchedRecords, type ReceivedRecord, type TopicPartition } from "../log.ts";

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { isRolledBack } from "#postgres/db/errors.ts";
-import { outageOf } from "#postgres/db/probe.ts";
+import { outageOf } from "#postgres/db/health/probe.ts";
 
 import { type Batch } from "../producer/pending-record.ts";
 import { rejectIfMissingTooLong, type Sender, type SendResult } from "../producer/sender.ts";

@@ -6,10 +6,10 @@ import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Activity } from "#runtime/periodic.ts";
 
-import { inspectConnection } from "./connection.ts";
-import { guardSession } from "./dead-sessions.ts";
+import { inspectConnection } from "./sessions/connection.ts";
+import { guardSession } from "./sessions/dead-sessions.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
-import { VerifiedPool } from "./verified-pool.ts";
+import { VerifiedPool } from "./sessions/verified-pool.ts";
 
 /**
  * The one connection on which a process listens to a database. Its activity is a notification on any open channel, or the

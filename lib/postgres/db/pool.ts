@@ -6,12 +6,12 @@ import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 
-import { watchDisk } from "./disk.ts";
+import { watchDisk } from "./health/disk.ts";
 import { createListener, type Listener } from "./listener.ts";
 import { createNotifiers, type Notifier } from "./notifier.ts";
 import { rejectUnreplicatedCommits } from "./replication.ts";
-import { setUpSession } from "./session.ts";
-import { VerifiedPool } from "./verified-pool.ts";
+import { setUpSession } from "./sessions/session.ts";
+import { VerifiedPool } from "./sessions/verified-pool.ts";
 
 // In local time, pg drops the seconds of the offsets that zones had before standard time, and so sends another instant.
 pg.defaults.parseInputDatesAsUTC = true;

@@ -3,7 +3,7 @@ import pg from "pg";
 
 import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
 import { type Database } from "./pool.ts";
-import { factsOf } from "./session.ts";
+import { factsOf } from "./sessions/session.ts";
 
 /**
  * A connection is replaced once the text of its prepared statements exceeds this length. Each character costs

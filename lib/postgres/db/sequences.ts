@@ -2,8 +2,8 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
-import { withTimeout } from "./connection.ts";
-import { factsOf } from "./session.ts";
+import { withTimeout } from "./sessions/connection.ts";
+import { factsOf } from "./sessions/session.ts";
 
 // Logical replication copies rows but not sequences. Ids then collide, and new deliveries overtake the waiting ones.
 

@@ -3,7 +3,7 @@ import pg from "pg";
 import { type Span } from "#runtime/telemetry/tracing.ts";
 
 import { classify, isReadOnly } from "./errors.ts";
-import { shouldReplaceReadOnly } from "./login-backoff.ts";
+import { shouldReplaceReadOnly } from "./sessions/login-backoff.ts";
 import { runPipeline, type Statement } from "./pipeline.ts";
 import { type Database } from "./pool.ts";
 

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type pg from "pg";
 
-import { queryRow } from "./connection.ts";
+import { queryRow } from "./sessions/connection.ts";
 
 // Every pooled session holds a shared advisory lock whose key is its process's feature level. Any role can read pg_locks,
 // and the lock ends with the session. Weir 0.3 and older take none, which is level 0 whatever version they report.

@@ -7,13 +7,13 @@ import { Client } from "#postgres-client/client.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { guardSession } from "../db/dead-sessions.ts";
+import { guardSession } from "../db/sessions/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
 import { ignoreStatementNames, type Statement } from "../db/pipeline.ts";
 import { rejectUnreplicatedCommits } from "../db/replication.ts";
-import { REQUIRED_SETTINGS, setConfigs } from "../db/session.ts";
+import { REQUIRED_SETTINGS, setConfigs } from "../db/sessions/session.ts";
 import { CommitUnknownError, pipelinedTransaction, type Tx } from "../db/tx.ts";
-import { VerifiedPool } from "../db/verified-pool.ts";
+import { VerifiedPool } from "../db/sessions/verified-pool.ts";
 
 /** The connections to an application's database that has an outbox. */
 export interface OutboxDatabase extends AsyncDisposable {

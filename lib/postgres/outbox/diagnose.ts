@@ -8,7 +8,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type OutboxLocation } from "#runtime/settings/outbox.ts";
 
-import { inspectConnection } from "../db/connection.ts";
+import { inspectConnection } from "../db/sessions/connection.ts";
 import { OutboxError } from "./database.ts";
 import { listWatchedTables } from "./watches.ts";
 

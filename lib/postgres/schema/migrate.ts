@@ -7,10 +7,10 @@ import type pg from "pg";
 import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { queryRow, withTimeout } from "../db/connection.ts";
+import { queryRow, withTimeout } from "../db/sessions/connection.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
-import { setUpSession } from "../db/session.ts";
+import { setUpSession } from "../db/sessions/session.ts";
 import { describeUnsupportedProcesses } from "../db/version-gate.ts";
 import { checkChosenDatabase } from "./chosen-database.ts";
 import { watchMigration } from "./migration-watch.ts";

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 import { createListener } from "#postgres/db/listener.ts";
-import { probe } from "#postgres/db/probe.ts";
+import { probe } from "#postgres/db/health/probe.ts";
 import { read } from "#postgres/db/read.ts";
 import { SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 

@@ -7,7 +7,7 @@ import { connect as connectTls, createServer } from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, inject, onTestFinished, test, vi } from "vitest";
 
 import { classify } from "#postgres/db/errors.ts";
-import { type VerifiedPool } from "#postgres/db/verified-pool.ts";
+import { type VerifiedPool } from "#postgres/db/sessions/verified-pool.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 
 import { outboxUninstallSql } from "#core/outbox/install-sql.ts";
 import { migrate } from "#event-store/setup.ts";
-import { probe } from "#postgres/db/probe.ts";
+import { probe } from "#postgres/db/health/probe.ts";
 
 import { openBroker } from "../../support/kafka/broker.ts";
 import { createApplication, record } from "../../support/outbox/application.ts";

@@ -1,8 +1,8 @@
 import { afterEach, expect, test, vi } from "vitest";
 
 import { openEventLog } from "#event-log/open.ts";
-import { probe } from "#postgres/db/probe.ts";
-import { findReadOnlyCause } from "#postgres/db/read-only.ts";
+import { probe } from "#postgres/db/health/probe.ts";
+import { findReadOnlyCause } from "#postgres/db/health/read-only.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { loadConfig } from "#runtime/config.ts";
 

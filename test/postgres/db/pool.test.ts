@@ -5,10 +5,10 @@ import type pg from "pg";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { Client } from "#postgres-client/client.ts";
-import { hasFullDisk } from "#postgres/db/disk.ts";
+import { hasFullDisk } from "#postgres/db/health/disk.ts";
 import { classify, POOL_TIMEOUT } from "#postgres/db/errors.ts";
 import { createListener } from "#postgres/db/listener.ts";
-import { probe, probeWrites } from "#postgres/db/probe.ts";
+import { probe, probeWrites } from "#postgres/db/health/probe.ts";
 import { onOneConnection, read } from "#postgres/db/read.ts";
 
 import { silentLogger } from "../../support/logger.ts";

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { migrate } from "#event-store/setup.ts";
 import { type Budget, createBudget } from "#postgres/db/budget/budget.ts";
 import { servePools } from "#postgres/db/budget/pools.ts";
-import { inspectConnection } from "#postgres/db/connection.ts";
+import { inspectConnection } from "#postgres/db/sessions/connection.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { advanceSequences, listSequences } from "#postgres/db/sequences.ts";
 import { loadConfig } from "#runtime/config.ts";

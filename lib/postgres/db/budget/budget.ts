@@ -18,7 +18,7 @@ import {
   settingsOf,
   spansOf,
 } from "../pool.ts";
-import { type Connected } from "../verified-pool.ts";
+import { type Connected } from "../sessions/verified-pool.ts";
 import { type Borrower, createAllocator, type AllocatorOptions } from "./allocator.ts";
 import { type PoolName, type PoolPlan, type PoolPlans } from "./pools.ts";
 import { SharedClient } from "./shared-client.ts";

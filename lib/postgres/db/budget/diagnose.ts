@@ -1,4 +1,4 @@
-import { type Pooling } from "../connection.ts";
+import { type Pooling } from "../sessions/connection.ts";
 import { type PoolSettings, servePools, serverPools, workerPools } from "./pools.ts";
 import { budgetSize } from "./size.ts";
 import { describeShortage, type Slots, SLOTS_REMEDY } from "./slots.ts";

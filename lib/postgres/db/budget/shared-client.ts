@@ -2,8 +2,8 @@ import pg from "pg";
 
 import { Client } from "#postgres-client/client.ts";
 
-import { withTimeout } from "../connection.ts";
-import { REQUIRED_SETTINGS } from "../session.ts";
+import { withTimeout } from "../sessions/connection.ts";
+import { REQUIRED_SETTINGS } from "../sessions/session.ts";
 
 /** How a pool needs its connections to be set up. */
 export interface Session {

@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { queryRow } from "../connection.ts";
+import { queryRow } from "../sessions/connection.ts";
 
 /** How many connections PostgreSQL gives a role in a database, by the strictest of the server's, database's and role's limits. */
 export interface Slots {

@@ -1,6 +1,6 @@
 import pg from "pg";
 
-import { isReadOnly } from "./errors.ts";
+import { isReadOnly } from "../errors.ts";
 import { createLogins, isObsolete, type Logins, shouldReplaceReadOnly } from "./login-backoff.ts";
 
 /** The callback of a pool's `connect`. */

@@ -1,5 +1,5 @@
-import { type Database } from "./pool.ts";
-import { read } from "./read.ts";
+import { type Database } from "../pool.ts";
+import { read } from "../read.ts";
 
 /** The disk space of the whole database in bytes, without the write-ahead log. */
 export async function readDatabaseSize(db: Database, signal?: AbortSignal): Promise<bigint> {

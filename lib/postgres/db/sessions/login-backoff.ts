@@ -1,6 +1,6 @@
 import pg from "pg";
 
-import { classify, isOutOfSlots } from "./errors.ts";
+import { classify, isOutOfSlots } from "../errors.ts";
 
 const FIRST_DELAY_MS = 100;
 /** Short, because it adds to the backoff of the loop that needs the connection. */

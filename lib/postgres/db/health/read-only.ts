@@ -1,5 +1,5 @@
-import { shouldReplaceReadOnly } from "./login-backoff.ts";
-import { type Database } from "./pool.ts";
+import { shouldReplaceReadOnly } from "../sessions/login-backoff.ts";
+import { type Database } from "../pool.ts";
 
 /** Why a database rejects writes, and what to do about it. Both are complete sentences. */
 export interface ReadOnlyCause {

@@ -2,8 +2,8 @@ import pg from "pg";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./connection.ts";
 import { SILENCE_SETTINGS, watchSession } from "./dead-sessions.ts";
-import { UnsupportedDatabaseError } from "./errors.ts";
-import { SHOW_FEATURE_LEVEL } from "./version-gate.ts";
+import { UnsupportedDatabaseError } from "../errors.ts";
+import { SHOW_FEATURE_LEVEL } from "../version-gate.ts";
 
 /** The oldest and the newest major version that Weir is tested with. Only older ones are rejected. */
 export const VERSIONS = { oldest: 16, newest: 19 } as const;

@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { isDiskFull } from "./errors.ts";
+import { isDiskFull } from "../errors.ts";
 
 /** What to do about a full disk, as a sentence. */
 export const DISK_REMEDY =

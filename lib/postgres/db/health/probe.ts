@@ -2,8 +2,8 @@ import { publicTextOf } from "#core/public-text.ts";
 import { type Outage } from "#runtime/dependency.ts";
 
 import { DISK_REMEDY, hasFullDisk, wasDiskFull } from "./disk.ts";
-import { conditionOf, FULL_DISK, isDiskFull, isOutOfSlots } from "./errors.ts";
-import { type Database } from "./pool.ts";
+import { conditionOf, FULL_DISK, isDiskFull, isOutOfSlots } from "../errors.ts";
+import { type Database } from "../pool.ts";
 import { findReadOnlyCause, type ReadOnlyCause } from "./read-only.ts";
 
 /**
