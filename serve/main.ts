@@ -10,7 +10,7 @@ import { runProcess } from "#runtime/process.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { SETTINGS as SERVER_SETTINGS } from "../server/context.ts";
-import { createSharedPulls } from "../server/deliveries/shared-pulls.ts";
+import { createSharedPulls } from "../server/deliveries/pull/shared-with-workers.ts";
 import { type Feature } from "../server/feature.ts";
 import { FEATURES } from "../server/features.ts";
 import { createServer } from "../server/server.ts";

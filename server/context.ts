@@ -22,7 +22,7 @@ import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { type Config } from "#runtime/config.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
-import { type SharedPulls } from "./deliveries/shared-pulls.ts";
+import { type SharedPulls } from "./deliveries/pull/shared-with-workers.ts";
 import { createSchemaRunner, type SchemaRunner } from "./event-types/schema-runner.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";

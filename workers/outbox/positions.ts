@@ -9,7 +9,7 @@ import {
 } from "#postgres/outbox/positions.ts";
 
 /**
- * Where a relay's claims start in each bucket, so that they need not walk the dead rows that an old snapshot keeps.
+ * Where a relay's claims start in each bucket, so that they need not walk the dead rows that a long-running transaction keeps.
  *
  * A position never passes a pending entry, or a number that an open transaction may have taken, so no entry is
  * overtaken. A periodic full pass finds the entries that appear with an old number, such as requeued ones (invariant 8).

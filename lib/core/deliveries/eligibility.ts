@@ -23,7 +23,7 @@ export interface Candidate extends QueueTimes {
   readonly stored: StoredEvent | undefined;
   /** When its age starts, in milliseconds since 1970. */
   readonly ageFrom: number;
-  /** Its time is still to come, as when storing has just created it with a delay. */
+  /** Its time is still to come, as when the persist worker has just created it with a delay. */
   readonly isEarly: boolean;
   /** For a tenant's delivery, the tenant and the event type for which it was created. */
   readonly owner:

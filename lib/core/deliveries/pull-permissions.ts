@@ -22,7 +22,7 @@ export interface PullPermissions {
   readonly mayHandOver: boolean;
 }
 
-/** A frozen consumer never reports that it has lost its wait, so a handover can delay an event by one lease. */
+/** A frozen consumer never reports that its long poll has failed, so a handover can delay an event by one lease. */
 const MAX_HANDOVER_LEASE_MS = 60_000;
 
 /**
@@ -37,7 +37,7 @@ export function permissionsOf(
   // While a delivery waits in a client, it could become too old, or be superseded by a later event. Under a limit, those
   // that had waited there would begin in a burst, and would keep idle consumers from working.
   const mayPrefetch = retry.maxAgeMs === undefined && !destination.coalesce && !hasLimits(destination);
-  // Storing does not read the queue, so it cannot keep an order or take turns.
+  // The persist worker does not read the queue, so it cannot keep an order or take turns.
   const needsRead = ordered || destination.fairBy !== undefined;
   // Only a pull is charged to a tenant's budget.
   const isCharged = tenant !== null;

@@ -8,7 +8,7 @@ import { isPush } from "#core/subscriptions/subscription.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { type CreatedDelivery, deferDeliveries, type Match } from "./create.ts";
-import { handOver, type ReservedWait } from "./pull/handover.ts";
+import { handOver, type ReservedLongPoll } from "./pull/handover.ts";
 import { type Recipient } from "../subscriptions/recipients.ts";
 import { noteMatches } from "../subscriptions/silence.ts";
 import { wakePulls, wakeQueues } from "../subscriptions/wakeups.ts";
@@ -25,12 +25,12 @@ export interface LocalScheduler {
  */
 export type OnCommit = (created: readonly CreatedDelivery[]) => Iterable<number>;
 
-/** The pulls that wait in the process that stores events. server/deliveries/shared-pulls.ts implements it for `weir serve`. */
+/** The long polls in the process that stores events. server/deliveries/pull/shared-with-workers.ts implements it for `weir serve`. */
 export interface LocalPulls {
   /** Called when a due delivery of this subscription has been committed, before its pulls are woken. */
   noteDue(key: number): void;
-  /** Finds a wait that can take new deliveries of this subscription. */
-  reserve(key: number): ReservedWait | undefined;
+  /** Finds a long poll that can take new deliveries of this subscription. */
+  reserve(key: number): ReservedLongPoll | undefined;
 }
 
 /** Who takes new deliveries in the process that stores events. */

@@ -1,6 +1,6 @@
 // A webhook's read goes on from the position at which the last one ended. A delivery can still appear behind it, for example if its
-// transaction commits late, and only a pass from the front finds that one (invariant 8 in docs/internals/architecture.md). Beside an
-// old snapshot, such a pass begins at the queue's start instead (starts.ts), which no unfinished delivery is before.
+// transaction commits late, and only a pass from the front finds that one (invariant 8 in docs/internals/architecture.md). During a
+// long-running transaction, such a pass begins at the queue's start instead (starts.ts), which no unfinished delivery is before.
 
 /** A point in the order in which a queue's deliveries are due. */
 export interface QueuePosition {

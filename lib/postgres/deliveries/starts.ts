@@ -78,10 +78,10 @@ const REMOVE = `
 delete from delivery.queue_start where ctid = any(array(select ctid from delivery.queue_start for update skip locked))`;
 
 /**
- * Moves the starts of busy queues forward while an old snapshot is open, and otherwise removes them. Any number of workers can
- * call it.
+ * Moves the starts of busy queues forward during a long-running transaction, and otherwise removes them. Any number of workers
+ * can call it.
  *
- * @param old what counts as an old snapshot.
+ * @param old what counts as a long-running transaction.
  */
 export async function maintainStarts(db: Database, old: AgeLimits = OLD_SNAPSHOT): Promise<void> {
   const { rows } = await db.pool.query<{ key: number; hasStart: boolean }>({

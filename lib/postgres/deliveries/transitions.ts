@@ -77,8 +77,8 @@ const HEALTH = bulkRows<{ key: number; hasSucceeded: boolean; failingSince: bigi
   { firstParameter: ATTEMPTS.nextParameter },
 );
 
-// A queue has been failing since the first attempt after its last success. Beside an old snapshot, each update leaves a version of
-// its row that every later lookup must pass. So a queue with a start notes a further success only every few seconds.
+// A queue has been failing since the first attempt after its last success. During a long-running transaction, each update leaves a
+// version of its row that every later lookup must read past. So a queue with a start notes a further success only every few seconds.
 const RECORD_ATTEMPTS = `
 with inserted as (
   insert into delivery.attempt (${ATTEMPTS.names}) select * from ${ATTEMPTS.unnest} on conflict do nothing

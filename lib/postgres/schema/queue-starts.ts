@@ -1,4 +1,4 @@
-// While an old snapshot is open, the indexes of unfinished deliveries keep the finished ones, and a read from the front of a queue
+// During a long-running transaction, the indexes of unfinished deliveries keep the finished ones, and a read from the front of a queue
 // walks over all of them. A busy queue then gets a start, in delivery.queue_start, and these conditions skip what is before it.
 // They never change a result, because no unfinished delivery is before the start. ../deliveries/starts.ts explains why.
 //

@@ -9,7 +9,7 @@ export const DELIVERIES_CHANNEL = "weir_deliveries";
 /** Precedes a key that is known to be a pull subscription's. The payload still reads as a number. */
 export const PULL_PREFIX = "+";
 
-/** Tells workers and waiting pulls that these subscriptions may have due deliveries. Call it after the commit. */
+/** Tells workers and long polls that these subscriptions may have due deliveries. Call it after the commit. */
 export function wakeQueues(db: Pick<Database, "notifierOf">, keys: Iterable<number>): void {
   for (const key of keys) db.notifierOf(DELIVERIES_CHANNEL).send(String(key));
 }

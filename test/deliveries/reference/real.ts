@@ -203,7 +203,7 @@ export async function createRealSubscription(
     statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
     async wait(hours) {
       await clock.advance(hours * HOUR);
-      // As beside an old snapshot. The model has no starts, because they must change nothing.
+      // As during a long-running transaction. The model has no starts, because they must change nothing.
       if (key % 2 === 0) await moveStarts(db, [key]);
     },
     setDelay: (hours) => update({ delayMs: Math.round(hours * HOUR) }),

@@ -19,7 +19,7 @@ import {
   postpone,
   type PullLease,
   release,
-  releaseWait,
+  releaseHandedOver,
 } from "#postgres/deliveries/pull/leases.ts";
 import { acknowledge, type HandoverTerms, pull } from "#postgres/deliveries/pull/pull.ts";
 import { type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
@@ -91,7 +91,7 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
         },
     },
     lastWaitId: () => waitId,
-    abandon: (id) => withPullQueue(db, queue, [], (locked) => releaseWait(locked, id)),
+    abandon: (id) => withPullQueue(db, queue, (locked) => releaseHandedOver(locked, id)),
     get waitMs() {
       return waitMs;
     },
@@ -121,25 +121,22 @@ export function createPullClient(db: Database, store: EventSource, queue: PullQu
       }
       assert.fail("The pull does not end.");
     },
-    extend: (id, leaseMs) =>
-      withPullQueue(db, queue, [], (locked) => extend(locked, [leases.get(id)!], leaseMs)),
+    extend: (id, leaseMs) => withPullQueue(db, queue, (locked) => extend(locked, [leases.get(id)!], leaseMs)),
     postpone: (id, time) =>
-      withPullQueue(db, queue, [], (locked) => postpone(locked, store, [leases.get(id)!], time)),
-    backOff: (id, ms) =>
-      withPullQueue(db, queue, [], (locked) => backOff(locked, store, [leases.get(id)!], ms)),
-    release: (id) => withPullQueue(db, queue, [], (locked) => release(locked, [leases.get(id)!])),
+      withPullQueue(db, queue, (locked) => postpone(locked, store, [leases.get(id)!], time)),
+    backOff: (id, ms) => withPullQueue(db, queue, (locked) => backOff(locked, store, [leases.get(id)!], ms)),
+    release: (id) => withPullQueue(db, queue, (locked) => release(locked, [leases.get(id)!])),
     async end(id, outcome) {
       if (outcome === "SUCCEEDED") await acknowledge(db, queue, [leases.get(id)!]);
-      else
-        await withPullQueue(db, queue, [], (locked) => fail(locked, store, [leases.get(id)!], { outcome }));
+      else await withPullQueue(db, queue, (locked) => fail(locked, store, [leases.get(id)!], { outcome }));
     },
   };
 }
 
 /** The terms of a handover, if only the length of the lease rules one out. The model's leases last for over an hour. */
 function readTerms(db: Database, queue: PullQueue): Promise<HandoverTerms | false> {
-  const time = { text: `select ${microsSql("now()")} as now` };
-  return withPullQueue(db, queue, [time], async ({ subscription }, [result]) => {
+  return withPullQueue(db, queue, async ({ tx, subscription }) => {
+    const result = await tx.query<{ now: string }>({ text: `select ${microsSql("now()")} as now` });
     const { revision, destination } = subscription;
     const { mayHandOver } = permissionsOf({ ...subscription, destination: { ...destination, leaseMs: 0 } });
     return (
@@ -148,7 +145,7 @@ function readTerms(db: Database, queue: PullQueue): Promise<HandoverTerms | fals
         revision,
         leaseMs: destination.leaseMs,
         retry: subscription.retry,
-        readAt: BigInt(result!.rows[0].now),
+        readAt: BigInt(result.rows[0]!.now),
       }
     );
   });

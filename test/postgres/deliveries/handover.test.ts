@@ -12,9 +12,10 @@ import { readAttempts } from "#postgres/deliveries/read.ts";
 import { commitBatches, commitNewEvents } from "#postgres/persist/commit.ts";
 import { lockRecipients, readRecipients } from "#postgres/subscriptions/recipients.ts";
 import { pauseSubscription, updateSubscription } from "#postgres/subscriptions/store.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
 
-import { abandonWait, createLostWaitsTask } from "../../../server/deliveries/lost-waits.ts";
-import { createSharedPulls } from "../../../server/deliveries/shared-pulls.ts";
+import { abandonLongPoll, createReleaseTask } from "../../../server/deliveries/pull/undelivered-handovers.ts";
+import { createSharedPulls } from "../../../server/deliveries/pull/shared-with-workers.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
@@ -29,7 +30,7 @@ beforeAll(async () => {
   const resources = new AsyncDisposableStack();
   db = resources.use(openDatabase(resources.use(await createTestDatabase()).url));
   const stop = new AbortController();
-  const running = createLostWaitsTask(db, pulls.handovers, silentLogger).run(stop.signal);
+  const running = createReleaseTask(db, pulls.handovers, silentLogger).run(stop.signal);
   resources.defer(() => running);
   resources.defer(() => stop.abort());
   return () => resources.disposeAsync();
@@ -42,7 +43,7 @@ async function startWaiting(options: QueueOptions = {}) {
   await pulls.emptyQueues.refresh(ref.queue, () =>
     pull(db, store, ref.queue, { count: 1, isWaitOnly: true }),
   );
-  const open = () => pulls.handovers.open(ref, 3, call.signal, { notify() {} });
+  const open = () => pulls.handovers.open(ref, { room: 3, signal: call.signal, wakeup: createWakeup() });
   const wait = open();
   return {
     ...queue,
@@ -50,7 +51,7 @@ async function startWaiting(options: QueueOptions = {}) {
     call,
     wait,
     open,
-    taken: async () => (await wait.take())?.leased.map(({ eventId }) => eventId) ?? [],
+    taken: async () => (await wait.finish())?.leased.map(({ eventId }) => eventId) ?? [],
     async commit(
       events: readonly StoredEvent[] = [queue.event("a")],
       commit: typeof commitNewEvents | typeof commitBatches = commitNewEvents,
@@ -88,7 +89,7 @@ it.each([commitNewEvents, commitBatches])(
       ["a", "b", "c", "d"].map((id) => queue.event(id)),
       commit,
     );
-    const { leased, isMoreDue } = (await queue.wait.take())!;
+    const { leased, isMoreDue } = (await queue.wait.finish())!;
     expect([leased.map(({ stored }) => stored.event.id), isMoreDue]).toEqual([["a", "b", "c"], true]);
     expect(await queue.pull({}, leased)).toMatchObject([{ eventId: "d" }]);
     expect(await queue.states()).toEqual(["a DELIVERED", "b DELIVERED", "c DELIVERED", "d PENDING"]);
@@ -159,7 +160,7 @@ it("storing does not wait for a busy queue", async () => {
 it.each<[string, (queue: Waiting) => Promise<unknown>, number]>([
   ["a pause", (queue) => queue.locked(pauseSubscription), 1],
   ["the start of a cancellation", (queue) => queue.cancel(), 1],
-  ["abandoning the wait", (queue) => abandonWait(db, queue.ref), 0],
+  ["abandoning the wait", (queue) => abandonLongPoll(db, queue.ref), 0],
 ])("%s returns only after a handover in progress has committed", async (_, change, leaseCount) => {
   const queue = await startWaiting();
   const blocked =
@@ -190,7 +191,7 @@ it.each([
   const queue = await startWaiting();
   const storing = await queue.fanOut();
   expect(await queue.leaseCount()).toBe(1);
-  if (fault === "the wait has ended") await queue.wait.take();
+  if (fault === "the wait has ended") await queue.wait.finish();
   if (fault === "the call is aborted") queue.call.abort();
   if (fault === "the wait is abandoned") pulls.handovers.abandon(queue.key, queue.ref.waitId);
   if (fault === "the response to COMMIT is lost") storing.failed();
@@ -210,45 +211,48 @@ it("a server that hears late of an abandoned wait releases what it has answered 
 
 it("a wait that arrives after it was abandoned gets nothing", async () => {
   const queue = await startWaiting();
-  await abandonWait(db, queue.ref);
+  await abandonLongPoll(db, queue.ref);
   const late = queue.open();
   await queue.commit();
-  expect([await late.take(), await queue.drain()]).toEqual([undefined, ["a"]]);
+  expect([await late.finish(), await queue.drain()]).toEqual([undefined, ["a"]]);
 });
 
 it("abandoning a wait releases its own lease, and no other or later one", async () => {
   const queue = await startWaiting();
   await queue.commit();
-  await abandonWait(db, { ...queue.ref, waitId: 8n });
+  await abandonLongPoll(db, { ...queue.ref, waitId: 8n });
   expect(await queue.pull()).toEqual([]);
-  await abandonWait(db, queue.ref);
+  await abandonLongPoll(db, queue.ref);
   expect(await queue.pull()).toMatchObject([{ attemptCount: 0 }]);
-  await abandonWait(db, queue.ref);
+  await abandonLongPoll(db, queue.ref);
   expect(await queue.pull()).toEqual([]);
 });
 
 it.each([1, 2])("a handover says whether it is the last of %i attempts", async (maxAttempts) => {
   const queue = await startWaiting({ maxAttempts });
   await queue.commit();
-  expect((await queue.wait.take())?.leased).toMatchObject([{ isLastAttempt: maxAttempts === 1 }]);
+  expect((await queue.wait.finish())?.leased).toMatchObject([{ isLastAttempt: maxAttempts === 1 }]);
 });
 
-/** An empty queue, with a consumer that is between two calls and has room for three deliveries. Its kept wait never expires. */
+/** An empty queue, with a consumer that is between two calls and has room for three deliveries. Its kept long poll never expires. */
 async function startKeeping() {
   const queue = await startWaiting();
-  await queue.wait.take();
+  await queue.wait.finish();
   const kept = { ...queue.ref, waitId: 9n };
   vi.useFakeTimers({ toFake: ["setTimeout"] });
   pulls.handovers.keep(kept, 3, pulls.emptyQueues.handoverTerms(queue.key)!);
   vi.useRealTimers();
   async function resume(count = 3, holder = kept.holder): Promise<string[]> {
-    const wait = pulls.handovers.open({ ...kept, holder }, count, queue.call.signal, { notify() {} });
-    return (await wait.take())?.leased.map(({ eventId }) => eventId) ?? [];
+    const wait = pulls.handovers.open(
+      { ...kept, holder },
+      { room: count, signal: queue.call.signal, wakeup: createWakeup() },
+    );
+    return (await wait.finish())?.leased.map(({ eventId }) => eventId) ?? [];
   }
   return { ...queue, resume };
 }
 
-it("a kept wait collects from several transactions what its consumer has room for, and only for that consumer", async () => {
+it("a kept long poll collects from several transactions what its consumer has room for, and only for that consumer", async () => {
   const queue = await startKeeping();
   await queue.commit([queue.event("a"), queue.event("b")]);
   await queue.commit([queue.event("c"), queue.event("d")]);
@@ -256,7 +260,7 @@ it("a kept wait collects from several transactions what its consumer has room fo
   expect([await queue.resume(), await queue.drain()]).toEqual([["a", "b", "c"], ["d"]]);
 });
 
-it("a kept wait with a large payload collects no more", async () => {
+it("a kept long poll with a large payload collects no more", async () => {
   const queue = await startKeeping();
   const large = queue.event("large");
   const data = { bytes: new Uint8Array(1024 * 1024), protoType: undefined };
@@ -265,21 +269,21 @@ it("a kept wait with a large payload collects no more", async () => {
   expect(await queue.resume()).toEqual(["large"]);
 });
 
-it("an open wait goes before an older kept wait", async () => {
+it("an open long poll goes before an older kept long poll", async () => {
   const queue = await startKeeping();
   const open = queue.open();
   await queue.commit();
-  expect((await open.take())?.leased).toHaveLength(1);
+  expect((await open.finish())?.leased).toHaveLength(1);
 });
 
-it("a kept wait releases its deliveries if its call has too little room", async () => {
+it("a kept long poll releases its deliveries if its call has too little room", async () => {
   const queue = await startKeeping();
   await queue.commit([queue.event("a"), queue.event("b")]);
   expect(await queue.resume(1)).toEqual([]);
   await expect.poll(queue.leaseCount).toBe(0);
 });
 
-it("a kept wait passes on nothing that a slow transaction would then release", async () => {
+it("a kept long poll passes on nothing that a slow transaction would then release", async () => {
   const queue = await startKeeping();
   await queue.commit([queue.event("earlier")]);
   const storing = await queue.fanOut();
@@ -291,16 +295,16 @@ it("a kept wait passes on nothing that a slow transaction would then release", a
 it.each<[string, (queue: Waiting) => Promise<unknown>]>([
   ["a pause", (queue) => queue.locked(pauseSubscription)],
   ["the start of a cancellation", (queue) => queue.cancel()],
-])("a kept wait gets nothing after %s", async (_, change) => {
+])("a kept long poll gets nothing after %s", async (_, change) => {
   const queue = await startKeeping();
   await change(queue);
   await queue.fanOut();
   expect(await queue.leaseCount()).toBe(0);
 });
 
-it("neither the poll nor the transaction of a pull client interrupts handovers to a kept wait", async () => {
+it("neither the poll nor the transaction of a pull client interrupts handovers to a kept long poll", async () => {
   const queue = await startKeeping();
   pulls.emptyQueues.invalidate();
-  await withPullQueue(db, queue.pullQueue, [], () => queue.commit());
+  await withPullQueue(db, queue.pullQueue, () => queue.commit());
   expect(await queue.resume()).toEqual(["a"]);
 });

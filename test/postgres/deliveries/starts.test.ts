@@ -175,7 +175,7 @@ async function buffersOf(work: () => Promise<unknown>): Promise<number> {
   return (await total()) - before;
 }
 
-it("beside an old snapshot, reads cost about what they do without it, the status warns, and the starts go afterwards", async () => {
+it("during a long-running transaction, reads cost about what they do without it, the status warns, and the starts go afterwards", async () => {
   await clock.reset();
   await db.pool.query("truncate delivery.delivery, delivery.queue_start");
   const store = createEventStore(db);

@@ -1,5 +1,3 @@
-import type pg from "pg";
-
 import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
 import { afterLeasing, allowedCount, type Usage } from "#core/deliveries/pull-limits.ts";
@@ -15,11 +13,11 @@ import { coalesce } from "./coalescing.ts";
 import { expireLeases } from "./leases.ts";
 import { type LockedPullQueue, type PullQueue } from "./queue.ts";
 import {
+  deferQueueRead,
   type Demand,
   type QueueRead,
   type QueueStatus,
-  readingIsolated,
-  readingQueue,
+  prepareIsolatedRead,
 } from "./read-queue.ts";
 import { parkInGroups } from "./turns.ts";
 
@@ -46,27 +44,35 @@ const MAX_ROUNDS = 10;
  */
 const MAX_ISOLATION_MS = 30_000;
 
-/** Chooses deliveries of an active subscription. It reads the queue again whenever clearing it may have brought up others. */
+/**
+ * Chooses deliveries of an active subscription. It starts from `first`, which has already run, and reads the queue again
+ * whenever clearing it may have brought up others.
+ */
 export async function choose(
   locked: LockedPullQueue,
   store: EventSource,
   queue: PullQueue,
   demand: Demand,
-  first: { readonly read: QueueRead; readonly results: readonly pg.QueryResult[] },
+  first: QueueRead,
 ): Promise<Choice> {
   const { tx, subscription } = locked;
   queue.settings = subscription.destination;
+
+  async function readAgain(): Promise<QueueRead> {
+    const read = deferQueueRead(tx, store, queue, demand);
+    await tx.flush();
+    return read;
+  }
+
   for (let round = 1; ; round += 1) {
-    const isRead = round === 1 && first.read.suits(subscription.destination);
-    const read = isRead ? first.read : readingQueue(store, queue, demand);
-    const results = isRead ? first.results : await tx.pipeline(read.statements);
-    const status = read.status(results);
+    const read = round === 1 && first.suits(subscription.destination) ? first : await readAgain();
+    const status = read.status();
     if (status.hasExpiredLease && round === 1) {
       await expireLeases(locked, store);
       continue;
     }
-    const [batch] = await read.others.interpret(tx, results[0]!);
-    const others = await clear(locked, store, batch!);
+    const batch = await read.others();
+    const others = await clear(locked, store, batch);
     const isolatedWaitMs = status.isIsolatedDue ? waitForIsolated(subscription, status) : Infinity;
     const isIsolatedTurn =
       isolatedWaitMs === 0 && (others.ready.length === 0 || performance.now() >= queue.isolatedTurnAt);
@@ -74,7 +80,7 @@ export async function choose(
     if ((others.isStale || isolated?.isStale) && round < MAX_ROUNDS) {
       // More expired deliveries may follow, so fail up to 1,000 at once. A client that pulls ten at a time
       // would otherwise end only ten in each round, and might never reach one that is young enough.
-      if (batch!.undeliverable.some(({ transition }) => transition.failureReason === EXPIRED.failureReason))
+      if (batch.undeliverable.some(({ transition }) => transition.failureReason === EXPIRED.failureReason))
         await expireTooOld(locked, store);
       continue;
     }
@@ -83,7 +89,7 @@ export async function choose(
     if (isolated?.isStale) return applyLimits(subscription, status, [], 0);
     if (isolated?.ready.length) return applyLimits(subscription, status, [isolated.ready], 0);
     const runs = permissionsOf(subscription).mayPrefetch
-      ? toRuns(others.ready, batch!.followers, demand.count + (demand.prefetchCount ?? 0))
+      ? toRuns(others.ready, batch.followers, demand.count + (demand.prefetchCount ?? 0))
       : others.ready.slice(0, demand.count).map((delivery) => [delivery]);
     const nextDueMs =
       runs.length < others.ready.length
@@ -108,7 +114,7 @@ function applyLimits(
   const runs = found.slice(0, allowedCount(destination, status));
   const usage = afterLeasing(destination, status, runs.length);
   const dueMs = runs.length < found.length ? 0 : nextDueMs;
-  // A lease that ends in any other way than by expiring wakes the waiting pulls.
+  // A lease that ends in any other way than by expiring wakes the long polls.
   const placeMs = usage.inFlight < maxInFlight ? 0 : Math.min(status.firstExpiryMs ?? Infinity, leaseMs);
   const rateMs = Math.ceil((usage.nextLeaseAt - usage.now) / 1_000);
   return {
@@ -133,7 +139,7 @@ function waitForIsolated(
 }
 
 async function readIsolated(locked: LockedPullQueue, store: EventSource, queue: PullQueue): Promise<Cleared> {
-  const read = readingIsolated(store, queue);
+  const read = prepareIsolatedRead(store, queue);
   const [batch] = await read.interpret(locked.tx, await locked.tx.query(read.statement));
   return clear(locked, store, batch!);
 }

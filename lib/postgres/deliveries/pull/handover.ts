@@ -15,12 +15,12 @@ import { admit, GATE_COLUMNS, type GateRow, selectRules } from "../gate.ts";
 import { type HandoverTerms, type LeasedDelivery } from "./pull.ts";
 import { PULL_SETTINGS } from "./queue.ts";
 
-// Leases new deliveries to waiting pulls, in the transaction that creates them. Its statements can share a round trip with
+// Leases new deliveries to long polls, in the transaction that creates them. Its statements can share a round trip with
 // COMMIT, so they check everything themselves. They do not repeat `permissionsOf`: the last pull applied that rule, and they
 // check that the subscription has not changed since. docs/internals/decisions/pulls.md explains the design.
 
-/** A waiting pull that is set aside for one storing transaction. Exactly one of its methods must be called. */
-export interface ReservedWait extends HandoverTerms {
+/** A long poll that is set aside for one transaction of the persist worker. Exactly one of its methods must be called. */
+export interface ReservedLongPoll extends HandoverTerms {
   readonly waitId: bigint;
   /** Who waits, from `formatLeaseholder`. */
   readonly holder?: string | undefined;
@@ -32,8 +32,8 @@ export interface ReservedWait extends HandoverTerms {
   failed(): void;
 }
 
-// Storing never waits for a queue: it skips those whose handovers are blocked. The keys of the others reach the next statement in a
-// setting. That has to be a separate statement, to see a pause or a cancellation that committed just before the lock.
+// The persist worker never waits for a queue: it skips those whose handovers are blocked. The keys of the others reach the next
+// statement in a setting. That has to be a separate statement, to see a pause or a cancellation that committed just before the lock.
 const LOCK = `
 select set_config('weir.locked_queues', array(
     select key from unnest((select $1::int4[])) as key where pg_try_advisory_xact_lock_shared(${HANDOVER_LOCK}, key))::text, true),
@@ -41,29 +41,29 @@ select set_config('weir.locked_queues', array(
     .map(([name, value]) => `set_config('${name}', '${value}', true)`)
     .join(", ")}`;
 
-// The new deliveries are due at now(). The search for earlier ones starts at the last pull, because an old snapshot can keep
-// any number of finished deliveries at the front of the index, and those must not slow storing down.
+// The new deliveries are due at now(). The search for earlier ones starts at the last pull, because a long-running transaction
+// can keep any number of finished deliveries at the front of the index, and those must not slow the persist worker down.
 const HAS_BACKLOG = `(
   select true from delivery.delivery where subscription = offer.key and due_at >= offer.since and due_at < now()
   order by due_at limit 1) is not null`;
 
 interface Offer {
   readonly key: number;
-  readonly wait: ReservedWait;
+  readonly poll: ReservedLongPoll;
   readonly stored: StoredEvent;
 }
 
 const OFFERS = bulkRows<Offer>(
   {
     key: ["int4", ({ key }) => key],
-    uid: ["text", ({ wait }) => wait.uid],
-    known_revision: ["int4", ({ wait }) => wait.revision],
-    since: ["timestamptz", ({ wait }) => wait.readAt - COMMIT_MARGIN_MICROS],
-    wait: ["int8", ({ wait }) => wait.waitId],
-    lease_ms: ["int4", ({ wait }) => Math.ceil(wait.leaseMs)],
+    uid: ["text", ({ poll }) => poll.uid],
+    known_revision: ["int4", ({ poll }) => poll.revision],
+    since: ["timestamptz", ({ poll }) => poll.readAt - COMMIT_MARGIN_MICROS],
+    wait: ["int8", ({ poll }) => poll.waitId],
+    lease_ms: ["int4", ({ poll }) => Math.ceil(poll.leaseMs)],
     time: ["timestamptz", ({ stored }) => occurredAt(stored)],
     hash: ["text", ({ stored }) => eventHash(stored.event)],
-    holder: ["text", ({ wait }) => wait.holder],
+    holder: ["text", ({ poll }) => poll.holder],
   },
   { hidesCount: true },
 );
@@ -86,35 +86,35 @@ type OfferRow = GateRow & { readonly number: number };
 const MUST_BE_LAST = "A handover changes the planner's settings. Run this statement before it.";
 
 /**
- * Leases the deliveries of these events, by subscription key, to the waits that `reserve` finds, and answers those waits when
+ * Leases the deliveries of these events, by subscription key, to the long polls that `reserve` finds, and answers those when
  * `tx` ends. Seals `tx`. After the commit, it calls `onEmptied` for each subscription that has no new delivery left.
  */
 export function handOver(
   tx: Tx,
   events: ReadonlyMap<number, readonly StoredEvent[]>,
-  reserve: (key: number) => ReservedWait | undefined,
+  reserve: (key: number) => ReservedLongPoll | undefined,
   onEmptied: (key: number) => void,
 ): void {
   const offers = [...events].flatMap(([key, all]) => {
-    const wait = reserve(key);
-    return wait === undefined ? [] : fitting(all, wait.count).map((stored) => ({ key, wait, stored }));
+    const poll = reserve(key);
+    return poll === undefined ? [] : fitting(all, poll.count).map((stored) => ({ key, poll, stored }));
   });
   // Sealing without offers too makes a misplaced statement fail every time.
   if (offers.length === 0) return tx.seal(MUST_BE_LAST);
-  const waits = new Map(offers.map(({ key, wait }) => [key, wait]));
-  tx.defer({ name: "handover.lock", text: LOCK, values: [encodeArray("int4", [...waits.keys()])] });
+  const polls = new Map(offers.map(({ key, poll }) => [key, poll]));
+  tx.defer({ name: "handover.lock", text: LOCK, values: [encodeArray("int4", [...polls.keys()])] });
   const result = tx.defer<OfferRow>({ name: "handover.lease", text: LEASE, values: OFFERS.values(offers) });
   tx.seal(MUST_BE_LAST);
   tx.onEnd((isCommitted) => {
-    if (!isCommitted) return waits.forEach((wait) => wait.failed());
+    if (!isCommitted) return polls.forEach((poll) => poll.failed());
     const rowsByKey = Map.groupBy(result().rows, ({ number }) => offers[number - 1]!.key);
-    for (const [key, wait] of waits) {
+    for (const [key, poll] of polls) {
       const leased = (rowsByKey.get(key) ?? []).map((row) => toLeased(row, offers[row.number - 1]!));
       if (leased.every((each) => each !== undefined)) {
         const isMoreDue = leased.length < events.get(key)!.length;
         if (!isMoreDue) onEmptied(key);
-        wait.committed(leased, isMoreDue);
-      } else wait.failed();
+        poll.committed(leased, isMoreDue);
+      } else poll.failed();
     }
   });
 }
@@ -130,7 +130,7 @@ function fitting(events: readonly StoredEvent[], count: number): readonly Stored
 }
 
 /** Returns undefined if the gate refuses the delivery. */
-function toLeased(row: GateRow, { stored, wait }: Offer): LeasedDelivery | undefined {
+function toLeased(row: GateRow, { stored, poll }: Offer): LeasedDelivery | undefined {
   const admission = admit(row, stored);
   if (admission.verdict !== "attempt") return undefined;
   const { delivery } = admission;
@@ -138,6 +138,6 @@ function toLeased(row: GateRow, { stored, wait }: Offer): LeasedDelivery | undef
     ...delivery,
     leasedAt: delivery.storedAt,
     continuesRun: false,
-    isLastAttempt: isLastAttempt(delivery, wait.retry),
+    isLastAttempt: isLastAttempt(delivery, poll.retry),
   };
 }

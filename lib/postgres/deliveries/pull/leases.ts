@@ -76,8 +76,8 @@ export async function release(
   return current;
 }
 
-/** Like {@link release}, for what storing has leased to a wait. */
-export async function releaseWait(locked: QueueLock, waitId: bigint): Promise<void> {
+/** Like {@link release}, for what the persist worker has leased to a long poll. */
+export async function releaseHandedOver(locked: QueueLock, waitId: bigint): Promise<void> {
   // A transaction whose connection was lost may still be committing.
   await blockHandovers(locked.tx, locked.subscription.key);
   const leased = await readHandedOver(locked.tx, { key: locked.subscription.key, waitId });

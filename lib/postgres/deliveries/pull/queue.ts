@@ -1,10 +1,7 @@
-import type pg from "pg";
-
 import { type Sharing } from "#core/subscriptions/sharing.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { orm } from "../../db/orm.ts";
-import { type Statement } from "../../db/pipeline.ts";
 import { type Database } from "../../db/pool.ts";
 import { selectList } from "../../db/select-list.ts";
 import { pipelinedTransaction, RollbackError, type Tx } from "../../db/tx.ts";
@@ -85,23 +82,36 @@ const SUBSCRIPTION = `
 select ${COLUMNS} from delivery.subscription where key = $1 and uid = $2 and deleted_at is null`;
 
 /**
- * Runs `work` in a transaction with the queue lock. The round trip that takes the lock also runs `first`, and `work` gets
- * their results.
- *
- * @throws QueueGoneError after undoing `first`.
+ * Defers the statements that take the queue lock and read the subscription. Once they have run, the returned function gives
+ * the locked queue. It throws QueueGoneError if the subscription has been deleted.
  */
-export async function withPullQueue<T>(
+export function deferQueueLock(tx: Tx, { key, uid }: PullQueue): () => LockedPullQueue {
+  tx.defer({ name: "pull.lock", text: LOCK, values: [key] });
+  const found = tx.defer<LockedPullQueue["subscription"]>({
+    name: "pull.subscription",
+    text: SUBSCRIPTION,
+    values: [key, uid],
+  });
+  return () => {
+    const [subscription] = found().rows;
+    if (subscription === undefined) throw new QueueGoneError("The subscription has been deleted.");
+    return { tx, subscription };
+  };
+}
+
+/**
+ * Runs `work` in a transaction with the queue lock.
+ *
+ * @throws QueueGoneError if the subscription has been deleted.
+ */
+export function withPullQueue<T>(
   db: Database,
-  { key, uid }: PullQueue,
-  first: readonly Statement[],
-  work: (locked: LockedPullQueue, results: readonly pg.QueryResult[]) => Promise<T>,
+  queue: PullQueue,
+  work: (locked: LockedPullQueue) => Promise<T>,
 ): Promise<T> {
   return pipelinedTransaction(db, async (tx) => {
-    tx.defer({ name: "pull.lock", text: LOCK, values: [key] });
-    const found = tx.defer({ name: "pull.subscription", text: SUBSCRIPTION, values: [key, uid] });
-    const results = await tx.pipeline(first);
-    const [subscription] = found().rows as LockedPullQueue["subscription"][];
-    if (subscription === undefined) throw new QueueGoneError("The subscription has been deleted.");
-    return work({ tx, subscription }, results);
+    const lockedQueue = deferQueueLock(tx, queue);
+    await tx.flush();
+    return work(lockedQueue());
   });
 }

@@ -1,21 +1,19 @@
-import type pg from "pg";
-
 import { hasLimits, largestPull, type PullLimits, type Usage } from "#core/deliveries/pull-limits.ts";
 import { SHARING_SETTINGS } from "#core/subscriptions/sharing.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { microsSql } from "../../db/encoding/columns.ts";
-import { type Statement } from "../../db/pipeline.ts";
+import { type Tx } from "../../db/tx.ts";
 import { leasesOf } from "../../schema/delivery-lookups.ts";
 import { IS_DUE, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
 import { dueFrom } from "../../schema/queue-starts.ts";
-import { type EventSource, type PendingRead, prepareRead } from "../due.ts";
+import { type DueBatch, type EventSource, type PendingRead, prepareRead } from "../due.ts";
 import { IS_ISOLATED } from "../gate.ts";
 import { FRONT } from "../position.ts";
 import { ISOLATED, NOT_ISOLATED, withRuns } from "../selections.ts";
 import { type PullQueue } from "./queue.ts";
 import { inTurns, IS_ISOLATED_DUE_IN_GROUP } from "./turns.ts";
-import { moveCursor, stepping } from "./ungrouped.ts";
+import { deferStep } from "./ungrouped.ts";
 
 /** What a client asks for. */
 export interface Demand {
@@ -39,15 +37,13 @@ export interface QueueStatus extends Usage {
   readonly isSearching?: boolean;
 }
 
-/** A read of a pull queue that has not run yet. */
+/** A deferred read of a pull queue. Its results are available once its statements have run. */
 export interface QueueRead {
-  /** They must follow the queue lock. The first is that of `others`. */
-  readonly statements: readonly Statement[];
-  /** The due deliveries that are not isolated. */
-  readonly others: PendingRead;
   /** Whether it is right for these settings. It was prepared for those that the server remembered. */
   suits(destination: PullDestination): boolean;
-  status(results: readonly pg.QueryResult[]): QueueStatus;
+  status(): QueueStatus;
+  /** The due deliveries that are not isolated. It may fetch their events. */
+  others(): Promise<DueBatch>;
 }
 
 const statusSql = (isIsolatedDueElsewhere: string): string => `
@@ -69,36 +65,41 @@ from ${leasesOf("$1")}`;
 const STATUS = { name: "pull.status", text: statusSql("false") };
 const STATUS_WITH_TURNS = { name: "pull.status-with-turns", text: statusSql(IS_ISOLATED_DUE_IN_GROUP) };
 
-/** Prepares the read that a pull starts from. */
-export function readingQueue(store: EventSource, queue: PullQueue, demand: Demand): QueueRead {
+/** Defers the read that a pull starts from. It must follow the queue lock. */
+export function deferQueueRead(tx: Tx, store: EventSource, queue: PullQueue, demand: Demand): QueueRead {
   const { key, ordered, settings = {}, ungrouped = { from: FRONT } } = queue;
   const { count, prefetchCount = 0, maxRunLength = 1 } = withinLimits(demand, settings);
   const hasTurns = settings.fairBy !== undefined;
   const front = hasTurns ? inTurns(false, settings.maxInFlightPerGroup) : NOT_ISOLATED;
-  const others = prepareRead(
+  const due = prepareRead(
     store,
     [{ key, limit: count + prefetchCount, from: hasTurns ? ungrouped.from : FRONT }],
     ordered && maxRunLength > 1 ? withRuns(front, maxRunLength) : front,
   );
-  const values = [key, count];
+  const dueRows = tx.defer(due.statement);
+  const statusRows = tx.defer<QueueStatus>({
+    ...(hasTurns ? STATUS_WITH_TURNS : STATUS),
+    values: [key, count],
+  });
+  const step = hasTurns ? deferStep(tx, key, ungrouped) : undefined;
   return {
-    others,
-    statements: hasTurns
-      ? [others.statement, { ...STATUS_WITH_TURNS, values }, stepping(key, ungrouped)]
-      : [others.statement, { ...STATUS, values }],
     suits: (destination) => SHARING_SETTINGS.every((name) => destination[name] === settings[name]),
-    status([, result, step]) {
-      const status = result!.rows[0] as QueueStatus;
-      if (!hasTurns) return status;
-      const { cursor, isSearching, isAtIsolated } = moveCursor(ungrouped, step!, BigInt(status.now));
+    status() {
+      const status = statusRows().rows[0]!;
+      if (step === undefined) return status;
+      const { cursor, isSearching, isAtIsolated } = step(BigInt(status.now));
       queue.ungrouped = cursor;
       return { ...status, isSearching, isIsolatedDue: status.isIsolatedDue || isAtIsolated };
     },
+    others: async () => (await due.interpret(tx, dueRows()))[0]!,
   };
 }
 
 /** Prepares the read of the next isolated delivery. */
-export function readingIsolated(store: EventSource, { key, settings, ungrouped }: PullQueue): PendingRead {
+export function prepareIsolatedRead(
+  store: EventSource,
+  { key, settings, ungrouped }: PullQueue,
+): PendingRead {
   if (settings?.fairBy === undefined) return prepareRead(store, [{ key, limit: 1, from: FRONT }], ISOLATED);
   const request = { key, limit: 1, from: ungrouped?.from ?? FRONT };
   return prepareRead(store, [request], inTurns(true, settings.maxInFlightPerGroup));

@@ -38,8 +38,8 @@ const roomOf = (group: string): string => `case when $5::int is null then queue.
 
 const MAX_LISTED = 200;
 
-// Beside an old snapshot, the search for the next group passes the finished deliveries of every idle one. So a short queue takes
-// its groups from the index of due deliveries instead. `groups` is null for any other queue.
+// During a long-running transaction, the search for the next group passes the finished deliveries of every idle one. So a short
+// queue takes its groups from the index of due deliveries instead. `groups` is null for any other queue.
 const SHORT_QUEUE = `
 select case when ${startOf("key", "version")} is not null then (
   select case when count(*) < ${MAX_LISTED} then coalesce(array_agg(distinct group_key order by group_key), '{}') end from (

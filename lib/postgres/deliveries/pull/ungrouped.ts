@@ -1,8 +1,6 @@
-import type pg from "pg";
-
 import { encodeTimestamptz } from "../../db/encoding/binary-format.ts";
 import { microsSql } from "../../db/encoding/columns.ts";
-import { type Statement } from "../../db/pipeline.ts";
+import { type Tx } from "../../db/tx.ts";
 import { IS_DUE } from "../../schema/delivery-states.ts";
 import { laterOfStartAnd } from "../../schema/queue-starts.ts";
 import { IS_ISOLATED } from "../gate.ts";
@@ -44,9 +42,23 @@ select ${microsSql("due_at")} as time, position, group_key is null as "isUngroup
 from (select *, row_number() over (rows unbounded preceding) as number from ${dueFrom("$1", "$2::timestamptz", "$3", String(STEP_ROWS))}) as due
 where group_key is null or number = ${STEP_ROWS} limit 1`;
 
-/** The statement that finds the cursor's next position. Pass its result to {@link moveCursor}. */
-export function stepping(key: number, { from }: UngroupedCursor): Statement {
-  return { name: "pull.ungrouped", text: STEP, values: [key, encodeTimestamptz(from.time), from.position] };
+/** Defers a step of the cursor. Once it has run, the returned function gives its result. `now` must not be later than the step. */
+export function deferStep(tx: Tx, key: number, cursor: UngroupedCursor): (now: bigint) => Step {
+  const { time, position } = cursor.from;
+  const result = tx.defer<Stop>({
+    name: "pull.ungrouped",
+    text: STEP,
+    values: [key, encodeTimestamptz(time), position],
+  });
+  return (now) => moveCursor(cursor, result().rows[0], now);
+}
+
+/** The delivery at which a step stopped. */
+interface Stop {
+  readonly time: string;
+  readonly position: string;
+  readonly isUngrouped: boolean;
+  readonly isIsolated: boolean;
 }
 
 /** What a step of the cursor found. */
@@ -57,14 +69,7 @@ export interface Step {
   readonly isAtIsolated: boolean;
 }
 
-/** Takes a step. `now` must not be later than its statement. */
-export function moveCursor(
-  cursor: UngroupedCursor,
-  {
-    rows: [stop],
-  }: pg.QueryResult<{ time: string; position: string; isUngrouped: boolean; isIsolated: boolean }>,
-  now: bigint,
-): Step {
+function moveCursor(cursor: UngroupedCursor, stop: Stop | undefined, now: bigint): Step {
   const { reachedEndAt = now } = cursor;
   const next = stop
     ? { ...cursor, from: { time: BigInt(stop.time), position: BigInt(stop.position) } }

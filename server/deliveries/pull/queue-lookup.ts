@@ -1,7 +1,7 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { findPullQueue, type PullQueue, QueueGoneError } from "#postgres/deliveries/pull/queue.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
-import { found, wrongDestination } from "../subscriptions/errors.ts";
+import { found, wrongDestination } from "../../subscriptions/errors.ts";
 
 /**
  * Calls `work` with the queue of a pull subscription, and again if that subscription has been replaced by one of the same name.
@@ -13,8 +13,8 @@ export type UsePullQueue = <T>(ref: SubscriptionRef, work: (queue: PullQueue) =>
 /** Beyond this many, the oldest is forgotten, and its next call takes one more round trip. */
 const MAX_REMEMBERED = 20_000;
 
-/** Creates a server's memory of the subscriptions that are pulled from it. */
-export function createPullQueues(database: Database): UsePullQueue {
+/** Creates the function that finds a subscription's queue by its name. It caches what it has found. */
+export function createQueueLookup(database: Database): UsePullQueue {
   const queues = new Map<string, PullQueue>();
 
   async function lookUp(ref: SubscriptionRef, name: string): Promise<PullQueue> {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 import { MAX_CONSUMERS } from "#core/subscriptions/consumer.ts";
-import { type ConsumerStore, createConsumerTracker } from "./consumers.ts";
+import { type ConsumerStore, createConsumerTracker } from "./consumer-tracker.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["performance"] }));
 afterEach(() => void vi.useRealTimers());

@@ -4,27 +4,28 @@ import { EVENT_BACK_OFF_MS, repeat } from "#runtime/periodic.ts";
 import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
 import { type EmptyQueueCache } from "./empty-queue-cache.ts";
 
-/** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
-export interface PullWaiters extends Disposable {
-  /** Joins before the first read, so that no notification is missed. Returns undefined if too many pulls wait. */
+/** Wakes long polls when a delivery may be due. Only the first of each subscription is woken, and it wakes the next as it leaves. */
+export interface PullWakeups extends Disposable {
+  /** Joins before the first read, so that no notification is missed. Returns undefined if there are too many long polls. */
   join(subscription: number, isWaitOnly: boolean): Waiter | undefined;
 }
 
-interface Waiter extends Wakeup, Disposable {
+/** A long poll's place among those of its subscription. Disposing of it gives the place up. */
+export interface Waiter extends Wakeup, Disposable {
   isFirst(): boolean;
 }
 
-export const MAX_WAITING_PULLS = 5_000;
+export const MAX_LONG_POLLS = 5_000;
 /** Covers lost notifications. */
 const POLL_MS = 1_000;
 /** A client that only waited has this long to pull before the next is woken. Otherwise one event would wake them all. */
 const HEAD_START_MS = 25;
 
-/** Connects to PostgreSQL only when the first pull waits. */
-export function createPullWaiters(
+/** Connects to PostgreSQL only when the first long poll begins. */
+export function createPullWakeups(
   notifications: Listener,
   emptyQueues: Pick<EmptyQueueCache, "invalidate">,
-): PullWaiters {
+): PullWakeups {
   const queues = new Map<number, Set<Wakeup>>();
   let waiting = 0;
   const wakeFirst = (key: number): void => queues.get(key)?.values().next().value?.notify();
@@ -45,7 +46,7 @@ export function createPullWaiters(
 
   return {
     join(key, isWaitOnly) {
-      if (waiting >= MAX_WAITING_PULLS) return undefined;
+      if (waiting >= MAX_LONG_POLLS) return undefined;
       listener.open();
       const wakeup = createWakeup();
       const queue = queues.get(key) ?? new Set();

@@ -3,7 +3,7 @@ import { type PullQueue } from "#postgres/deliveries/pull/queue.ts";
 
 /**
  * Caches until when each queue has nothing due, so that a call that only waits needs no transaction. Whatever would wake a
- * waiting pull must call `invalidate`. The periodic poll does so for all queues, which also limits their number.
+ * long poll must call `invalidate`. The timer in wakeups.ts does so for all queues, which also limits their number.
  */
 export interface EmptyQueueCache {
   /** Runs a pull. Its result is kept, unless the queue is invalidated or read again meanwhile. */
