@@ -2,7 +2,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
-import { type DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
+import { type DeliveryService, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
 import { truncateText } from "#postgres/db/encoding/text.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import {
@@ -13,6 +13,7 @@ import {
   type PullLease,
   release,
 } from "#postgres/deliveries/pull/leases.ts";
+import { type LeasedDelivery } from "#postgres/deliveries/pull/pull.ts";
 import { handsOut, type LockedPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
@@ -82,7 +83,7 @@ export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof D
       const pulled = await answerPull(server, ref, context, readPull(request, ref, context));
       const { acknowledged, leased, leaseMs, mayPrefetch, mayDelayAcks, mayHandOver, nextDueMs, waitedMs } =
         pulled;
-      const showsTraces = ownerOf(ref.id) === undefined;
+      const isJson = wantsJson(context);
       return {
         mayPrefetch,
         mayDelayAcks,
@@ -96,20 +97,7 @@ export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof D
         moreDue: nextDueMs === 0,
         rateLimited: nextDueMs > 0 && pulled.isRateLimited,
         lease: toDuration(leaseMs),
-        deliveries: leased.map((delivery) => ({
-          name: formatChildName("deliveries", ref.id, delivery.id),
-          ackId: formatAckId(delivery),
-          event: shownTo(ref.restriction, toEventMessage(viewOf(delivery.stored), wantsJson(context))),
-          attempt: delivery.attemptCount + 1,
-          lastAttempt: delivery.isLastAttempt,
-          isolated: delivery.isIsolated,
-          continuesRun: delivery.continuesRun,
-          group: delivery.group ?? "",
-          ...(showsTraces && {
-            traceParent: delivery.stored.traceParent ?? "",
-            traceState: delivery.stored.traceState ?? "",
-          }),
-        })),
+        deliveries: leased.map((delivery) => toPulledDelivery(delivery, ref, isJson)),
       };
     },
 
@@ -181,6 +169,25 @@ export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof D
       });
       return { expiredAckIds, cancellingAckIds, paused };
     },
+  };
+}
+
+/** Returns a complete message, which Connect sends without copying it first. */
+function toPulledDelivery(delivery: LeasedDelivery, ref: SubscriptionRef, isJson: boolean): PulledDelivery {
+  const { stored } = delivery;
+  const showsTraces = ownerOf(ref.id) === undefined;
+  return {
+    $typeName: "weir.v1.PulledDelivery",
+    name: formatChildName("deliveries", ref.id, delivery.id),
+    ackId: formatAckId(delivery),
+    event: shownTo(ref.restriction, toEventMessage(viewOf(stored), isJson)),
+    attempt: delivery.attemptCount + 1,
+    lastAttempt: delivery.isLastAttempt,
+    isolated: delivery.isIsolated,
+    continuesRun: delivery.continuesRun,
+    group: delivery.group ?? "",
+    traceParent: showsTraces ? (stored.traceParent ?? "") : "",
+    traceState: showsTraces ? (stored.traceState ?? "") : "",
   };
 }
 
