@@ -208,7 +208,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
     },
     publisher: (publisherOptions) => publisher(publisherOptions, options),
     async publish(event, publishOptions = {}) {
-      checkKeys(publishOptions, ["signal"]);
+      checkKeys(publishOptions, ["signal"], "publish");
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS });
       // Only calls from one run of synchronous code are sure to belong to one request.
       if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));

@@ -18,6 +18,8 @@ export interface Candidate {
   readonly name: string;
   /** Where it goes, such as `request.subscription.filter`. */
   readonly path: string;
+  /** What the caller has put there, if it is a field of a message. */
+  readonly value?: unknown;
 }
 
 /** Finds the known key that an unknown one resembles, in the same object or one level deeper or higher. */
@@ -29,13 +31,8 @@ export function findMeant(place: Place, key: string): Candidate | undefined {
   ];
   const names = candidates.map(({ name }) => singular(name));
   const match = nearest(singular(key), names);
-  if (match !== undefined) return candidates[names.indexOf(match)];
-  // The API has both words for a plan, and a caller who picks the wrong one gets the real thing.
-  const asksForPlan = nearest(key, PLAN_KEYS) !== undefined && (place.value as Members)![key] === true;
-  return asksForPlan ? candidates.find(({ name }) => PLAN_KEYS.includes(name)) : undefined;
+  return match === undefined ? undefined : candidates[names.indexOf(match)];
 }
-
-const PLAN_KEYS = ["dryRun", "validateOnly"];
 
 /** Ignores case, separators and the plural in -ies. Any other plural is near enough to count as a typo. */
 function singular(name: string): string {
@@ -61,7 +58,7 @@ function candidatesIn({ schema, value, path }: Place, isDeep = false): Candidate
     const name = member.localName;
     const child = { value: members?.[name], path: `${path}.${name}` };
     return [
-      { name, path: child.path },
+      { name, ...child },
       ...(member.kind === "oneof"
         ? candidatesIn({ ...child, schema: member }, isDeep)
         : inside(member, name)),

@@ -10,8 +10,8 @@ type Members = Record<string, unknown>;
  * Returns the request with a Timestamp for each Date, at any depth, and leaves the original unchanged. Warns of each key
  * that protobuf-es would drop.
  *
- * Throws a TypeError that names the field if any other time or duration is not of the form `{ seconds, nanos }`, or if the
- * method cannot be undone and a key is unknown.
+ * Throws a TypeError that names the field if any other time or duration is not of the form `{ seconds, nanos }`, or if
+ * the call would do more than its author meant without an unknown key.
  */
 export function normalizeRequest<T>(
   { localName, input }: Pick<DescMethod, "localName" | "input">,
@@ -25,6 +25,9 @@ export function normalizeRequest<T>(
   return result as T;
 }
 
+/** An erasure's own field `dryRun` says that it only counts, and such an erasure can be cancelled like any other. */
+const ERASURE = "weir.admin.v1.Erasure";
+
 function normalizeMessage(place: Place<DescMessage>, ignored: Ignored[]): unknown {
   const { schema, path } = place;
   const message = place.value as Members | undefined;
@@ -36,6 +39,10 @@ function normalizeMessage(place: Place<DescMessage>, ignored: Ignored[]): unknow
   const type = (message["$typeName"] ?? schema.typeName) as string;
   const isResource = type !== schema.typeName && keys.includes("name") && !type.endsWith("Request");
   if (!isResource) findUnknownKeys(place, keys, ignored);
+  else
+    for (const key of Object.keys(message))
+      if (!keys.includes(key) && !(key === "dryRun" && type === ERASURE))
+        ignored.push({ place, key, isBesideResource: true });
   let result = message;
   for (const member of nested) {
     const key = member.localName;

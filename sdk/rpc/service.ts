@@ -23,14 +23,14 @@ export function createService<Service extends DescService>(
   options: LoggerOptions,
 ): Client<Service> {
   const client = createClient(service, transport) as Record<string, (...args: unknown[]) => unknown>;
-  for (const { localName, input } of service.methods) {
+  for (const { localName, input, methodKind } of service.methods) {
     const call = client[localName]!;
     client[localName] = (request, callOptions) => {
       try {
         const parent = { schema: input, value: request, path: "request" };
         reportUnknownKeys(localName, callOptions, CALL_KEYS, options, { parent });
       } catch (error) {
-        // Only unary methods are refused.
+        if (methodKind !== "unary") throw error;
         return Promise.reject(error as Error);
       }
       const result = call(request, callOptions);

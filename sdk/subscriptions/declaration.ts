@@ -60,7 +60,7 @@ type FieldPath = readonly DescField[];
 /** Reads the arguments of `ensureSubscription`. Throws a TypeError for an unknown key at any depth. */
 export function readDeclaration(idOrName: string, settings: SubscriptionSettings): Declaration {
   if (typeof idOrName !== "string") throw new TypeError("name must be a string");
-  checkKeys(settings, [...KEYS, "destination", "startTime"]);
+  checkKeys(settings, [...KEYS, "destination", "startTime"], "ensureSubscription");
   const { startTime, destination = { case: "pull", value: {} }, ...fields } = settings;
   checkKeys(destination, ["case", "value"]);
   if (destination.case !== "pull" || !destination.value)

@@ -37,7 +37,7 @@ export async function ensureSubscription(
   declaration: Declaration,
   options: EnsureSubscriptionOptions = {},
 ): Promise<Subscription> {
-  checkKeys(options, ["update", "retryForMs", "signal"]);
+  checkKeys(options, ["update", "retryForMs", "signal"], "ensureSubscription");
   const { update = false, retryForMs = 120_000, signal } = options;
   if (typeof update !== "boolean") throw new TypeError("update must be true or false");
   checkNumber("retryForMs", retryForMs, { min: 0 });

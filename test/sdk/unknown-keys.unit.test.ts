@@ -1,16 +1,19 @@
-import { globSync } from "node:fs";
-import { create, type DescMessage, type DescMethod, type DescService } from "@bufbuild/protobuf";
-import { MethodOptions_IdempotencyLevel } from "@bufbuild/protobuf/wkt";
+import { create, type DescMessage, type DescMethod } from "@bufbuild/protobuf";
 import { Code, ConnectError, createRouterTransport } from "@connectrpc/connect";
 import { beforeEach, describe, expect, test } from "vitest";
+import { RedriveSchema } from "../../sdk/gen/weir/admin/v1/dead_letter_pb.ts";
+import { ErasureSchema } from "../../sdk/gen/weir/admin/v1/erasure_pb.ts";
 import { RetrySelectedDeliveriesRequestSchema } from "../../sdk/gen/weir/v1/delivery_pb.ts";
 import { SubscriptionSchema, type SubscriptionService } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import { cloudEvent, createWeirClient, IngestService } from "../../sdk/node.ts";
 import { createTransport } from "../../sdk/rpc/transport.ts";
 import { createWeirTailClient } from "../../sdk/tail.ts";
 import { createTestClient } from "../../sdk/testing.ts";
+import { changesSomething, loadMethods } from "../support/sdk/methods.ts";
 
 const EVENT = { id: "1", source: "/shop", type: "t", time: new Date() };
+const SUBSCRIPTION = create(SubscriptionSchema, { name: "subscriptions/a" });
+const { signal } = new AbortController();
 
 // oxlint-disable-next-line typescript/no-explicit-any -- The tests call the clients as a JavaScript program does.
 type Untyped = any;
@@ -160,7 +163,28 @@ describe("a call is sent, with one warning", () => {
           event: cloudEvent({ ...EVENT, idempotency_key: "a" } as never, { logger: options.logger }),
         }),
     ],
-    // This call cannot be undone, but the key is harmless.
+    // These calls cannot be undone, but the key is harmless.
+    [
+      "request.customerId. Expected",
+      () => weir.subscriptions.deleteSubscription({ name: "a", customerId: 7 }),
+    ],
+    ["request.comment. Expected", () => weir.deliveries.cancelDelivery({ name: "a", comment: "b" })],
+    ["options.userId. Expected", () => weir.deliveries.cancelDeliveries({}, { signal, userId: "a" })],
+    ["request.verbose. Expected", () => weir.deliveries.recoverDeliveries({ verbose: false })],
+    ["request.by. Expected", () => weir.deliveries.retrySelectedDeliveries({ by: 1, selection: {} })],
+    ["request.pageSize. Expected", () => weir.deliveries.cancelDeliveries({ pageSize: 5 })],
+    ["request.filters. Did you mean", () => weir.deliveries.cancelDeliveries({ filter: "a", filters: "a" })],
+    [
+      "request.dry_run. Did you mean",
+      () => weir.deliveries.cancelDeliveries({ dryRun: false, dry_run: false }),
+    ],
+    // These keys ask for no preview, or the call changes nothing anyway.
+    ["request.dryRun. Expected", () => weir.subscriptions.deleteSubscription({ name: "a", dryRun: false })],
+    ["request.plan. Expected", () => weir.tenants.deleteTenant({ name: "a", plan: "pro" })],
+    ["request.subscription.preview. Expected", () => subscribe({ preview: true })],
+    ["request.dryRun.", () => weir.subscriptions.deleteSubscription({ dryRun: true, validateOnly: true })],
+    ["request.validateOnly.", () => weir.deliveries.cancelDeliveries({ dryRun: true, validateOnly: true })],
+    ["options.preview.", () => first(createWeirTailClient(options).tail({ preview: true } as never))],
     [
       "options.timeout. Did you mean options.timeoutMs?",
       () => weir.deliveries.cancelDeliveries({}, { timeout: 5 }),
@@ -213,6 +237,14 @@ test.each<[string, () => Promise<unknown>]>([
     () => weir.subscriptions.deleteSubscription(create(SubscriptionSchema, { name: "a" })),
   ],
   [
+    "a key beside a resource",
+    () => weir.subscriptions.deleteSubscription({ ...SUBSCRIPTION, plan: "pro", dryRun: false }),
+  ],
+  [
+    "an erasure that is itself a dry run",
+    async () => (await weir.admin()).erasures.cancelErasure(create(ErasureSchema, { dryRun: true })),
+  ],
+  [
     "the keys of a map",
     () => subscribe({ destination: { case: "webhook", value: { headers: { filters: "a" } } } }),
   ],
@@ -247,6 +279,14 @@ describe("a call that cannot be undone is not sent", () => {
     ["request.selection.", () => weir.deliveries.recoverDeliveries({ selection })],
     ["request.selection.", () => weir.deliveries.cancelDeliveries({ all: true, selection })],
     ["request.overdue.", () => weir.deliveries.cancelDeliveries({ all: true, overdue: true })],
+    ["request.overdue.", () => weir.deliveries.cancelDeliveries({ all: true, overdue: false })],
+    ["request.customerId.", () => weir.deliveries.cancelDeliveries({ all: true, customerId: 0 })],
+    ["request.selection.by.", () => weir.deliveries.retrySelectedDeliveries({ selection: { by: "a" } })],
+    ["request.partitions.", () => restart({ name: "a", partitions: [1] })],
+    ["request.tokenId.", () => weir.tenants.deleteTenantTokens({ parent: "a", tokenId: "b" })],
+    ["Did you mean request.dryRun?", () => weir.deliveries.cancelDeliveries({ dry_run: false })],
+    ["Did you mean request.etag?", () => weir.subscriptions.deleteSubscription({ name: "a", eTag: "b" })],
+    ["Did you mean request.etag?", () => weir.subscriptions.deleteSubscription({ name: "a" }, { etag: "b" })],
     [
       "request.selection.version.",
       () => weir.deliveries.recoverSelectedDeliveries({ selection: { version: "a" } }),
@@ -287,14 +327,64 @@ describe("a call that cannot be undone is not sent", () => {
   });
 });
 
+describe("a call that would ignore a request for a preview is not sent", () => {
+  const expectRefusal = async (call: () => unknown, message: string): Promise<void> => {
+    await expect(async () => await call()).rejects.toMatchObject({
+      name: "TypeError",
+      message: expect.stringContaining(message),
+    });
+    expect(sent).toEqual([]);
+  };
+
+  test.each([
+    { dryRun: true },
+    { dry_run: true },
+    { dryrun: 1 },
+    { "dry-run": "true" },
+    { DRY_RUN: "1" },
+    { isDryRun: true },
+    { dry: true },
+    { validate_only: true },
+    { plan: true },
+    { preview: true },
+    { previewOnly: true },
+  ])("with %o", async (key) => {
+    const { deleteSubscription } = weir.subscriptions;
+    const advice = "Did you mean request.validateOnly?";
+    await expectRefusal(() => deleteSubscription({ name: "a", ...key }), advice);
+    await expectRefusal(() => deleteSubscription({ ...SUBSCRIPTION, ...key }), advice);
+    await expectRefusal(() => deleteSubscription(SUBSCRIPTION, key), advice);
+  });
+
+  const dryRun = true;
+  test.each<[string, () => unknown]>([
+    [
+      "updateSubscription was not sent, because it would ignore the unknown key request.dryRun. For a preview, call validateSubscriptionUpdate.",
+      () => weir.subscriptions.updateSubscription({ subscription: SUBSCRIPTION, dryRun }),
+    ],
+    [
+      "subscription.validateOnly. Did you mean request.validateOnly?",
+      () => subscribe({ validateOnly: true }),
+    ],
+    ["Did you mean request.dryRun?", () => weir.tenants.deleteTenant({ dryRun: false, validateOnly: true })],
+    ["Did you mean request.dryRun?", () => weir.deliveries.cancelDeliveries({ dryRun: false }, { dryRun })],
+    ["This call has no preview.", () => weir.subscriptions.pauseSubscription({ ...SUBSCRIPTION, dryRun })],
+    ["This call has no preview.", () => weir.tenants.createTenantToken({ parent: "a", dryRun })],
+    [
+      "This call has no preview.",
+      async () => (await weir.admin()).deadLetters.cancelRedrive({ ...create(RedriveSchema), dryRun }),
+    ],
+    ["call validateSubscriptionUpdate", () => weir.ensureSubscription("a", { dryRun })],
+    ["call validateSubscriptionUpdate", () => weir.ensureSubscription("a", {}, { update: true, dryRun })],
+    ["call validateEvent.", () => weir.publish({ ...EVENT, dryRun })],
+    ["call validateEvent.", () => weir.publish(EVENT, { dryRun })],
+    ["call validateEvent.", () => weir.publisher().publish(EVENT, { dryRun })],
+    ["call validateEvent.", () => first(weir.ingest.streamEvents((async function* () {})(), { dryRun }))],
+  ])("%s", (message, call) => expectRefusal(call, message));
+});
+
 describe("every method of the API", async () => {
-  const files = globSync(`${import.meta.dirname}/../../sdk/gen/weir/**/*_pb.ts`);
-  const exported = (await Promise.all(files.map((file) => import(file)))).flatMap((module) =>
-    Object.values(module),
-  );
-  const methods = (exported as DescService[])
-    .filter(({ kind }) => kind === "service")
-    .flatMap((service) => service.methods);
+  const methods = await loadMethods();
   const call = (method: DescMethod, request: unknown): Promise<unknown> =>
     createTransport(options).unary(
       method as typeof SubscriptionService.method.getSubscription,
@@ -309,23 +399,41 @@ describe("every method of the API", async () => {
     ackDeliveries batchCreateEvents createApiKey createEvent createSource createSubscription createTenantToken createViewerToken
     extendLeases nackDeliveries pauseConsumer pauseRedrive pauseSubscription pullDeliveries rejectDeliveries releaseDeliveries
     reportConsumer resumeConsumer resumeSubscription rotateSecret rotateSourceSecret startConsumer stopConsumer streamEvents
-    tailEvents testSubscription updateEventType updateSource updateSubscription updateTenant validateEvent`
+    testSubscription updateEventType updateSource updateSubscription updateTenant`
     .trim()
     .split(/\s+/);
 
-  test("refuses an unknown key, unless it only reads or is listed as harmless", async () => {
-    const refusing: DescMethod[] = [];
-    const withFields = methods.filter(({ input }) => input.fields.length > 0);
-    for (const method of withFields) {
-      const error = await call(method, { onlyThese: "a" }).catch((error: unknown) => error);
-      if (error instanceof TypeError) refusing.push(method);
+  // If a new method cannot be undone and acts on one resource, ON_ONE_RESOURCE must match it. Add it here too.
+  const ON_ONE_RESOURCE = `
+    cancelDelivery cancelErasure cancelRecovery cancelRedrive deleteApiKey deleteEventType deleteSource deleteSubscription
+    deleteTenant deleteTenantToken resumeRedrive retryDelivery`
+    .trim()
+    .split(/\s+/);
+  const changing = methods.filter(changesSomething).map(({ localName }) => localName);
+  const irreversible = changing.filter((name) => !ONLY_WARN.includes(name));
+
+  async function refusing(requestOf: (method: DescMethod) => object): Promise<string[]> {
+    const names: string[] = [];
+    for (const method of methods) {
+      const error = await call(method, requestOf(method)).catch((error: unknown) => error);
+      if (error instanceof TypeError) names.push(method.localName);
     }
-    const expected = withFields.filter(
-      ({ idempotency, localName }) =>
-        idempotency !== MethodOptions_IdempotencyLevel.NO_SIDE_EFFECTS && !ONLY_WARN.includes(localName),
+    return names;
+  }
+
+  test("refuses a misspelt field, unless it only reads or is listed as harmless", async () => {
+    const misspelt = ({ input }: DescMethod): object => ({ [`${input.fields[0]?.localName}_`]: "a" });
+    expect(await refusing(misspelt)).toEqual(irreversible);
+  });
+
+  test("refuses any other key only if it cannot be undone and acts on many things", async () => {
+    expect(await refusing(() => ({ onlyThese: "a" }))).toEqual(
+      irreversible.filter((name) => !ON_ONE_RESOURCE.includes(name)),
     );
-    expect(refusing.map(({ name }) => name)).toEqual(expected.map(({ name }) => name));
-    expect(new Set(refusing.map(({ methodKind }) => methodKind))).toEqual(new Set(["unary"]));
+  });
+
+  test("refuses a preview key, unless it only reads", async () => {
+    expect(await refusing(() => ({ preview: true }))).toEqual(changing);
   });
 
   test("knows each field of its request by its name in the API's definition", async () => {

@@ -12,6 +12,7 @@ import weir
 from weir._deliveries.results import describe
 from weir.gen.weir.v1 import delivery_pb as pb
 from weir.gen.weir.v1.delivery_connect import DeliveryServiceClient, DeliveryServiceClientSync
+from weir.gen.weir.v1.subscription_pb import DeleteSubscriptionRequest
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("unique", "UniqueViolation"), ("check (name = '')", "CheckViolation")])
@@ -45,3 +46,18 @@ def test_a_call_does_not_drop_the_selection_of_another_methods_request(client: w
         client.service(DeliveryServiceClientSync).retry_waiting_deliveries(request)
     with pytest.raises(TypeError, match="would ignore or misread selection"):
         asyncio.run(client.service(DeliveryServiceClient).retry_waiting_deliveries(request))
+
+
+def test_a_preview_under_the_wrong_name_is_not_sent(client: weir.Client) -> None:
+    wrong: Any = {"dry_run": True}
+    request: Any = DeleteSubscriptionRequest(name="subscriptions/a")
+    with pytest.raises(TypeError, match="dry_run"):
+        DeleteSubscriptionRequest(name="subscriptions/a", **wrong)
+    with pytest.raises(AttributeError, match="dry_run"):
+        request.dry_run = True
+    with pytest.raises(TypeError, match="dry_run"):
+        client.service(DeliveryServiceClientSync).retry_waiting_deliveries(pb.RetryWaitingDeliveriesRequest(), **wrong)
+    with pytest.raises(TypeError, match="dry_run"):
+        client.ensure_subscription("a", **wrong)
+    with pytest.raises(TypeError, match="dry_run"):
+        client.publish({"source": "/shop", "type": "t"} | wrong)

@@ -1,0 +1,36 @@
+import type { DescField, DescMessage } from "@bufbuild/protobuf";
+import { nearest, simplified } from "../../lib/core/filter/suggest.ts";
+
+// The API has two names for a preview, and a call that ignored the wrong one would make the real change.
+
+const PREVIEW_FIELDS = ["dryRun", "validateOnly"];
+
+/** What previews the calls that have no field for it. */
+export const PREVIEW_METHODS: Readonly<Record<string, string>> = {
+  batchCreateEvents: "validateEvent",
+  createEvent: "validateEvent",
+  ensureSubscription: "validateSubscriptionUpdate, or createSubscription with validateOnly",
+  publish: "validateEvent",
+  retrySelectedDeliveries: "summarizeDeliveries",
+  streamEvents: "validateEvent",
+  testSubscription: "previewWebhook",
+  updateSubscription: "validateSubscriptionUpdate",
+};
+
+/** The field with which a request asks for a preview, if it has one. */
+export function previewFieldOf(request: DescMessage | undefined): DescField | undefined {
+  return request?.fields.find(({ localName }) => PREVIEW_FIELDS.includes(localName));
+}
+
+/** Whether a key asks for a preview, in any spelling. Inside a resource or an event, `plan` and `preview` can mean anything. */
+export function asksForPreview(key: string, value: unknown, isNested = false): boolean {
+  if (nearest(key, PREVIEW_FIELDS)) return Boolean(value) && value !== "false" && value !== "0";
+  const isTrue = value === true || value === "true";
+  return isTrue && !isNested && /^(?:is)?(?:dry|plan|preview)(?:only)?$/.test(simplified(key));
+}
+
+/** Tells the caller how to preview a call. */
+export function previewAdvice(call: string, field?: DescField): string {
+  if (call in PREVIEW_METHODS) return `For a preview, call ${PREVIEW_METHODS[call]}.`;
+  return field ? `Did you mean request.${field.localName}?` : "This call has no preview.";
+}
