@@ -21,6 +21,7 @@ import { type WithDeadline } from "./call-deadlines.ts";
 import { COMPRESS_MIN_BYTES, COMPRESSIONS } from "./compressions.ts";
 import { asInputError } from "./error-mapper.ts";
 import { toHttpResponse, JSON_OPTIONS } from "./errors.ts";
+import { PREVIEW_IN_URL } from "./preview-in-url.ts";
 import { type HttpResponse, type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { writeResponse } from "../http/response.ts";
 import { checkMessage } from "./message-limits.ts";
@@ -91,10 +92,11 @@ export function unaryMethods<S extends DescService>(
   });
 }
 
-/** Whether the request is a unary Connect POST with an uncompressed, small body, a valid host and a valid timeout. */
-export function canUseFastPath({ method, headers }: ServerRequest): boolean {
+/** Whether the request is a unary Connect POST with an uncompressed, small body, and a valid URL, host and timeout. */
+export function canUseFastPath({ method, url = "", headers }: ServerRequest): boolean {
   return (
     method === "POST" &&
+    !PREVIEW_IN_URL.test(url) &&
     contentTypeUnaryRegExp.test(headers["content-type"] ?? "") &&
     headers["content-encoding"] === undefined &&
     Number(headers["content-length"] ?? 0) <= MAX_BODY_BYTES &&

@@ -26,6 +26,7 @@ import { type AdapterOptions, serveCall } from "./adapter.ts";
 import { type Call, callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
 import { type Access, isOpenService, methodAccess, methodExceptions } from "../auth/scopes.ts";
 import { createInterceptor } from "./interceptor.ts";
+import { rejectPreviewInUrl } from "./preview-in-url.ts";
 import { createStreamRegistry } from "./streams.ts";
 import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMethods } from "./fast-path.ts";
 
@@ -132,6 +133,7 @@ export function createRpc(options: RpcOptions): Rpc {
       values.set(callerKey, caller);
       // Some unsafe releases let a Brotli body run code (CVE-2026-111497), so only the operator's own callers may send one.
       if (UNSAFE_NODE && (needed === "open" || hasTenantToken(header))) rejectBrotli(context);
+      rejectPreviewInUrl(context);
       if (endsWithToken(method)) endAtExpiry(call, caller, context);
       const admit =
         needed === "open"
