@@ -15,7 +15,7 @@ const QUICK = [...filesOf("unit"), ...filesOf("integration")];
 
 /** These release tests saturate the machine by themselves. Beside other files, Weir's requests and leases would time out. */
 const RUN_ALONE = filesOf("release").filter((file) =>
-  /^test\/(faults\/|deliveries\/small-server)/.test(file),
+  /^test\/(faults\/|deliveries\/small-server|upgrade\/programs\/)/.test(file),
 );
 
 /** These slow files replace global state, or kill servers whose clients may go on reconnecting, so each gets a new process. */
