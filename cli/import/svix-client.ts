@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { classifyResponse } from "../../sdk/deliveries/webhook-request.ts";
+import { withoutHttp2 } from "../../sdk/rpc/dispatcher.ts";
 import { networkErrorMessage } from "../command/failure.ts";
 import { excerpt } from "../command/layout.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -69,11 +70,12 @@ export function createSvixClient(options: SvixClientOptions): SvixClient {
   async function send(path: string): Promise<Exchange> {
     const timeout = AbortSignal.timeout(timeoutMs);
     try {
-      const response = await fetch(`${url}/api/v1${path}`, {
+      const init = withoutHttp2({
         headers: { authorization: `Bearer ${token}`, accept: "application/json" },
         redirect: "manual",
         signal: AbortSignal.any([disposal.signal, timeout]),
       });
+      const response = await fetch(`${url}/api/v1${path}`, init);
       const retryAfter = response.headers.get("retry-after") ?? undefined;
       return { status: response.status, retryAfter, text: await readText(response, path) };
     } catch (error) {

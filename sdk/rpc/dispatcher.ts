@@ -11,7 +11,8 @@ export interface BufferedResponse {
 
 /** The part of an undici dispatcher that the SDK uses. */
 export interface Dispatcher {
-  dispatch(request: object, handler: object): unknown;
+  readonly isMockActive?: boolean;
+  dispatch(request: { readonly origin: string; readonly [key: string]: unknown }, handler: object): unknown;
 }
 
 declare const Buffer: { concat(chunks: Uint8Array[]): Uint8Array<ArrayBuffer> };
@@ -23,16 +24,39 @@ const INTERFACE_VERSIONS: Readonly<Record<number, 1 | 2>> = { 6: 1, 7: 1, 8: 2 }
 const interfaceVersion = INTERFACE_VERSIONS[parseInt(globals.process?.versions?.undici ?? "")];
 
 /**
- * Returns the dispatcher that the global `fetch` would use now. Returns undefined if a program has replaced `fetch`, and on
- * every runtime that this code does not know.
+ * Returns the dispatcher that the global `fetch` would use now, without HTTP/2. Returns undefined if a program has replaced
+ * `fetch`, and on every runtime that this code does not know.
  */
 export function findDispatcher(): Dispatcher | undefined {
-  const { fetch } = globalThis;
+  return isNodeFetch(globalThis.fetch) ? globalDispatcher() : undefined;
+}
+
+/** Whether this is Node.js's own `fetch`. */
+export function isNodeFetch(fetch: unknown): boolean {
   // A sandbox such as Jest's has its own `Function`, and its globals are not the ones that `fetch` reads.
-  if (interfaceVersion === undefined || !(fetch instanceof Function)) return undefined;
+  if (interfaceVersion === undefined || !(fetch instanceof Function)) return false;
   // `fetch` may have been replaced before the SDK was loaded, so only its source identifies it. Some wrappers override `toString`.
-  if (!Function.prototype.toString.call(fetch).includes("internal/deps/undici")) return undefined;
-  return globals[Symbol.for(`undici.globalDispatcher.${interfaceVersion}`)] as Dispatcher | undefined;
+  return Function.prototype.toString.call(fetch).includes("internal/deps/undici");
+}
+
+/** Returns options with which Node.js's `fetch` uses the global dispatcher without HTTP/2. */
+export function withoutHttp2(init: RequestInit): RequestInit {
+  const dispatcher = globalDispatcher();
+  // Inherited, so that it does not replace the dispatcher of a wrapper that writes `{ dispatcher, ...init }`.
+  return dispatcher ? Object.assign(Object.create({ dispatcher }) as RequestInit, init) : init;
+}
+
+/**
+ * Returns the global dispatcher, restricted to HTTP/1.1, where a timeout closes the connection. With HTTP/2, which undici 8
+ * prefers, every retry reuses a silent connection, and calls can wait for an open stream after a proxy's GOAWAY.
+ */
+function globalDispatcher(): Dispatcher | undefined {
+  const inner = globals[Symbol.for(`undici.globalDispatcher.${interfaceVersion}`)] as Dispatcher | undefined;
+  if (interfaceVersion === 1 || inner === undefined || inner.isMockActive) return inner;
+  return {
+    dispatch: (request, handler) =>
+      inner.dispatch(request.origin.startsWith("https:") ? { ...request, allowH2: false } : request, handler),
+  };
 }
 
 /** Sends a POST request and reads its whole response. It follows no redirect. It rejects as soon as the signal aborts. */
