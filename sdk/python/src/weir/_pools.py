@@ -14,8 +14,9 @@ from urllib.request import getproxies_environment
 
 import httpx2
 
-# A call never waits for a connection that a long stream holds.
-LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=100, keepalive_expiry=30)
+# A call never waits for a connection that a long stream holds. Idle connections can all go silent together, as after a
+# failover, so they expire before a call's default timeout, and its retry gets a new one.
+LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=100, keepalive_expiry=5)
 CALLS_PER_METHOD = 64
 # A stream without a timeout ends if its server has vanished.
 SOCKET_OPTIONS = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)] + [

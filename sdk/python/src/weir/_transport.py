@@ -18,9 +18,15 @@ from opentelemetry import propagate
 
 from ._pools import AsyncPool, async_pool, pool, proxy_of
 from ._redirects import send, send_async
+from .gen.weir.v1.tail_pb import TailEventsRequest
 
 # In seconds. It also limits calls that have no timeout.
 CONNECT_TIMEOUT = 30
+DEFAULT_HEARTBEAT = 15
+# How late a tail's heartbeat may be.
+HEARTBEAT_GRACE = 2
+# The bytes before each message of a stream.
+ENVELOPE_SIZE = 5
 
 
 class Transport:
@@ -113,11 +119,21 @@ def timeout_of(request: pyqwest.SyncRequest | httpx2.Request) -> float | None:
     return int(request.headers.get("connect-timeout-ms", "0")) / 1000 or None
 
 
+def max_silence_of(request: pyqwest.SyncRequest | pyqwest.Request) -> float | None:
+    """How long a tail waits for a message, because a connection that has gone silent reports no error."""
+    if not request.url.endswith("/TailEvents") or not isinstance(request.content, bytes):
+        return None
+    interval = TailEventsRequest.from_binary(request.content[ENVELOPE_SIZE:]).heartbeat_interval
+    # Weir rejects an interval below a second.
+    return 2 * (DEFAULT_HEARTBEAT if interval is None else max(interval.to_seconds(), 1)) + HEARTBEAT_GRACE
+
+
 def to_httpx(request: pyqwest.SyncRequest | pyqwest.Request, timeout: float | None) -> httpx2.Request:
     trace_context: dict[str, str] = {}
     propagate.inject(trace_context)
     headers = [*request.headers.items(), *(each for each in trace_context.items() if each[0] not in request.headers)]
-    timeouts = httpx2.Timeout(timeout, connect=min(timeout or math.inf, CONNECT_TIMEOUT)).as_dict()
+    read = min(filter(None, (timeout, max_silence_of(request))), default=None)
+    timeouts = httpx2.Timeout(timeout, read=read, connect=min(timeout or math.inf, CONNECT_TIMEOUT)).as_dict()
     return httpx2.Request(
         request.method, request.url, headers=headers, content=request.content, extensions={"timeout": timeouts}
     )
