@@ -29,7 +29,10 @@ export type CreateAgent = (
   options: { readonly keepAlive: boolean; readonly secureContext?: SecureContext | undefined },
 ) => http.Agent;
 
-/** Shorter than the 5 s after which many servers close an idle connection. */
+/**
+ * Shorter than the 5 s after which many servers close an idle connection. Idle connections that have gone silent together with a
+ * request's are also closed by the time that it is retried.
+ */
 const IDLE_MS = 4_000;
 
 /**

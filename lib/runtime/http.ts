@@ -14,3 +14,18 @@ export async function readText({ body }: Response, maxBytes: number): Promise<st
   }
   return Buffer.concat(chunks).toString();
 }
+
+/**
+ * Like `fetch`, but uses HTTP/1.1 and closes the connection after the response. Use it for a rare request, which would otherwise
+ * reuse a connection that may have gone silent since, and with HTTP/2 would do so on every retry.
+ */
+export function fetchAndClose(url: string, init: RequestInit): Promise<Response> {
+  const key = Symbol.for(`undici.globalDispatcher.${parseInt(process.versions["undici"]!) < 8 ? 1 : 2}`);
+  // The global dispatcher has the proxy of NODE_USE_ENV_PROXY. It exists once `fetch` has been called.
+  const dispatch = (request: object, handler: object): unknown =>
+    (Reflect.get(globalThis, key) as { dispatch: typeof dispatch }).dispatch(
+      { ...request, allowH2: false, reset: true },
+      handler,
+    );
+  return fetch(url, { ...init, dispatcher: { dispatch } } as RequestInit);
+}

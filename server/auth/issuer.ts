@@ -1,6 +1,6 @@
 import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from "jose";
 
-import { readText } from "#runtime/http.ts";
+import { fetchAndClose, readText } from "#runtime/http.ts";
 
 const FETCH_TIMEOUT_MS = 5_000;
 const MAX_DOCUMENT_BYTES = 256 * 1024;
@@ -43,7 +43,7 @@ export async function fetchKeySet(url: string, algorithm: string): Promise<JWTVe
 }
 
 async function fetchJson(url: string): Promise<unknown> {
-  const response = await fetch(url, {
+  const response = await fetchAndClose(url, {
     redirect: "error",
     signal: AbortSignal.timeout(FETCH_TIMEOUT_MS),
     headers: { accept: "application/jwk-set+json, application/json" },

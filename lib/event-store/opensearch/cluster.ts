@@ -53,6 +53,8 @@ export interface Cluster extends AsyncDisposable {
 }
 
 const DEFAULT_TIMEOUT_MS = 30_000;
+/** Idle connections can all go silent together, as after a failover. They must be closed by the time that a request is retried. */
+const IDLE_MS = 4_000;
 
 /** How far a request has come. */
 interface Progress {
@@ -66,6 +68,8 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
     nodes: [...config.urls],
     // Each node is tried once. Every request of Weir is safe to repeat.
     maxRetries: config.urls.length - 1,
+    // The library passes these on to Node.js, although its types lack this one.
+    agent: { timeout: IDLE_MS } as object,
     ...(config.ca !== undefined && { ssl: { ca: config.ca } }),
     ...(await loginOf(config)),
   });

@@ -1,4 +1,4 @@
-import { readText } from "#runtime/http.ts";
+import { fetchAndClose, readText } from "#runtime/http.ts";
 import { type OAuthLogin } from "#runtime/settings/event-log/kafka-login.ts";
 
 import { publicErrorText } from "../../errors.ts";
@@ -25,7 +25,7 @@ async function request(
   timeoutMs: number,
 ): Promise<Token> {
   const credentials = `${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`;
-  const response = await fetch(tokenUrl, {
+  const response = await fetchAndClose(tokenUrl, {
     method: "POST",
     headers: { accept: "application/json", authorization: `Basic ${btoa(credentials)}` },
     body: new URLSearchParams({
