@@ -220,6 +220,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /"order-17"/,
     },
     ...runBy("test/support/outbox/application.ts", "to shop_app", "to shop_relay"),
+    ...notRun("It configures drizzle-kit, which the tests do not install.", "schemaFilter"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
     ...notRun(
       "It needs a generated client. test/outbox/sdk.test.ts records with Prisma.",
