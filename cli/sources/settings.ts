@@ -45,7 +45,7 @@ const OPTIONS: Readonly<Record<string, readonly Option[]>> = {
     ),
     new Option(
       "--subject-from <location>",
-      "where the event's subject is, such as body:entry.0.id. Events with the same subject stay in order (empty: the provider's default subject, if any)",
+      "where the event's subject is, such as body:entry.0.id. An ordered subscription delivers events with the same subject in order (empty: the provider's default subject, if any)",
     ),
   ],
   kept_headers: [

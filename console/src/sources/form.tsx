@@ -194,8 +194,8 @@ function EventFields({ draft, onChange }: FieldsProps) {
       {locatable.length > 0 && (
         <>
           <p className="muted">
-            Say where a request has each attribute, as <code>header:NAME</code> or <code>body:PATH</code>.
-            Events with the same subject stay in order.
+            Say where a request has each attribute, as <code>header:NAME</code> or <code>body:PATH</code>. An
+            ordered subscription delivers events with the same subject in order.
           </p>
           {locatable.includes("id") && (
             <p className="muted">

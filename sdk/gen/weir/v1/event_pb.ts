@@ -177,7 +177,8 @@ export type Receipt = Message<"weir.v1.Receipt"> & {
   name: string;
 
   /**
-   * The key that chose the event's partition. Events with the same key stay in order.
+   * The key that chose the event's partition. Events with the same key stay in order in the event log, but handlers see
+   * this order only in an ordered subscription.
    *
    * @generated from field: string partition_key = 2;
    */

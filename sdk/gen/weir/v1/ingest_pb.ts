@@ -448,8 +448,8 @@ export const IngestService: GenService<{
   /**
    * Accepts up to 256 events and responds once each has an outcome. The batch is not atomic: each index gets a receipt
    * or an error, and a rejected event does not prevent others from being accepted. Events with the same partition key
-   * keep their order. If the server's producer cannot queue an event, later events with its key are rejected too, so
-   * that they can be sent again in order.
+   * keep their order in the event log, but handlers see this order only in an ordered subscription. If the server's
+   * producer cannot queue an event, later events with its key are rejected too, so that they can be sent again in order.
    *
    * These errors fail the whole call, and nothing is published:
    * - INVALID_ARGUMENT if the batch is empty (INVALID_REQUEST), or has more than 256 events or 8 MiB (TOO_LARGE, with

@@ -179,8 +179,8 @@ export type AttributeLocations = Message<"weir.v1.AttributeLocations"> & {
   type: string;
 
   /**
-   * The subject. Events with the same subject stay in order. If this is empty, or a request lacks it, the provider's
-   * usual subject applies, if there is one.
+   * The subject. Events with the same subject stay in order in the event log, but handlers see this order only in an
+   * ordered subscription. If this is empty, or a request lacks it, the provider's usual subject applies, if there is one.
    *
    * @generated from field: string subject = 3;
    */
