@@ -1,7 +1,7 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
 import { CLOSED_CIRCUIT, withoutStaleHolds } from "#core/deliveries/circuit.ts";
-import { describeFailure, withoutReceiverText } from "#core/deliveries/delivery.ts";
+import { describeFailure, HIDDEN_CLIENT_ERROR, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { describeMissingKey } from "#core/deliveries/misconfiguration.ts";
 import { CONDITIONS } from "#core/subscriptions/condition.ts";
 import { formatChildName, formatSubscriptionName } from "#core/subscriptions/name.ts";
@@ -86,7 +86,10 @@ export function toSubscriptionMessage(view: SubscriptionView, context: HandlerCo
   });
 }
 
-/** Why the latest unsuccessful attempt failed, or "". Without a caller who may read events, it quotes no receiver. */
+/**
+ * Why the latest unsuccessful attempt failed, or "". Only a caller who may read events gets a pull consumer's error. Another
+ * caller learns why it is hidden, and without a caller the result is "".
+ */
 export function lastErrorOf(
   { subscription, failures, missingKey }: SubscriptionView,
   context?: HandlerContext,
@@ -98,9 +101,14 @@ export function lastErrorOf(
     httpStatus: failures.lastHttpStatus ?? undefined,
   };
   const isPull = subscription.destination.kind === "pull";
-  return describeFailure(
-    context ? visibleTo(context, attempt, isPull) : withoutReceiverText(attempt, isPull),
-  );
+  const shown = context ? visibleTo(context, attempt, isPull) : withoutReceiverText(attempt, isPull);
+  if (shown.error !== HIDDEN_CLIENT_ERROR) return describeFailure(shown);
+  if (context === undefined) return "";
+  const why =
+    attempt.error === shown.error
+      ? "Its text was erased with the event."
+      : "Reading its text needs the scope events.read.";
+  return `${HIDDEN_CLIENT_ERROR} ${why}`;
 }
 
 function toHealthMessage(

@@ -76,6 +76,7 @@ describe("what a receiver wrote", () => {
     ];
     for (const response of responses)
       expect(textOf(response)).toMatch(/^(?!.*echo-).*The client reported an error/);
+    expect(textOf(responses[2])).toContain("Reading its text needs the scope events.read.");
   });
 });
 

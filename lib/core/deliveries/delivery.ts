@@ -144,10 +144,13 @@ export const MAX_BACKOFF_MS = 300_000;
 /** The error of an attempt whose pull lease ran out. */
 export const LEASE_EXPIRED = "The lease expired without an acknowledgement.";
 
+/** What {@link withoutReceiverText} puts in place of a pull client's error. */
+export const HIDDEN_CLIENT_ERROR = "The client reported an error.";
+
 /** Removes from an attempt what the receiver wrote, which can echo the payload. A webhook's errors are Weir's own. */
 export function withoutReceiverText<T extends Pick<Attempt, "error">>(attempt: T, isPull: boolean): T {
   const isClientError = isPull && attempt.error !== undefined && attempt.error !== LEASE_EXPIRED;
-  const error = isClientError ? "The client reported an error." : attempt.error;
+  const error = isClientError ? HIDDEN_CLIENT_ERROR : attempt.error;
   return { ...attempt, responsePreview: undefined, location: undefined, error };
 }
 

@@ -68,6 +68,7 @@ test("a failing handler is a problem that does not quote it, and stays one when 
   await queue.end(await queue.pull(), "RETRYABLE", 0);
   expect(await judged()).toBe("HANDLER_FAILING problem SUBSCRIPTION_FAILING");
   await run("update delivery.failure_summary set last_error = 'ada@example.com'");
+  expect((await checkSubscriptions(suite.db, signal)).findings[0]).not.toHaveProperty("lastError");
   expect(inspect(await checkSubscriptions(suite.db, signal), { depth: null })).not.toContain("ada@");
   await pass(16);
   expect(await judged()).toBe("NOT_PULLED_WITH_FAILURES problem SUBSCRIPTION_NOT_PULLED");

@@ -102,7 +102,8 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
 
   /**
    * The error behind the finding, if there is one. It can name hosts, and quote another system, such as a webhook's
-   * receiver. For a dependency or a failed check, it is empty unless the token has admin.read.
+   * receiver. For a dependency or a failed check, it is empty unless the token has admin.read. It never holds a pull
+   * consumer's error, which can quote an event.
    *
    * @generated from field: string last_error = 6;
    */
