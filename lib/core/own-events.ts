@@ -1,7 +1,8 @@
 import { timestampFrom } from "./encoding/timestamp.ts";
 import { encodeUtf8 } from "./encoding/utf8.ts";
 import { type AcceptedEvent, type CloudEvent } from "./event.ts";
-import { type Filter } from "./filter/tree.ts";
+import { printFilter } from "./filter/print.ts";
+import { conditionsOf, type Filter } from "./filter/tree.ts";
 
 /** The source of the events that Weir publishes itself. */
 export const WEIR_SOURCE = "/weir";
@@ -27,6 +28,18 @@ export const NOT_OWN_EVENTS: Filter = {
     value: { kind: "string", text: WEIR_PRINCIPAL },
   },
 };
+
+/** Matches the canonical text of a condition. */
+const NAMES_OWN_EVENTS = /^(?:type = "weir\.|source = "\/weir"|principal = "weir:)/;
+
+/**
+ * Whether a filter asks for Weir's own events, by their principal, their source or a type that begins with "weir.". A pattern
+ * that merely fits them, such as `type = "*failed"`, does not.
+ */
+export function namesOwnEvents(filter: Filter | undefined): boolean {
+  const conditions = filter === undefined ? [] : conditionsOf(filter, { skipNegated: true });
+  return conditions.some((condition) => NAMES_OWN_EVENTS.test(printFilter(condition)));
+}
 
 /** One of Weir's own events, about something that happened at `timeMs`, in milliseconds since 1970. */
 export function ownEvent(

@@ -213,6 +213,30 @@ test("one effect does not vouch for two events with the same id", async () => {
   });
 });
 
+test("another subscription's failure event is an effect only if the filter names Weir's own events", async () => {
+  const orders = await fixture.pull();
+  const filter = `source = "${orders.source}"`;
+  const failing = await fixture.pull({}, { filter, failureEvents: true, retry: { maxAttempts: 1 } });
+  await orders.publish("a");
+  await client.deliveries.ackDeliveries(await pull(orders));
+  await client.deliveries.nackDeliveries(await pull(failing));
+  await expect.poll(() => failing.notices("event_failed"), { timeout: 25_000 }).toHaveLength(1);
+  const period = ["--since", await createTimeOf(orders), "--until", "now"];
+  const verified = async (expected: string): Promise<number> => {
+    const { stdout } = await cli(
+      "deliveries",
+      "verify",
+      orders.name,
+      "--expect",
+      expected,
+      "--json",
+      ...period,
+    );
+    return JSON.parse(stdout.trim().split("\n").at(-1)!).summary.verified;
+  };
+  expect([await verified("type = *failed"), await verified("type = weir.*failed")]).toEqual([0, 1]);
+});
+
 test("with --exactly-one, an order that was billed twice does not pass", async () => {
   const orders = await delivered("once", "twice", "mixed", "unclear", {
     id: "unclear",

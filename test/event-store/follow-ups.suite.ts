@@ -20,6 +20,7 @@ interface Sketch {
   readonly id?: string;
   readonly hasOtherSource?: boolean;
   readonly isErased?: boolean;
+  readonly principal?: string;
 }
 
 const paid = (sketch: Sketch): Sketch => ({ type: "paid", ...sketch });
@@ -33,17 +34,25 @@ export function testFollowUps(subject: StoreUnderTest): void {
     const [source, now] = [`/${randomUUID()}`, Date.now()];
     const stored = await commit(
       subject,
-      sketches.map(({ type = "created", subject, json, ext = {}, at = 0, id, hasOtherSource }, index) => ({
-        source: hasOtherSource ? `${source}/other` : source,
-        id: id ?? `e${index}`,
-        type,
-        subject,
-        time: new Date(now + at * MINUTE).toISOString(),
-        extensions: new Map(Object.entries(ext).map(([name, value]) => [name, value.replace("OWN", source)])),
-        ...(json !== undefined && { datacontenttype: "application/json", data: Buffer.from(json) }),
-        topic: source.slice(1),
-        offset: BigInt(index),
-      })),
+      sketches.map(
+        (
+          { type = "created", subject, json, ext = {}, at = 0, id, hasOtherSource, principal = "alice" },
+          index,
+        ) => ({
+          source: hasOtherSource ? `${source}/other` : source,
+          id: id ?? `e${index}`,
+          type,
+          subject,
+          principal,
+          time: new Date(now + at * MINUTE).toISOString(),
+          extensions: new Map(
+            Object.entries(ext).map(([name, value]) => [name, value.replace("OWN", source)]),
+          ),
+          ...(json !== undefined && { datacontenttype: "application/json", data: Buffer.from(json) }),
+          topic: source.slice(1),
+          offset: BigInt(index),
+        }),
+      ),
     );
     const erased = stored.filter((_, index) => sketches[index]!.isErased);
     if (erased.length > 0) await erase(subject, erased, now);
@@ -204,6 +213,17 @@ export function testFollowUps(subject: StoreUnderTest): void {
       "followed",
       "NO_FOLLOW_UP",
     ]);
+  });
+
+  test("Weir's failure event is a follow-up only if the filter names Weir's own events", async () => {
+    const events = [
+      { id: "a" },
+      { id: "b" },
+      { type: "weir.subscription.event_failed", principal: "weir:system", ext: { causationid: "a" } },
+      { type: "import.failed", ext: { causationid: "b" } },
+    ];
+    expect(await judge("cause", events, "*failed")).toEqual(["NO_FOLLOW_UP", "followed"]);
+    expect(await judge("cause", events, "weir.*failed")).toEqual(["followed", "NO_FOLLOW_UP"]);
   });
 
   test("a value with many follow-ups hides no other, and is not read to its end", async () => {

@@ -1,3 +1,4 @@
+import { countsAsEffect } from "../../../lib/frontend/deliveries/effects.ts";
 import {
   type Delivery,
   type Event,
@@ -74,6 +75,7 @@ export async function gatherEvidence(
       if (isEventOf(evidence.delivery, event)) evidence.event = event;
     }),
     search("ext.causationid", expect, (evidence, effect) => {
+      if (!countsAsEffect(effect, expect)) return;
       const source = attribute(effect, "weircausationsource");
       if (source === evidence.source) evidence.effects.sourceAndId++;
       else if (source === undefined) evidence.effects.id++;

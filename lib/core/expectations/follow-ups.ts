@@ -4,6 +4,7 @@ import { createEvaluator, type Evaluator } from "../filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "../filter/examine.ts";
 import { type Filter } from "../filter/tree.ts";
 import { CAUSATION_SOURCE } from "../journey/causes.ts";
+import { namesOwnEvents, NOT_OWN_EVENTS } from "../own-events.ts";
 import { type Continuation, type EventSearch, type Page, type ScanQuery } from "../store/search.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 import { ALL_EVENTS } from "../tenants/visibility.ts";
@@ -106,9 +107,11 @@ function candidatesOf(
     op: ">=",
     value: { kind: "time", micros },
   };
+  // A failure event names the failed event as its cause, and would otherwise pass for its follow-up.
+  const notOwn = namesOwnEvents(filter) ? undefined : NOT_OWN_EVENTS;
   return joinFilters(
     "and",
-    [anyValue, filter, ...(isByCause ? [] : [isRecent, withoutOtherTenants(firsts)])].filter(
+    [anyValue, filter, notOwn, ...(isByCause ? [] : [isRecent, withoutOtherTenants(firsts)])].filter(
       (each) => each !== undefined,
     ),
   );
