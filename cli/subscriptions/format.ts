@@ -1,3 +1,4 @@
+import { withoutPrecedenceWarnings } from "../../lib/frontend/search/precedence.ts";
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
 import { type SubscriptionHealth } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import {
@@ -241,7 +242,7 @@ function delaysOf({ retry }: Subscription): string {
   return runs.map(({ delay, count }) => (count > 1 ? `${delay} × ${count}` : delay)).join(", ");
 }
 
-/** The server's warnings about the creation or update of a subscription. */
+/** The server's warnings about the creation or update of a subscription. The CLI warns about AND and OR by itself. */
 export function describeWarnings(name: string, warnings: readonly string[]): string {
-  return toText(warnings.map((warning) => `Warning: ${name}: ${warning}`));
+  return toText(withoutPrecedenceWarnings(warnings).map((warning) => `Warning: ${name}: ${warning}`));
 }

@@ -1,6 +1,10 @@
 import { type CallOptions, type Client, Code, ConnectError } from "@connectrpc/connect";
 import { checkKeys, checkNumber } from "../checks.ts";
-import type { Subscription, SubscriptionService } from "../gen/weir/v1/subscription_pb.ts";
+import type {
+  GetSubscriptionResponse,
+  Subscription,
+  SubscriptionService,
+} from "../gen/weir/v1/subscription_pb.ts";
 import { log, warnOnce } from "../logger.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
@@ -75,20 +79,21 @@ async function reconcile(
   call: CallOptions,
 ): Promise<Outcome> {
   const { name, request } = declaration;
-  let subscription: Subscription;
+  let stored: GetSubscriptionResponse;
   try {
-    subscription = (await service.getSubscription({ name }, call)).subscription!;
+    stored = await service.getSubscription({ name }, call);
   } catch (error) {
     if (weirErrorOf(error)?.reason !== "SUBSCRIPTION_NOT_FOUND") throw error;
     return await createChecked(service, declaration, call);
   }
+  const subscription = stored.subscription!;
   const paths = findDifferences(declaration, subscription);
-  if (paths.length === 0) return { subscription, warnings: [] };
+  if (paths.length === 0) return stored;
   if (!update && paths.includes("pull"))
     return { subscription, warnings: ["It exists, but is not a pull subscription. Choose another id."] };
   if (!update) {
     const warning = `These fields differ from the declaration, and were not changed: ${paths.join(", ")}. To change them, call ensureSubscription with { update: true } in your deploy step.`;
-    return { subscription, warnings: [warning] };
+    return { subscription, warnings: [warning, ...stored.warnings] };
   }
   const changes = { ...request.subscription!, name, etag: subscription.etag };
   return await service.updateSubscription({ subscription: changes, updateMask: { paths } }, call);

@@ -1,5 +1,6 @@
-import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
+import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
+import { precedenceWarnings } from "#core/filter/parse.ts";
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
@@ -32,6 +33,7 @@ export function createDeadLetterAdmin(
   options: DeadLetterOptions,
 ): ServiceImpl<typeof DeadLetterAdminService> {
   const { db, withPermit, owner, letters } = options;
+  const redrives = createRedrives(options);
   return {
     getDeadLetterDepth: ({ topic }, context) =>
       withPermit(context, () => depth(options, topic === "" ? owner.topic : topic)),
@@ -73,10 +75,20 @@ export function createDeadLetterAdmin(
       });
     },
 
-    replayDeadLetters: createReplay(options),
-    resolveDeadLetters: createResolve(options),
-    ...createRedrives(options),
+    replayDeadLetters: withFilterWarnings(createReplay(options)),
+    resolveDeadLetters: withFilterWarnings(createResolve(options)),
+    ...redrives,
+    startRedrive: withFilterWarnings(redrives.startRedrive),
   };
+}
+
+function withFilterWarnings<Request extends { readonly filter: string }, Response>(
+  method: (request: Request, context: HandlerContext) => Response,
+) {
+  return async (request: Request, context: HandlerContext) => ({
+    ...(await method(request, context)),
+    warnings: precedenceWarnings(request.filter),
+  });
 }
 
 async function depth({ db, admin, owner, letters }: DeadLetterOptions, topic: string) {

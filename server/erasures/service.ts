@@ -1,5 +1,6 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
+import { precedenceWarnings } from "#core/filter/parse.ts";
 import { type ErasedItem, type ErasureCounts, MAX_UNCONFIRMED } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
@@ -90,7 +91,7 @@ export function createErasureService(
         phase: "EVENTS",
         scan: { isDryRun, ...expected, isCounting: true, counted, examples: [] },
       } as const;
-      return { erasure: await start(erasure, [], context) };
+      return { erasure: await start(erasure, [], context), warnings: precedenceWarnings(containing.filter) };
     });
   }
 
@@ -112,6 +113,7 @@ export function createErasureService(
     startErasure(request, context) {
       if (request.containing !== undefined) return startByText(request, context);
       const filter = readStart(request);
+      const warnings = precedenceWarnings(request.filter);
       return withPermit(context, async (signal) => {
         const now = Date.now();
         const ranges = await admin.logRanges(topic);
@@ -121,14 +123,15 @@ export function createErasureService(
           confirmCount(events, request.expectedCount);
           const planned = await plan(request.reason, now, {}, context);
           const erasure = { ...planned, filter: request.filter, endOffsets: toEndOffsets(ranges) };
-          return { erasure: await start(erasure, [], context), examples };
+          return { erasure: await start(erasure, [], context), examples, warnings };
         }
         const counts = {
           events,
           ...(await countMatchingDeadLetters(server, query, signal)),
           ...(await countUnreachable(ranges, signal)),
         };
-        return { erasure: toDryRunMessage(await plan(request.reason, now, counts, context)), examples };
+        const planned = await plan(request.reason, now, counts, context);
+        return { erasure: toDryRunMessage(planned), examples, warnings };
       });
     },
 

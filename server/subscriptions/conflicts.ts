@@ -1,3 +1,4 @@
+import { precedenceWarnings } from "#core/filter/parse.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { orm } from "#postgres/db/orm.ts";
@@ -35,14 +36,17 @@ export async function checkCreation(
   since: bigint | undefined,
 ): Promise<string[]> {
   await checkWithin(db, spec);
-  const warnings = await warnOfThinDelay(db, spec);
+  const warnings = [...warnOfFilters(spec), ...(await warnOfThinDelay(db, spec))];
   if (spec.failureEvents) warnings.push(...(await warnOfUnfiltered(db, spec)));
   if (since === undefined) return warnings;
   if (spec.retry.maxAgeMs !== undefined) warnings.push(EXPIRES_BEHIND_CATCH_UP);
   return [...warnings, ...(await warnOfShortHistory(db, since))];
 }
 
-/** Returns the warnings for what an update changes. It throws if the update would break an expectation, or the order of a catch-up. */
+/**
+ * Returns the warnings for the filters, and for what an update changes. It throws if the update would break an expectation, or
+ * the order of a catch-up.
+ */
 export async function checkUpdate(
   db: Database,
   current: SubscriptionRow,
@@ -50,7 +54,8 @@ export async function checkUpdate(
 ): Promise<string[]> {
   const { key } = current;
   if (spec.delayMs !== current.delayMs) await checkWithin(db, spec);
-  const warnings = thinDelayOf(spec) > thinDelayOf(current) ? await warnOfThinDelay(db, spec) : [];
+  const warnings = warnOfFilters(spec);
+  if (thinDelayOf(spec) > thinDelayOf(current)) warnings.push(...(await warnOfThinDelay(db, spec)));
   if (spec.failureEvents && !current.failureEvents)
     warnings.push(...(await warnOfUnfiltered(db, spec, current.id)));
   // No lock is needed, because a catch-up starts only with its subscription.
@@ -71,6 +76,10 @@ export async function checkUpdate(
       warnings.push(EXPIRES_BEHIND_DELAY);
   }
   return warnings;
+}
+
+function warnOfFilters({ filter, destination }: SubscriptionSpec): string[] {
+  return precedenceWarnings(filter, destination.kind === "follow-up" ? destination.filter : "");
 }
 
 /** Warns of the subscriptions that will get a subscription's failure events without having asked for them. */

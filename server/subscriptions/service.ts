@@ -1,6 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
+import { precedenceWarnings } from "#core/filter/parse.ts";
 import { formatSubscriptionName, ID_RULE, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
 import { type PushDestination } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -186,9 +187,11 @@ export function createSubscriptionService(
       });
     },
 
-    getSubscription: async ({ name }, context) => ({
-      subscription: await show(refOf(name, context), context),
-    }),
+    async getSubscription({ name }, context) {
+      const subscription = await show(refOf(name, context), context);
+      const warnings = precedenceWarnings(subscription.filter, subscription.expect?.filter ?? "");
+      return { subscription, warnings };
+    },
 
     async updateSubscription({ subscription: changes = create(SubscriptionSchema), updateMask }, context) {
       requireScope(context, "events.read");

@@ -1,4 +1,5 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { precedenceWarnings } from "#core/filter/parse.ts";
 import { parseTenantName } from "#core/tenants/name.ts";
 import { type CreateViewerTokenRequest, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type KeyOwner } from "#postgres/tenants/viewer-keys.ts";
@@ -32,6 +33,7 @@ export function viewerTokenCreator(
     return {
       secret: signViewerSecret(key, { filter: filter!, types: request.types, expiresAt }),
       expireTime: fromMillis(expiresAt),
+      warnings: precedenceWarnings(request.filter),
     };
   };
 }

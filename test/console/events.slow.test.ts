@@ -37,6 +37,16 @@ test("an empty installation explains how to send an event, and the form sends on
   await panel(page, "Journey").getByText("Stored", { exact: true }).waitFor();
 });
 
+test("a search that mixes AND and OR shows how it is read, until it has parentheses", async () => {
+  const page = await openEvents({ filter: "id = a id = b OR id = c" });
+  const warning = page.getByText('The filter is read as: id = "a" AND (id = "b" OR id = "c")');
+  await warning.waitFor();
+  await screenshot(page, "events-precedence");
+  await expectAccessible(page);
+  await page.getByRole("textbox", { name: "Filter" }).fill("id = a (id = b OR id = c)");
+  await warning.waitFor({ state: "detached" });
+});
+
 describe("the Events page", () => {
   beforeEach(storeTraffic);
 

@@ -2,6 +2,7 @@ import { useState } from "react";
 
 import { api } from "../admin/clients.ts";
 import { OptionsDialog } from "../admin/plan.tsx";
+import { PrecedenceWarning } from "../filter/precedence-warning.tsx";
 import { setParams, useUrlState } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
@@ -31,6 +32,7 @@ export function StartRedriveDialog({ onClose }: { readonly onClose: () => void }
         onClose={onClose}
       >
         <Details items={[["Covers", scopeOf(request)]]} />
+        <PrecedenceWarning filter={filter} />
         <TextField
           label="Records per second, at most"
           inputMode="numeric"

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 
 import {
+  and,
   equals,
   not,
   problemsOf,
@@ -17,9 +18,15 @@ test("a value with quotes and wildcards stays one literal value", () => {
 
 test("adding a condition keeps the user's text and replaces the opposite condition", () => {
   const condition = equals("type", "a");
-  expect(withCondition("x1  OR y1", condition)).toBe('x1  OR y1 AND type = "a"');
+  expect(withCondition("x1  OR y1", condition)).toBe('(x1  OR y1) AND type = "a"');
   expect(withCondition("type=a", condition)).toBe("type=a");
   expect(withCondition("type=a tags:eu", not(condition))).toBe('tags:"eu" AND type != "a"');
+});
+
+test("joining filters neither causes the warning about AND and OR nor hides it", () => {
+  expect(and("a OR b", "(c OR d)", "data.e:1", "")).toBe("(a OR b) AND (c OR d) AND data.e:1");
+  expect(and("a OR b", "")).toBe("a OR b");
+  expect(and("a b OR c", "d")).toBe("a b OR c AND d");
 });
 
 test("only a condition that every match needs can be removed", () => {

@@ -1,6 +1,6 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { allowedFieldsOf } from "#core/filter/field.ts";
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseFilter, precedenceWarnings } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 
 /** Quotes a string for a filter, so that it matches only itself. */
@@ -19,9 +19,15 @@ export function not(condition: string): string {
   return canonicalConjuncts(`NOT ${condition}`)?.[0] ?? `NOT ${condition}`;
 }
 
-/** Joins filters with AND. No parentheses are needed, because OR binds tighter. */
+/** Joins filters with AND. The result gets a warning about AND and OR only if one of the filters does. */
 export function and(...filters: readonly string[]): string {
-  return filters.filter((filter) => filter.trim() !== "").join(" AND ");
+  const parts = filters.filter((filter) => filter.trim() !== "");
+  return parts.map((part) => (parts.length > 1 && isBareOr(part) ? `(${part})` : part)).join(" AND ");
+}
+
+/** Whether a filter is an OR without parentheses around it. */
+function isBareOr(filter: string): boolean {
+  return canonicalConjuncts(filter)?.length === 1 && precedenceWarnings(`${filter} AND id:*`).length > 0;
 }
 
 /** Whether the filter requires the condition. */

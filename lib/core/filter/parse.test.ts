@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { ANY_ELEMENT } from "../search/terms.ts";
-import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter } from "./parse.ts";
+import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter, precedenceWarnings } from "./parse.ts";
 
 /** The errors in a filter, each as "position: description". */
 function errorsOf(text: string): string[] {
@@ -364,4 +364,32 @@ describe("fuzzed input", () => {
       }
     },
   );
+});
+
+describe("the warning about AND and OR", () => {
+  test.each([
+    ['type = "a" AND data.x = 1 OR type = "b"', 'type = "a" AND (data.x = 1 OR type = "b")'],
+    ["id = a OR id = b AND id = c", '(id = "a" OR id = "b") AND id = "c"'],
+    ["id = a OR id = b -tags:c", '(id = "a" OR id = "b") AND NOT tags:"c"'],
+    ["(id = a) (id = b) OR (id = c)", 'id = "a" AND (id = "b" OR id = "c")'],
+    ["NOT (id = a id = b OR id = c)", 'NOT (id = "a" AND (id = "b" OR id = "c"))'],
+  ])("shows that %s is read as %s, which gets no warning itself", (typed, read) => {
+    expect(precedenceWarnings(typed)).toEqual([
+      `OR binds tighter than AND, so add parentheses to say what you mean. The filter is read as: ${read}`,
+    ]);
+    expect(precedenceWarnings(read)).toEqual([]);
+  });
+
+  test.each([
+    "",
+    "id = a OR id = b OR NOT id = c",
+    "id = a AND id = b id = c",
+    "(id = a AND id = b) OR id = c",
+    "id = a (id = b OR id = c)",
+    'id = a AND "b OR c"',
+    "id = a AND data.codes:9",
+    "id = a AND id = b OR typ = c",
+  ])("is not given for %j", (typed) => {
+    expect(precedenceWarnings(typed)).toEqual([]);
+  });
 });

@@ -47,6 +47,22 @@ export function parseStoredFilter(text: string): Result<Filter | undefined> {
   return parse(createScanner(text, undefined, true));
 }
 
+/** How every warning of {@link precedenceWarnings} begins. Clients recognise the warning by it, so it must not change. */
+export const PRECEDENCE_ADVICE = "OR binds tighter than AND, so add parentheses to say what you mean.";
+
+/**
+ * Returns a warning for each valid filter that mixes OR with AND, or with the space that means AND, without parentheses.
+ * Pass the text as its author typed it. The warning quotes the filter, so it is as confidential as the filter.
+ */
+export function precedenceWarnings(...texts: readonly string[]): string[] {
+  return texts.flatMap((text) => {
+    const scanner = createScanner(text);
+    const parsed = parse(scanner);
+    if (!parsed.ok || !scanner.mixesAndWithOr) return [];
+    return `${PRECEDENCE_ADVICE} The filter is read as: ${printFilter(parsed.value)}`;
+  });
+}
+
 function parse(scanner: Scanner): Result<Filter | undefined> {
   const { text } = scanner;
   const bytes = utf8Length(text);
@@ -139,6 +155,7 @@ function takeExpression(scanner: Scanner, depth: number): Filter | undefined {
   }
   if (open !== undefined)
     scanner.report(open.position, `Missing condition after ${open.word}.`, { expected: "a condition" });
+  if (all.length > 1 && all.some((each) => each.length > 1)) scanner.mixesAndWithOr = true;
   return joinFilters(
     "and",
     all.map((each) => joinFilters("or", each)).filter((each) => each !== undefined),

@@ -11,6 +11,8 @@ export interface Scanner {
   /** If true, text that resembles another query language is taken literally instead of being rejected. */
   readonly isStored: boolean;
   at: number;
+  /** Whether AND and OR have been read side by side, without parentheses around either. */
+  mixesAndWithOr: boolean;
   /** Records an error at a position. Parsing continues. */
   report(position: number, description: string, hints?: Hints): void;
   result<T>(value: () => T): Result<T>;
@@ -35,6 +37,7 @@ export function createScanner(text: string, allowedFields?: readonly string[], i
     allowedFields,
     isStored,
     at: 0,
+    mixesAndWithOr: false,
     report(position, description, hints) {
       const suggestion = hints?.suggestion === undefined ? "" : ` Did you mean ${hints.suggestion}?`;
       const metadata = { position: String(position), ...hints };

@@ -103,7 +103,7 @@ export const STOPPING_LEAVES_GAP =
 export function warnOfStopping({ mode, catchUp }: Recovery): string {
   if (catchUp) return STOPPING_LEAVES_GAP;
   return mode === RecoveryMode.CANCEL
-    ? `${STOPPING_SENDS} To cancel both selections, pause the subscription, and either wait or join the filters with OR.`
+    ? `${STOPPING_SENDS} To cancel both selections, pause the subscription, and either wait or join the filters as (A) OR (B).`
     : "";
 }
 

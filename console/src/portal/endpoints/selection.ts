@@ -131,6 +131,5 @@ export function filterOf(patterns: readonly Pattern[], condition = ""): string {
         : { kind: "compare", field: TYPE, op: "=", value: { kind: "string", text } },
     ),
   );
-  const choice = conditions.sort().join(" OR ");
-  return and(conditions.length > 1 && condition !== "" ? `(${choice})` : choice, condition);
+  return and(conditions.sort().join(" OR "), condition);
 }

@@ -52,20 +52,22 @@ async def ensure(
 async def reconcile(service: SubscriptionServiceClient, declaration: Declaration, *, update: bool) -> Outcome:
     try:
         with decoded_errors():
-            current = (await service.get_subscription(GetSubscriptionRequest(name=declaration.name))).subscription
+            stored = await service.get_subscription(GetSubscriptionRequest(name=declaration.name))
     except WeirError as error:
         if error.reason != "SUBSCRIPTION_NOT_FOUND":
             raise
         return await create_checked(service, declaration)
+    current = stored.subscription
     assert current is not None
     if not (paths := declaration.find_differences(current)):
-        return current, []
+        return current, stored.warnings
     if not update and "pull" in paths:
         return current, ["It exists, but is not a pull subscription. Choose another id."]
     if not update:
         return current, [
             f"These fields differ from the declaration, and were not changed: {', '.join(paths)}. "
-            "To change them, call ensure_subscription with update=True in your deploy step."
+            "To change them, call ensure_subscription with update=True in your deploy step.",
+            *stored.warnings,
         ]
     changes = copy(declaration.subscription)
     changes.etag = current.etag
