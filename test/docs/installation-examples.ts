@@ -28,7 +28,7 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
     ...notRun("It needs a container engine.", "docker build"),
     { has: "reindex", before: SETTINGS, prints: /^REINDEX$/m },
   ],
-  "docs/operating/opensearch-move.md": [
+  "docs/operating/opensearch.md": [
     {
       notRun: "It needs a cluster. test/event-store/opensearch/move.release.test.ts runs the same commands.",
     },

@@ -48,7 +48,7 @@ const QUERIES: readonly (readonly [string, readonly string[]])[] = [
   ["create tenant", ["docs/guides/tenants.md", "docs/getting-started/customer-webhooks.md"]],
   [
     "rate limit 429",
-    ["docs/reference/tenants.md", "docs/reference/webhook-limits.md", "docs/reference/ingest.md"],
+    ["docs/reference/tenants.md", "docs/reference/webhooks.md", "docs/reference/ingest.md"],
   ],
   ["kubernetes helm", ["docs/operating/deploy.md"]],
   ["do I need kafka", ["docs/operating/kafka.md", "docs/operating/event-log.md"]],
@@ -143,6 +143,8 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
   test.each([
     ["Kysely inbox", ["docs/guides/inbox.md"]],
     ["max attempts", ["docs/guides/deliveries.md", "docs/reference/delivery-limits.md"]],
+    ["poison message", ["docs/guides/deliveries.md", "docs/reference/pull-limits.md"]],
+    ["point in time recovery", ["docs/operating/backup.md"]],
     ["graceful shutdown", ["docs/guides/running-a-consumer.md"]],
     [
       "dead letter queue",
