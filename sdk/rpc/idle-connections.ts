@@ -19,7 +19,7 @@ interface Channels {
 }
 
 const globals = globalThis as {
-  process?: { getBuiltinModule?(name: string): Channels | undefined };
+  process?: { versions?: { undici?: string }; getBuiltinModule?(name: string): Channels | undefined };
   [key: symbol]: unknown;
 };
 
@@ -31,8 +31,9 @@ const IS_WATCHING = Symbol.for("weir.watchesConnections");
  * new one. It closes no connection that is in use, and does nothing outside Node.js.
  */
 export function closeIdleConnectionsOnFailure(): void {
-  if (globals[IS_WATCHING]) return;
-  const channels = globals.process?.getBuiltinModule?.("node:diagnostics_channel");
+  // Next.js's edge runtime has a `process` without versions, whose methods throw.
+  if (globals[IS_WATCHING] || !globals.process?.versions?.undici) return;
+  const channels = globals.process.getBuiltinModule?.("node:diagnostics_channel");
   if (channels === undefined) return;
   Reflect.set(globals, IS_WATCHING, true);
   // Weak, so that an idle connection does not keep the body of its last request in memory.

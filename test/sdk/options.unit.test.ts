@@ -131,3 +131,12 @@ test.each<[string, (next: Fetch, above: (inner: Fetch) => Fetch) => Fetch, strin
     expect(seen.splice(0)).toEqual([...expected, ...expected]);
   }
 });
+
+test("creates a client in Next.js's edge runtime, where the methods of process throw", () => {
+  const getBuiltinModule = vi.fn<() => void>();
+  stubGlobal(Symbol.for("weir.watchesConnections"), undefined);
+  stubGlobal("process", { env: {}, getBuiltinModule });
+  createWeirClient(options);
+  vi.unstubAllGlobals();
+  expect(getBuiltinModule).not.toHaveBeenCalled();
+});
