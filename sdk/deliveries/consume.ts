@@ -12,6 +12,7 @@ import { type Settings } from "./consume-options.ts";
 import { watchEventLoop } from "./event-loop.ts";
 import { type Handler } from "./handler.ts";
 import { type CallTimes, createLeaseKeeper } from "./leases/leases.ts";
+import { hasBacklog, leaseSupportOf } from "./older-servers.ts";
 import { createPresence } from "./presence.ts";
 import { createPullLoop } from "./pull-loop.ts";
 import { createReporter } from "./reporter.ts";
@@ -22,8 +23,8 @@ import { createTasks } from "./task.ts";
 // same consumer: a single event is a batch of one. docs/internals/walkthroughs/consume.md follows one from its start to its stop.
 // This file connects three parts:
 //
-// - The pull loop fetches deliveries, and waits when none is due (pull-loop.ts). It leaves out the request fields that
-//   an older server lacks (server-support.ts), and asks for handovers (wait-ids.ts).
+// - The pull loop fetches deliveries, and makes a long poll when none is due (pull-loop.ts). It also asks for
+//   handovers (wait-ids.ts).
 // - The scheduler decides when a handler begins, and how many deliveries to fetch (scheduler.ts). call.ts calls the
 //   application's code, and reporter.ts tells the application of errors.
 // - The lease keeper extends each lease until its delivery has a result, and then sends that (leases.ts).
@@ -32,7 +33,7 @@ import { createTasks } from "./task.ts";
 // A "task" in this folder is a pulled delivery with its lease and its state (task.ts). A "run" is a series of deliveries
 // with one order key that were pulled together, and must be handled in order.
 //
-// presence.ts tells Weir that the consumer is alive, or that it stops.
+// presence.ts tells Weir that the consumer is alive, or that it stops. older-servers.ts adapts the calls to older releases of Weir.
 
 /** How long stopping waits for a pull. Cancelling it could leave deliveries leased to nobody. */
 const LAST_PULL_MS = 5_000;
@@ -156,17 +157,15 @@ export async function consume(
   }
 
   function onResponse(response: PullDeliveriesResponse, times: CallTimes): void {
-    const { deliveries, lease, acceptsAcks, mayDelayAcks, moreDue, rateLimited } = response;
+    const { deliveries, lease, mayDelayAcks } = response;
     hasSucceeded = true;
-    // Weir 0.6 sets none of these three fields.
-    const isMoreDue = acceptsAcks ? moreDue || rateLimited : deliveries.length > 0;
+    const isMoreDue = hasBacklog(response);
     if (deliveries.length === 0) return scheduler.add([], isMoreDue);
     const kept = leases.keep({
       ackIds: deliveries.map(({ ackId }) => ackId),
       leaseMs: durationMs(lease!),
       pull: times,
-      mayPostpone: acceptsAcks,
-      acceptsBackoff: response.acceptsBackoff,
+      server: leaseSupportOf(response),
       mayDelayAcks,
       onLoss: (index, message) => reporter.lostLease(tasks[index]!, message),
       onRefusal: (index, error) => reporter.error(tasks[index]!, error),

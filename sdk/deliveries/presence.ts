@@ -1,10 +1,11 @@
-import { Code, ConnectError } from "@connectrpc/connect";
+import { ConnectError } from "@connectrpc/connect";
 import { INSTANCE_HEADER } from "../../lib/core/subscriptions/consumer.ts";
-import { type WeirError, weirErrorOf } from "../rpc/error.ts";
+import { weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
 import { VERSION } from "../version.ts";
 import { type LeaseOptions } from "./leases/leases.ts";
+import { mayBeUnknownField } from "./older-servers.ts";
 
 export { CLI_CONSUMER } from "../../lib/core/subscriptions/consumer.ts";
 
@@ -27,9 +28,9 @@ export interface Presence {
   readonly identity: Identity;
   /** The request headers that tell this consumer from others with its name. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Sends heartbeats until `signal` aborts, except while `isWaiting`, since a wait is a sign of life itself. */
+  /** Sends heartbeats until `signal` aborts, except while `isWaiting`, since a long poll is a sign of life itself. */
   keepAlive(isWaiting: () => boolean, signal: AbortSignal): Promise<void>;
-  /** Tries for a few seconds, or until `signal` aborts. Weir also releases whatever it has leased to the wait that the stop has cancelled. */
+  /** Tries for a few seconds, or until `signal` aborts. Weir also releases whatever it has leased to the long poll that the stop has cancelled. */
   reportStop(abandonedWaitId: bigint | undefined, signal: AbortSignal): Promise<void>;
 }
 
@@ -44,12 +45,12 @@ export function createPresence(
   async function report(
     fields: { readonly stopped: boolean; readonly abandonedWaitId?: bigint },
     timeoutMs: number,
-  ): Promise<WeirError | undefined> {
+  ): Promise<ConnectError | undefined> {
     try {
       await service.reportConsumer({ subscription, ...identity, ...fields }, { headers, timeoutMs });
       return undefined;
     } catch (error) {
-      return weirErrorOf(ConnectError.from(error));
+      return ConnectError.from(error);
     }
   }
 
@@ -59,10 +60,9 @@ export function createPresence(
     for (let failures = 0, abandonedWaitId = waitId; remainingMs() > 0 && !signal.aborted; failures += 1) {
       const fields = { stopped: true, ...(abandonedWaitId ? { abandonedWaitId } : {}) };
       const error = await report(fields, Math.max(1, Math.min(REPORT_TIMEOUT_MS, remainingMs())));
-      // With a transport that sends JSON, Weir 0.7 rejects the wait's id as an unknown field.
-      if (error?.code === Code.InvalidArgument && abandonedWaitId) abandonedWaitId = undefined;
-      else if (error === undefined || !isRetryable(error, { hasFreshTokens: true, hasSucceeded: true }))
-        return;
+      if (error === undefined) return;
+      if (abandonedWaitId && mayBeUnknownField(error)) abandonedWaitId = undefined;
+      else if (!isRetryable(weirErrorOf(error)!, { hasFreshTokens: true, hasSucceeded: true })) return;
       // The delay is at most half of what is left, so that the last try comes shortly before the deadline.
       else await pause(Math.min(backoffMs(failures), Math.max(remainingMs() / 2, MIN_RETRY_MS)), signal);
     }
@@ -75,7 +75,7 @@ export function createPresence(
       for (;;) {
         await pause(HEARTBEAT_MS, signal);
         if (signal.aborted) return;
-        // A heartbeat can be lost. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
+        // A heartbeat can be lost. Any fault that matters also shows in the pulls.
         if (!isWaiting()) await report({ stopped: false }, REPORT_TIMEOUT_MS);
       }
     },

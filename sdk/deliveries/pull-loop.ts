@@ -4,21 +4,21 @@ import { type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { backoffMs } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
-import { sendAcks } from "./leases/lease-calls.ts";
 import { type CallTimes, type LeaseOptions } from "./leases/leases.ts";
+import { createServerSupport, expiredAcksOf, isMoreDueAfter, sendAcks } from "./older-servers.ts";
 import { type Presence } from "./presence.ts";
 import { type ResultQueue } from "./leases/result-queue.ts";
 import { type Demand, type Scheduler } from "./scheduler.ts";
-import { createServerSupport } from "./server-support.ts";
 import { createWaitIds } from "./wait-ids.ts";
 
-// A consumer makes two kinds of call. A pull leases deliveries and returns at once. A wait can last long, so a stop or a proxy
-// may cut it off. It therefore leases nothing, unless it has an id by which the consumer can tell Weir that it was cut off.
+// A consumer makes two kinds of call. A pull leases deliveries and returns at once. A long poll waits until
+// deliveries are due, so a stop or a proxy may cut it off. It therefore leases nothing, unless it has a wait id, by which the
+// consumer can tell Weir that it was cut off.
 
 /** Shorter than the idle timeout of common proxies. */
 const WAIT_MS = 20_000;
 const MIN_WAIT_MS = 500;
-/** How long waits stay short after one was cut off. The cause may have been a crash rather than a proxy. */
+/** How long the long polls stay short after one was cut off. The cause may have been a crash rather than a proxy. */
 const SHORTENED_MS = 3_600_000;
 const TIMEOUT_MS = WAIT_MS + 10_000;
 
@@ -36,7 +36,7 @@ export interface PullLoopOptions extends Pick<
   >;
   /** Resolves when the scheduler's demand may have changed, or the consumer stops. */
   readonly nextChange: () => Promise<void>;
-  /** Ends the loop, and cancels a wait. */
+  /** Ends the loop, and cancels a long poll. */
   readonly stopping: AbortSignal;
   /** Cancels a pull. */
   readonly givingUp: AbortSignal;
@@ -50,7 +50,7 @@ export interface PullLoopOptions extends Pick<
 export interface PullLoop {
   /** Resolves when the consumer stops. */
   run(): Promise<void>;
-  /** The id of a wait that was kept or cut off, until Weir has been told. Otherwise 0. */
+  /** The id of a long poll that was kept open or cut off, until Weir has been told. Otherwise 0. */
   abandonedWaitId(): bigint;
   /** Whether its next call can come soon, and can carry acknowledgements. */
   carriesAcks(): boolean;
@@ -74,20 +74,13 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
     const ids = waitIds.beginCall(isWaiting);
     const response = await service.pullDeliveries(
-      {
-        ...request,
-        ...(server.mayBeCurrent && {
-          ...presence.identity,
-          consumerVersion: server.consumerVersion(),
-          ...ids,
-        }),
-      },
+      server.adapt({ ...request, ...presence.identity, ...ids }),
       { signal, headers: presence.headers, timeoutMs: TIMEOUT_MS },
     );
     const count = response.deliveries.length;
     server.noteResponse(response);
     waitIds.noteResponse(ids, response);
-    isMoreDue = server.isAtLeast07 ? response.moreDue : count >= request.maxCount;
+    isMoreDue = isMoreDueAfter(response, request.maxCount);
     // A pull that finds several deliveries shows a busy queue, where pulling again is quicker than waiting to be woken.
     const isBusy = count > 1 && !isWaiting && !response.waitKept;
     if (count > 0 || response.waitKept)
@@ -105,8 +98,8 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   }
 
   async function pull({ maxRunLength = 1, ...counts }: Demand): Promise<void> {
-    const carried = server.isAtLeast07 ? acks.carry() : undefined;
-    const runs = server.isAtLeast07 && maxRunLength > 1 && { acceptsRuns: true, maxRunLength };
+    const carried = server.acceptsAcks ? acks.carry() : undefined;
+    const runs = maxRunLength > 1 && { acceptsRuns: true, maxRunLength };
     const startedAt = performance.now();
     let response: PullDeliveriesResponse | undefined;
     try {
@@ -116,31 +109,25 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       );
       meanPullMs += 0.1 * (performance.now() - startedAt - meanPullMs);
     } finally {
-      carried?.end(response?.acceptsAcks ? response.expiredAckIds : undefined);
+      carried?.end(response && expiredAcksOf(response));
     }
   }
 
-  /** Waits until deliveries are due. It sends the counts too, because Weir 0.6 lacks `waitOnly`, and leases what becomes due. */
-  async function wait({ maxCount, prefetchCount }: Demand): Promise<void> {
+  /** Waits until deliveries are due. The counts limit what it may lease, as in a handover. */
+  async function longPoll({ maxCount, prefetchCount }: Demand): Promise<void> {
     const startedAt = performance.now();
     const waitMs = startedAt < shortened.until ? shortened.waitMs : WAIT_MS;
-    const request = {
-      subscription,
-      maxCount,
-      prefetchCount,
-      waitOnly: server.isAtLeast07,
-      wait: durationFromMs(waitMs),
-    };
+    const request = { subscription, maxCount, prefetchCount, waitOnly: true, wait: durationFromMs(waitMs) };
     isWaiting = true;
     acks.schedule();
     try {
       const { deliveries } = await call(request, stopping);
       const hasEndedEarly = performance.now() - startedAt < waitMs / 2;
-      // The pause prevents a busy loop, because a server that is shutting down ends every wait at once.
+      // The pause prevents a busy loop, because a server that is shutting down ends every long poll at once.
       if (hasEndedEarly && !isMoreDue && deliveries.length === 0) await pause(backoffMs(0), stopping);
     } catch (error) {
       const halfMs = Math.floor((performance.now() - startedAt) / 2);
-      // Weir's own errors have a reason, so a proxy may have cut this call off. If it did so after 10 s, the next waits last 5 s.
+      // Weir's own errors have a reason, so a proxy may have cut this call off. If it did so after 10 s, the next long polls last 5 s.
       if (weirErrorOf(error)?.reason === undefined && halfMs >= MIN_WAIT_MS)
         shortened = { waitMs: Math.min(halfMs, waitMs), until: startedAt + SHORTENED_MS };
       throw error;
@@ -164,7 +151,7 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
     let failures = 0;
     void presence.keepAlive(() => isWaiting, stopping);
     while (!isStopping()) {
-      const ackCount = server.isAtLeast07 ? acks.ready : 0;
+      const ackCount = server.acceptsAcks ? acks.ready : 0;
       const demand = scheduler.demand(ackCount);
       if (demand === undefined) {
         await options.nextChange();
@@ -174,16 +161,16 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       const mustReport = waitIds.firstUnanswered() !== 0n || (ackCount > 0 && !acks.mayDelayAll());
       const shouldPull = isMoreDue || (mustReport && !waitIds.hasKeptWait());
       // A quick handler is about to finish. One pull can then acknowledge its event and get the next of its
-      // key. Starting a wait now would take three calls: the wait, an acknowledgement and a pull.
-      if (!shouldPull && !mayDelayAcks && server.isAtLeast07 && scheduler.resultExpectedMs() > 0) {
+      // key. Starting a long poll now would take three calls: the long poll, an acknowledgement and a pull.
+      if (!shouldPull && !mayDelayAcks && server.acceptsAcks && scheduler.resultExpectedMs() > 0) {
         await Promise.race([options.nextChange(), pause(scheduler.resultExpectedMs())]);
         continue;
       }
       try {
-        await (shouldPull ? pull(demand) : wait(demand));
+        await (shouldPull ? pull(demand) : longPoll(demand));
       } catch (error) {
         const mayBeOlder = server.noteFailure(error);
-        // The key may have been replaced during the wait. The next pull shows whether there is a new one.
+        // The key may have been replaced during the long poll. The next pull shows whether there is a new one.
         const mayBeRotated = !shouldPull && weirErrorOf(error)?.code === Code.Unauthenticated;
         // The next call does not wait, so that onOpen is prompt.
         isMoreDue = true;
@@ -204,6 +191,6 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   return {
     run,
     abandonedWaitId: () => waitIds.firstUnanswered(),
-    carriesAcks: () => server.isAtLeast07 && !isWaiting,
+    carriesAcks: () => server.acceptsAcks && !isWaiting,
   };
 }

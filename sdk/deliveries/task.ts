@@ -4,6 +4,7 @@ import { type PullDeliveriesResponse, type PulledDelivery } from "../gen/weir/v1
 import { requireFit } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { type Lease } from "./leases/leases.ts";
+import { leaseSupportOf } from "./older-servers.ts";
 import { type AttemptTrace } from "./tracing.ts";
 
 /**
@@ -72,10 +73,12 @@ export interface Task {
 
 /** Makes the tasks of a pull that has just returned. `leases[i]` belongs to its `deliveries[i]`. */
 export function createTasks(
-  { deliveries, mayPrefetch, acceptsAcks }: PullDeliveriesResponse,
+  response: PullDeliveriesResponse,
   leases: readonly Lease[],
   options: SchemaOptions,
 ): Task[] {
+  const { deliveries, mayPrefetch } = response;
+  const { canRelease } = leaseSupportOf(response);
   const receivedAt = performance.now();
   const tasks: Task[] = [];
   for (const [index, pulled] of deliveries.entries()) {
@@ -92,8 +95,7 @@ export function createTasks(
       group: pulled.group,
       isIsolated: pulled.isolated,
       mayPrefetch,
-      // Weir 0.6 can release too, but says so only where it allows prefetching.
-      canRelease: acceptsAcks || mayPrefetch,
+      canRelease,
       bytes: Number(dataSize),
       acceptedAt: receiveTime === undefined ? Infinity : timestampMs(receiveTime),
       isReadable() {

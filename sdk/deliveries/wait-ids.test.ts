@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { PullDeliveriesResponseSchema } from "../gen/weir/v1/delivery_pb.ts";
-import { createServerSupport } from "./server-support.ts";
+import { createServerSupport } from "./older-servers.ts";
 import { createWaitIds } from "./wait-ids.ts";
 
 test("a consumer that could not resume a kept wait asks for ordinary handovers for five seconds", () => {

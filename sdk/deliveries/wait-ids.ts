@@ -1,30 +1,30 @@
 import { type PullDeliveriesRequest, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
-import { type ServerSupport } from "./server-support.ts";
+import { type ServerSupport } from "./older-servers.ts";
 
-/** A consumer that was blocked for this long between the starts of two waits asks for no handover for a while. */
+/** A consumer that was blocked for this long between the starts of two long polls asks for no handover for a while. */
 const LONG_BLOCK_MS = 2_000;
 const NO_HANDOVER_MS = 3_600_000;
 /**
- * How long a consumer asks for no kept wait after it could not resume one. It is too slow, or a load balancer spreads its calls,
- * and kept waits would only delay deliveries.
+ * How long a consumer asks for no handover between two calls, after it could not resume a long poll that the server had kept
+ * open. The consumer is too slow, or a load balancer spreads its calls, so such handovers would only delay deliveries.
  */
 const NO_KEPT_WAIT_MS = 5_000;
 
 type CallIds = Pick<PullDeliveriesRequest, "waitId" | "nextWaitId" | "abandonedWaitId">;
 
-/** Asks for handovers, and makes sure that every wait that may have deliveries is answered or abandoned. */
+/** Asks for handovers, and makes sure that every long poll that may have deliveries is answered or abandoned. */
 export interface WaitIds {
   /** Returns the ids for a new call. They count as unanswered until `noteResponse`. */
   beginCall(isWait: boolean): CallIds;
   noteResponse(sent: CallIds, response: PullDeliveriesResponse): void;
-  /** Whether the server has kept a wait, which the next call should resume. */
+  /** Whether the server has kept a long poll open, which the next call should resume. */
   hasKeptWait(): boolean;
-  /** The oldest wait that was kept or cut off, or 0. */
+  /** The id of the oldest long poll that was kept open or cut off, or 0. */
   firstUnanswered(): bigint;
 }
 
 export function createWaitIds(server: ServerSupport, prefetches: boolean, blockedMs: () => number): WaitIds {
-  /** It has at most two ids, because a call that abandons a wait begins no other. */
+  /** It has at most two ids, because a call that abandons a long poll begins no other. */
   const unanswered = new Set<bigint>();
   const firstUnanswered = (): bigint => unanswered.values().next().value ?? 0n;
   let hasKeptWait = false;
@@ -52,7 +52,7 @@ export function createWaitIds(server: ServerSupport, prefetches: boolean, blocke
       const resumes = isWait && hasKeptWait;
       hasKeptWait = false;
       if (!wantsHandover(isWait) || (unanswered.size > 0 && !resumes)) return ids;
-      // With the same id in both fields, a server of any version that does not have the kept wait abandons it.
+      // With the same id in both fields, any server that does not have this long poll open abandons it.
       if (isWait) ids.waitId = resumes ? ids.abandonedWaitId : newId();
       if (server.keepsWaits && performance.now() >= noKeptWaitUntil) ids.nextWaitId = newId();
       return ids;

@@ -250,9 +250,9 @@ class Consumer:
 
     def pull(self) -> None:
         """Asks for as many deliveries as there is room for, if any."""
-        acks = self.results.ready_acks() if self.puller.accepts_acks else []
+        acks = self.results.ready_acks() if self.puller.server.accepts_acks else []
         demand = self.scheduler.demand(sum(lease in self.results.unreported for lease in acks))
-        if demand is None or (not acks and self.should_delay_wait()):
+        if demand is None or (not acks and self.should_delay_long_poll()):
             return
         request = PullDeliveriesRequest(
             subscription=self.subscription, max_count=demand.max_count, prefetch_count=demand.prefetch_count
@@ -262,9 +262,9 @@ class Consumer:
         request.accepts_runs, request.max_run_length = demand.max_run_length > 0, demand.max_run_length
         self.puller.start(request, acks)
 
-    def should_delay_wait(self) -> bool:
-        """Otherwise each event of an ordered key would take three calls: a wait, an acknowledgement and a pull."""
-        would_wait = self.puller.accepts_acks and not self.puller.is_more_due
+    def should_delay_long_poll(self) -> bool:
+        """Otherwise each event of an ordered key would take three calls: a long poll, an acknowledgement and a pull."""
+        would_wait = self.puller.server.accepts_acks and not self.puller.is_more_due
         return would_wait and self.scheduler.expects_result() and not may_delay(self.scheduler.tasks[State.RUNNING])
 
     def receive(self, leases: list[Lease]) -> None:

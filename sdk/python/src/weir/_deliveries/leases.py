@@ -15,6 +15,7 @@ from .._errors import WeirError, backoff, decoded_errors
 from ..gen.weir.v1 import delivery_pb as pb
 from ..gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .event_loop import EventLoopWatch
+from .older_servers import ServerSupport, support_of
 
 # A lease is extended this many times within its duration, so that it survives a failed call.
 EXTENSIONS_PER_LEASE = 3
@@ -54,10 +55,8 @@ class Pull:
     received: float
     may_prefetch: bool
     """Whether the subscription lets a consumer hold more than it can begin, and give back what has waited."""
-    can_release: bool
-    """False for a server of Weir 0.6, which would hand a postponed delivery out again at once."""
+    server: ServerSupport
     may_delay_acks: bool
-    accepts_backoff: bool = False
     extended: dict[str, "Lease"] = field(default_factory=dict)
     extending: asyncio.Task[None] = field(init=False)
 
@@ -123,8 +122,7 @@ class Leases:
         # lease for the response to arrive, plus any time that the event loop was blocked. The time of a slow call may
         # instead have gone into its response, so only an extension shows whether those leases still hold.
         term = Term(sent, now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
-        pull = Pull(seconds, now, response.may_prefetch, response.accepts_acks, response.may_delay_acks)
-        pull.accepts_backoff = response.accepts_backoff
+        pull = Pull(seconds, now, response.may_prefetch, support_of(response), response.may_delay_acks)
         for each in response.deliveries:
             pull.extended[each.ack_id] = Lease(
                 each, asyncio.Event() if self.is_async else threading.Event(), pull, term

@@ -39,11 +39,11 @@ class Presence:
             self.client += f" {metadata.version('weir-sdk')}"
 
     async def keep_alive(self, is_waiting: Callable[[], bool]) -> None:
-        """Sends heartbeats until it is cancelled, except during a wait, which is a sign of life itself."""
+        """Sends heartbeats until it is cancelled, except during a long poll, which is a sign of life itself."""
         while True:
             await asyncio.sleep(HEARTBEAT)
             if not is_waiting():
-                # A heartbeat can be lost. Weir 0.6 lacks this method, and any other fault also shows in the pulls.
+                # A heartbeat can be lost. Any fault that matters also shows in the pulls.
                 with suppress(WeirError):
                     await self.report(REPORT_TIMEOUT)
 

@@ -19,6 +19,7 @@ from .._redaction import shown_cause, without_query_values
 from ..gen.weir.v1 import delivery_pb as pb
 from .handler import PostponeDelivery, RejectDelivery, RetryDelivery
 from .leases import MAX_BATCH, Calls, Lease, Leases
+from .older_servers import POSTPONING_NEEDS_UPGRADE, send_rejection, send_release
 
 # How long acknowledgements wait for a pull that can carry them, or for more of them.
 LINGER = 0.1
@@ -118,8 +119,8 @@ class Results:
     def add(self, lease: Lease, result: Result) -> None:
         """Also for a lost lease, because Weir accepts a result until it has recorded the expiry."""
         lease.stop_extending()
-        if result.until is not None and not lease.pull.can_release:
-            result = self.refuse(lease, "It needs Weir 0.7 or newer.")
+        if result.until is not None and not lease.pull.server.can_postpone:
+            result = self.refuse(lease, POSTPONING_NEEDS_UPGRADE)
         self.unreported[lease], self.queues[result][lease] = time.monotonic(), 0
 
     def refuse(self, lease: Lease, reason: str) -> Result:
@@ -137,7 +138,7 @@ class Results:
         return self.begin(ACK, acks)
 
     def end_carry(self, acks: list[Lease], expired: list[str] | None) -> None:
-        """`expired` is None if the pull failed, or if an older server ignored the acknowledgements."""
+        """`expired` is None if the pull failed, or if the server ignored the acknowledgements."""
         self.carried_until = 0
         if expired is not None:
             self.confirm(ACK, acks, expired)
@@ -208,25 +209,16 @@ class Results:
         """Returns the ack ids whose leases had ended."""
         service, name, text = self.calls.service, self.calls.subscription, result.error
         delay = None if result.delay is None else Duration.from_seconds(result.delay)
-        try:
-            with decoded_errors():
-                if result.kind == "ack":
-                    ack = pb.AckDeliveriesRequest(subscription=name, ack_ids=ids, skipped_ack_ids=skipped)
-                    return (await service.ack_deliveries(ack)).expired_ack_ids
-                if result.kind == "release":
-                    # Weir 0.7 ignores the delay, so the time is always sent too.
-                    due = None if result.until is None else Timestamp.from_datetime(result.until)
-                    release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, due_time=due, delay=delay)
-                    release.backoff = None if result.backoff is None else Duration.from_seconds(result.backoff)
-                    return (await service.release_deliveries(release)).expired_ack_ids
-                if result.kind == "reject":
-                    rejection = pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text)
-                    return (await service.reject_deliveries(rejection)).expired_ack_ids
-                nack = pb.NackDeliveriesRequest(subscription=name, ack_ids=ids, error=text, delay=delay)
-                return (await service.nack_deliveries(nack)).expired_ack_ids
-        except WeirError as error:
-            # A proxy's 404 has the same code, but no reason.
-            if error.reason != "UNIMPLEMENTED" or result.kind in ("ack", "nack"):
-                raise
-            # The server is of Weir 0.5. What it cannot release expires, because a nack could use the last attempt.
-            return await self.send(Result("nack", text), ids, []) if result.kind == "reject" else []
+        if result.kind == "release":
+            due = None if result.until is None else Timestamp.from_datetime(result.until)
+            release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, due_time=due, delay=delay)
+            release.backoff = None if result.backoff is None else Duration.from_seconds(result.backoff)
+            return await send_release(service, release)
+        if result.kind == "reject":
+            return await send_rejection(service, pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text))
+        with decoded_errors():
+            if result.kind == "ack":
+                ack = pb.AckDeliveriesRequest(subscription=name, ack_ids=ids, skipped_ack_ids=skipped)
+                return (await service.ack_deliveries(ack)).expired_ack_ids
+            nack = pb.NackDeliveriesRequest(subscription=name, ack_ids=ids, error=text, delay=delay)
+            return (await service.nack_deliveries(nack)).expired_ack_ids
