@@ -28,25 +28,31 @@ const SERVER = `concat(extract(epoch from pg_postmaster_start_time()), '+',
 const IS_SESSION_READ_ONLY =
   "(pg_is_in_recovery() or current_setting('default_transaction_read_only')::bool)";
 
-/** SQL: lowers a timeout for this transaction, unless the application has set a lower one. */
-const lower = (setting: string, ms: string): string => `set_config('${setting}',
-  least(nullif(extract(epoch from current_setting('${setting}')::interval) * 1000, 0), ${ms})::int::text, true)`;
+/** SQL: lowers a timeout for this transaction, unless the application has set a lower one. `limit` is a text such as '5ms'. */
+const lower = (setting: string, limit: string): string => `set_config('${setting}', case
+  when nullif(current_setting('${setting}')::interval, '0') < ${limit}::interval then current_setting('${setting}')
+  else ${limit} end, true)`;
 
 // Each step uses the one before it, which fixes their order. The timeouts free the locks of a process that has frozen.
-const BEGIN = `
+const beginSql = (markSql: string): string => `
 with given as materialized (
-  select $1::text as consumer, $2::text as events, $3::text::int as timeout_ms, current_setting('lock_timeout') as lock_timeout
+  select $1::text as timeout, current_setting('lock_timeout') as lock_timeout
 ), limited as materialized (
-  select given.*, ${lower("idle_in_transaction_session_timeout", "timeout_ms")} as idle,
-    ${lower("statement_timeout", "timeout_ms")} as statement, ${lower("lock_timeout", String(MARK_WAIT_MS))} as lock
+  select lock_timeout, ${lower("idle_in_transaction_session_timeout", "timeout")} as idle,
+    ${lower("statement_timeout", "timeout")} as statement, ${lower("lock_timeout", `'${MARK_WAIT_MS}ms'`)} as lock
   from given
 ), done as materialized (
-  select lock_timeout, ${markAllSql("limited.consumer", "limited.events")} as positions from limited
+  select lock_timeout, ${markSql} as positions from limited
 )
 select json_build_object('transactionId', txid_current()::text, 'processId', pg_backend_pid()::text, 'positions', positions,
   'server', ${SERVER}, 'synchronousCommit', ${COMMIT_DURABLY},
   'lockTimeout', set_config('lock_timeout', lock_timeout, true))::text as begun
 from done`;
+
+const BEGIN_BATCH = beginSql(markAllSql("$2::text", "$3::text"));
+/** PostgreSQL plans the statement for every transaction, and one event needs no JSON, sorting or aggregate. */
+const BEGIN_ONE = beginSql(`case when weir.mark_handled($2::text, $3::text, $4::text, $5::text::timestamptz)
+  then '[0]'::json else '[]' end`);
 
 /** Sets the transaction's timeouts, makes its commit durable and marks events, in one round trip. It returns {@link Begun} as JSON. */
 export function beginStatement(
@@ -54,11 +60,12 @@ export function beginStatement(
   events: readonly ReceivedEvent[],
   timeoutMs: number,
 ): Statement {
-  const identities = JSON.stringify(events.map((event) => identify("The inbox", event)));
-  return {
-    text: BEGIN,
-    values: [consumer, identities, String(Math.ceil(Math.min(timeoutMs, MAX_TIMEOUT_MS)))],
-  };
+  const timeout = `${Math.ceil(Math.min(timeoutMs, MAX_TIMEOUT_MS))}ms`;
+  const identities = events.map((event) => identify("The inbox", event));
+  if (identities.length !== 1)
+    return { text: BEGIN_BATCH, values: [timeout, consumer, JSON.stringify(identities)] };
+  const { source, id, time } = identities[0]!;
+  return { text: BEGIN_ONE, values: [timeout, consumer, source, id, time] };
 }
 
 /** Returns the id of the transaction in which it runs. */

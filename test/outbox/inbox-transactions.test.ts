@@ -127,6 +127,21 @@ it("limits the transaction of a process that freezes, and keeps the application'
   expect(await read(pool)).toEqual(["0", "30s", "1min"]);
 });
 
+it.each([EVENT.time, undefined, "2026-11-01T23:30:00.1234567+23:00"])(
+  "knows an event with the time %s whether it was marked alone or in a batch",
+  async (time) => {
+    const inbox = createInbox(shop.app, { name });
+    async function newAmong(...ids: string[]): Promise<string[]> {
+      const events = ids.map((id) => ({ source: "/shop", id, ...(time && { time }), extensions: {} }));
+      const call = { events, options: {}, signal: new AbortController().signal, maxLeaseMs: 60_000 };
+      const handled: string[] = [];
+      await inbox.run(call, async ({ positions }) => void handled.push(...positions.map((at) => ids[at]!)));
+      return handled;
+    }
+    expect([await newAmong("a"), await newAmong("a", "b"), await newAmong("b")]).toEqual([["a"], ["b"], []]);
+  },
+);
+
 it("takes four round trips besides the handler's", async () => {
   const pool = createPool(1);
   const client = await pool.connect();
