@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 import { pause } from "../timers.ts";
-import { type Lease } from "./leases/leases.ts";
+import { type Lease } from "./leases/lease.ts";
 import { createScheduler, type SchedulerOptions } from "./scheduler.ts";
 import { type Task } from "./task.ts";
 

@@ -3,7 +3,7 @@ import { type PlainEvent, toParsedEvent } from "../cloudevents/plain-event.ts";
 import { type PullDeliveriesResponse, type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { requireFit } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
-import { type Lease } from "./leases/leases.ts";
+import { type Lease } from "./leases/lease.ts";
 import { leaseSupportOf } from "./older-servers.ts";
 import { type AttemptTrace } from "./tracing.ts";
 

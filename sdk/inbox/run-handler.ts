@@ -13,7 +13,7 @@ import {
   toBatchHandler,
   toSingleHandler,
 } from "../deliveries/handler.ts";
-import type { Lease } from "../deliveries/leases/leases.ts";
+import type { Lease } from "../deliveries/leases/lease.ts";
 import { createTasks, type Task } from "../deliveries/task.ts";
 import { judge } from "../deliveries/verdicts.ts";
 import { PullDeliveriesResponseSchema } from "../gen/weir/v1/delivery_pb.ts";
