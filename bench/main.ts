@@ -26,13 +26,18 @@ const COMPARED_WITH_RELEASE: readonly Benchmark[] = [
   },
   {
     name: "handlers",
-    measures: "The rate of consume with even, uneven and empty handlers",
+    measures: "The rate of consume with even, uneven and empty handlers, and with an ordered key",
     load: () => import("./deliveries/handlers.ts"),
   },
   {
     name: "hop",
     measures: "The time from one service's publish or commit to the next service's handler",
     load: () => import("./hop/run.ts"),
+  },
+  {
+    name: "inbox",
+    measures: "How fast the SDKs drain a backlog through the inbox, singly and in batches",
+    load: () => import("./deliveries/inbox.ts"),
   },
   {
     name: "latency",

@@ -38,10 +38,12 @@ export interface Compared {
   readonly theirs: readonly number[];
   /** Follows their value, such as "on PostgreSQL". */
   readonly whose: string;
+  /** Other observations, such as CPU time per event. */
+  readonly notes?: readonly string[];
 }
 
 /** Prints both contenders' values, and whether the median of their ratios meets the target. */
-export function printRatio({ what, unit, target, ours, theirs, whose }: Compared): void {
+export function printRatio({ what, unit, target, ours, theirs, whose, notes = [] }: Compared): void {
   const ratio = ratiosOf(ours, theirs);
   const [sign, bound, isMet] =
     "atLeast" in target
@@ -54,6 +56,7 @@ export function printRatio({ what, unit, target, ours, theirs, whose }: Compared
     ratio: describeRatio(ratio),
     target: `${sign} ${Math.round(bound * 100)} %`,
     isMet,
+    notes,
   });
 }
 
