@@ -46,10 +46,7 @@ const QUERIES: readonly (readonly [string, readonly string[]])[] = [
   ["search syntax", ["docs/reference/filter.md", "docs/guides/search.md"]],
   ["live tail", ["docs/guides/tail.md"]],
   ["create tenant", ["docs/guides/tenants.md", "docs/getting-started/customer-webhooks.md"]],
-  [
-    "rate limit 429",
-    ["docs/reference/tenants.md", "docs/reference/webhooks.md", "docs/reference/ingest.md"],
-  ],
+  ["rate limit 429", ["docs/reference/tenants.md", "docs/reference/webhooks.md", "docs/reference/ingest.md"]],
   ["kubernetes helm", ["docs/operating/deploy.md"]],
   ["do I need kafka", ["docs/operating/kafka.md", "docs/operating/event-log.md"]],
   [
