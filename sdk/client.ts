@@ -18,8 +18,9 @@ import { type Event } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
+import { bindContext } from "./rpc/bind-context.ts";
 import { CALL_KEYS, createService } from "./rpc/service.ts";
-import { type ClientOptions, createTransport } from "./rpc/transport.ts";
+import { type ClientOptions, createBoundTransport, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 import type { WeirStatsClient } from "./stats/client.ts";
 import type { PlainTailOptions } from "./tail/plain.ts";
@@ -68,8 +69,11 @@ const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress"];
 export interface WeirClient<Events = unknown>
   extends WeirDeliveryClient<Events>, WeirEventTypeClient, WeirStatsClient, WeirTenantClient {
   /**
-   * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share
-   * batches. Transient failures are retried for 30 seconds. A retry never stores the event twice.
+   * Publishes one event, filling in its id and time, and resolves once it is on the log. Transient failures are retried
+   * for 30 seconds. A retry never stores the event twice.
+   *
+   * A token function is called for each event, in the async context of its caller. Concurrent calls share a batch only if
+   * they get the same token, so a function that creates tokens should cache them.
    *
    * Rejects with a TypeError for an unknown key, a value that cannot be sent or data that does not match its schema,
    * and otherwise with a PublishError.
@@ -138,6 +142,8 @@ export interface WeirClient<Events = unknown>
    * Creates a publisher, which batches events, keeps their order per key and retries transient failures. Close it when
    * you are done. Throws a RangeError for a limit below 1. On workerd, each request needs its own publisher.
    *
+   * A publisher has one identity: it calls a token function in the async context in which it was created.
+   *
    * @example
    * ```ts
    * await using publisher = weir.publisher();
@@ -170,12 +176,16 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
   const transport = createTransport(options);
   const ingest = createService(IngestService, transport, options);
   const search = createService(SearchService, transport, options);
-  const publisher = (publisherOptions?: PublisherOptions, schemaOptions?: SchemaOptions): Publisher => {
+  const publisher = (publisherOptions?: PublisherOptions, isShared = false): Publisher => {
     if (isWorkerdGlobalScope())
       throw new TypeError(
         "Requests cannot share a publisher on workerd. Publish, or create the publisher, in the handler.",
       );
-    return createPublisher(ingest, publisherOptions, typeof options.token === "function", schemaOptions);
+    if (typeof options.token !== "function")
+      return createPublisher(ingest, publisherOptions, options, isShared);
+    // The shared publisher sets the token of each request itself.
+    const own = isShared ? createTransport(options, undefined, {}) : createBoundTransport(options);
+    return createPublisher(createService(IngestService, own, options), publisherOptions, options, isShared);
   };
   const delivery = loadOnce(async () =>
     (await import("./deliveries.ts")).createWeirDeliveryClient<unknown>(options),
@@ -206,10 +216,10 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       reportUnknownKeys("events", query, QUERY_KEYS, options, { path: "query" });
       return events(query, callOptions);
     },
-    publisher: (publisherOptions) => publisher(publisherOptions, options),
+    publisher: (publisherOptions) => publisher(publisherOptions),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"], "publish");
-      sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS });
+      sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS }, true);
       // Only calls from one run of synchronous code are sure to belong to one request.
       if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));
       return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event, options), publishOptions));
@@ -228,7 +238,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
     stats: async (...args) => await (await import("./stats/client.ts")).createStats(options)(...args),
     tail: (tailOptions = {}) =>
       lazyTail(
-        async () => (await import("./tail/plain.ts")).openTail(options, tailOptions),
+        bindContext(async () => (await import("./tail/plain.ts")).openTail(options, tailOptions)),
         (event) => toParsedEvent(event, tailOptions.withData ? options : undefined),
         tailOptions?.cursor,
       ),

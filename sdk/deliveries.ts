@@ -22,7 +22,7 @@ import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
 import { createService } from "./rpc/service.ts";
-import { type ClientOptions, createTransport } from "./rpc/transport.ts";
+import { type ClientOptions, createBoundTransport, createTransport } from "./rpc/transport.ts";
 import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 import { readDeclaration, type SubscriptionSettings } from "./subscriptions/declaration.ts";
 import { ensureSubscription, type EnsureSubscriptionOptions } from "./subscriptions/ensure.ts";
@@ -174,7 +174,8 @@ export function createWeirDeliveryClient(options: ClientOptions): WeirDeliveryCl
 export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions): WeirDeliveryClient {
   checkSchemaOptions(options);
   const transport = createTransport(options);
-  const untraced = createClient(DeliveryService, withoutTracing(transport));
+  const untraced = (): Client<typeof DeliveryService> =>
+    createClient(DeliveryService, withoutTracing(createBoundTransport(options)));
   const subscriptions = createService(SubscriptionService, transport, options);
   return {
     subscriptions,
@@ -182,9 +183,9 @@ export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions)
       await ensureSubscription(subscriptions, options, readDeclaration(name, settings), given),
     deliveries: createService(DeliveryService, transport, options),
     consume: async (name: string, handler: unknown, given?: ConsumeOptions) =>
-      await consume(untraced, options, name, toSingleHandler(handler), readConsumeOptions(given)),
+      await consume(untraced(), options, name, toSingleHandler(handler), readConsumeOptions(given)),
     consumeBatch: async (name: string, handler: unknown, given?: ConsumeBatchOptions) =>
-      await consume(untraced, options, name, toBatchHandler(handler), readBatchOptions(given)),
+      await consume(untraced(), options, name, toBatchHandler(handler), readBatchOptions(given)),
   };
 }
 

@@ -1,7 +1,8 @@
 import { TailService } from "./gen/weir/v1/tail_pb.ts";
 import { createTail, type Tail, TAIL_KEYS, type TailOptions } from "./tail/follow.ts";
+import { checkOptions } from "./rpc/options.ts";
 import { createService } from "./rpc/service.ts";
-import { type ClientOptions, createTransport } from "./rpc/transport.ts";
+import { type ClientOptions, createBoundTransport } from "./rpc/transport.ts";
 import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
 
 export { type Event } from "./gen/weir/v1/event_pb.ts";
@@ -35,10 +36,11 @@ export interface WeirTailClient {
  * Throws a TypeError for an invalid option.
  */
 export function createWeirTailClient(options: ClientOptions): WeirTailClient {
-  const service = createService(TailService, createTransport(options), options);
+  checkOptions(options);
   return {
     tail(tailOptions) {
       reportUnknownKeys("tail", tailOptions, TAIL_KEYS, options);
+      const service = createService(TailService, createBoundTransport(options), options);
       return createTail(service, tailOptions, typeof options.token === "function");
     },
   };

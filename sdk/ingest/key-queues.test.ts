@@ -6,6 +6,7 @@ interface Item {
   readonly key: string;
   readonly bytes: number;
   readonly number: number;
+  token: string | undefined;
 }
 
 const limits = { events: 4, bytes: 100 };
@@ -13,19 +14,19 @@ const limits = { events: 4, bytes: 100 };
 test("fills a batch from one queue after another, within the limits", () => {
   const queues = createKeyQueues<Item>();
   for (const [number, key] of ["a", "a", "b", "a", "c", "c"].entries())
-    queues.add({ key, bytes: 10, number });
+    queues.add({ key, bytes: 10, number, token: "" });
   expect(queues.open).toEqual({ events: 6, bytes: 60 });
-  expect(queues.take(limits).map(({ number }) => number)).toEqual([0, 1, 3, 2]);
+  expect(queues.take("", limits).map(({ number }) => number)).toEqual([0, 1, 3, 2]);
   expect(queues.open).toEqual({ events: 2, bytes: 20 });
-  expect(queues.take({ events: 4, bytes: 15 }).map(({ number }) => number)).toEqual([4]);
-  expect(queues.take(limits)).toEqual([]);
+  expect(queues.take("", { events: 4, bytes: 15 }).map(({ number }) => number)).toEqual([4]);
+  expect(queues.take("", limits)).toEqual([]);
 });
 
 test("puts an oversized item in a batch of its own", () => {
   const queues = createKeyQueues<Item>();
-  for (const [number, bytes] of [10, 500, 10].entries()) queues.add({ key: "a", bytes, number });
+  for (const [number, bytes] of [10, 500, 10].entries()) queues.add({ key: "a", bytes, number, token: "" });
   const sizes: number[] = [];
-  for (let batch = queues.take(limits); batch.length > 0; batch = queues.take(limits)) {
+  for (let batch = queues.take("", limits); batch.length > 0; batch = queues.take("", limits)) {
     sizes.push(batch.length);
     queues.reopen(["a"]);
   }
@@ -34,23 +35,23 @@ test("puts an oversized item in a batch of its own", () => {
 
 test("holds back later items behind requeued ones", () => {
   const queues = createKeyQueues<Item>();
-  const items = [0, 1, 2, 3].map((number) => ({ key: "a", bytes: 1, number }));
+  const items = [0, 1, 2, 3].map((number) => ({ key: "a", bytes: 1, number, token: "" }));
   for (const item of items.slice(0, 3)) queues.add(item);
-  queues.take(limits);
+  queues.take("", limits);
   queues.add(items[3]!);
   queues.requeue(items.slice(1, 3));
   expect(queues.open.events).toBe(0);
-  expect(queues.take(limits)).toEqual([]);
+  expect(queues.take("", limits)).toEqual([]);
   queues.reopen(["a", "never seen"]);
-  expect(queues.take(limits)).toEqual(items.slice(1));
+  expect(queues.take("", limits)).toEqual(items.slice(1));
 });
 
 test("keeps the remaining item when nearly all of a long queue is removed", () => {
   const queues = createKeyQueues<Item>();
-  const items = Array.from({ length: 200_000 }, (_, number) => ({ key: "a", bytes: 1, number }));
+  const items = Array.from({ length: 200_000 }, (_, number) => ({ key: "a", bytes: 1, number, token: "" }));
   for (const item of items) queues.add(item);
   for (const item of items.toReversed()) if (item.number > 0) queues.remove(item);
-  expect(queues.take(limits)).toEqual([items[0]]);
+  expect(queues.take("", limits)).toEqual([items[0]]);
 });
 
 /** Adds, takes and removes items as the steps say, and requeues part of each batch. */
@@ -71,13 +72,20 @@ function play(steps: readonly { readonly add: string; readonly act: number }[]):
     queues.reopen(batch.map(({ key }) => key));
   };
   const take = (): void => {
-    const batch = queues.take(limits);
+    const [token = ""] = queues.readyTokens();
+    const batch = queues.take(token, limits);
+    expect(batch.filter((item) => item.token !== token)).toEqual([]);
     expect(batch.length).toBeLessThanOrEqual(limits.events);
     for (const { key } of batch) expect(busy()).not.toContain(key);
     if (batch.length > 0) inFlight.push(batch);
   };
   for (const { add, act } of steps) {
-    const item = { key: add, bytes: (act * 7) % 60, number: added.length };
+    const item = {
+      key: add,
+      bytes: (act * 7) % 60,
+      number: added.length,
+      token: act % 7 === 0 ? "other" : "",
+    };
     added.push(item);
     queues.add(item);
     if (act % 4 === 0) take();

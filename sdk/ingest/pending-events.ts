@@ -19,6 +19,14 @@ export interface Entry extends Queued {
   readonly reject: (error: PublishError) => void;
   /** Cleanup to run when the event settles. */
   readonly release: (() => void) | undefined;
+  /** Asks the event's caller for another token. Only an event that has its caller's own token has this function. */
+  renewToken: (() => void) | undefined;
+  /** The timer that runs while the event waits for its token. */
+  timer: Timer | undefined;
+  /** The sender's `progressTime` at the event's first attempt. */
+  turnTime: number | undefined;
+  /** How often the event's timeout was restarted because it was waiting for its turn. */
+  restarts: number;
   /** When the event times out, by performance.now(). */
   deadline: number;
   /** Whether the deadline was extended because the process was suspended. */
@@ -56,7 +64,7 @@ export interface PendingEventsOptions {
   readonly timers: Timers;
   /** How long after `add` an event times out. */
   readonly timeoutMs: number;
-  /** Must settle the event. */
+  /** Settles the event. If it does not, the event's timeout restarts. */
   readonly onTimeout: (entry: Entry) => void;
   /** Called whenever an event settles. */
   readonly onSettled: () => void;
@@ -88,6 +96,7 @@ export function createPendingEvents({
     if (!entries.delete(entry)) return false;
     bytes -= entry.bytes;
     entry.release?.();
+    if (entry.timer !== undefined) timers.clear(entry.timer);
     if (entries.size === 0) {
       timers.clear(timer);
       timer = undefined;
@@ -120,6 +129,9 @@ export function createPendingEvents({
         return;
       }
       onTimeout(entry);
+      if (!entries.delete(entry)) continue;
+      entry.deadline = now + timeoutMs;
+      entries.add(entry);
     }
   };
 

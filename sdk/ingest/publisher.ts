@@ -9,6 +9,8 @@ import type { SchemaOptions } from "../schemas/schema.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { BatchCreateEventsRequestSchema, type IngestService } from "../gen/weir/v1/ingest_pb.ts";
+import { warnOnce } from "../logger.ts";
+import type { WeirClientOptions } from "../rpc/transport.ts";
 import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { createKeyQueues } from "./key-queues.ts";
 import { createBufferSlots } from "./buffer-slots.ts";
@@ -63,7 +65,7 @@ export interface Publisher<Events = any> extends AsyncDisposable {
    *
    * Events with the same key (the partitionkey extension, otherwise source and subject) reach the log in call order:
    * while an event is being retried, later events with its key wait. An event that is rejected or times out does not
-   * block other events.
+   * block other events. Handlers see this order only in an ordered subscription.
    *
    * Aborting the signal ends the wait. An event that has not been sent by then never will be; if it was sent, its
    * outcome is unknown.
@@ -86,16 +88,26 @@ export interface Publisher<Events = any> extends AsyncDisposable {
   readonly buffered: { readonly events: number; readonly bytes: number };
 }
 
+/** With the 30 seconds of `weir.publish`, an event waits for at most ten minutes. */
+const MAX_RESTARTS = 19;
+const BACKLOG_WARNING =
+  "events are waiting in publish behind others whose tokens differ or fail. Only events with the same token share a request, so cache your tokens, or use weir.publisher().";
+
 /**
- * Creates a publisher. The client's transport must use binary protobuf. `hasFreshTokens` means that each call gets a
- * new token. An event that does not fit its schema is refused. Throws a RangeError for an invalid limit.
+ * Creates a publisher. The transport of `ingest` must use binary protobuf. An event that does not fit its schema is
+ * refused. Throws a RangeError for an invalid limit.
+ *
+ * `isShared` is for `weir.publish`, which has checked its events already. If the token is a function, a shared publisher
+ * sends each event with the token of its own caller, so the transport must add no token.
  */
 export function createPublisher(
   ingest: Client<typeof IngestService>,
   options: PublisherOptions = {},
-  hasFreshTokens = false,
-  clientOptions: SchemaOptions = {},
+  client: Partial<WeirClientOptions> & SchemaOptions = {},
+  isShared = false,
 ): Publisher {
+  const clientOptions = isShared ? {} : client;
+  const getToken = isShared && typeof client.token === "function" ? client.token : undefined;
   reportUnknownKeys("publisher", options, PUBLISHER_KEYS, clientOptions);
   const { batchEvents = 256, batchBytes = 1_000_000, lingerMs = 5, timeoutMs = 120_000 } = options;
   const { bufferEvents = 10_000, bufferBytes = 2 ** 25, onFull = "wait", onRefused, signal: stop } = options;
@@ -119,6 +131,10 @@ export function createPublisher(
     onSettled: () => slots.free(),
     onRejected: report,
     onTimeout(entry) {
+      // If tokens differ, one key's events need a round trip each. An event does not fail for waiting in a queue that moves.
+      const turnTime = entry.turnTime ?? (entry.token === undefined ? -Infinity : sender.progressTime());
+      if (getToken && performance.now() - turnTime < timeoutMs / 2 && entry.restarts++ < MAX_RESTARTS)
+        return warnOnce(client, BACKLOG_WARNING);
       const last = entry.lastError;
       const reason = last === undefined ? "DEADLINE_EXCEEDED" : (last.reason ?? "UNREACHABLE");
       const detail = last === undefined ? " (no response)" : "";
@@ -127,11 +143,11 @@ export function createPublisher(
   });
   const limits = { events: batchEvents, bytes: batchBytes };
   const slots = createBufferSlots({ events: bufferEvents, bytes: bufferBytes }, () => pending.size, timers);
-  const sender = createSender({ ingest, hasFreshTokens, queues, pending, timers, limits, lingerMs });
+  const sender = createSender({ ingest, client, getToken, queues, pending, timers, limits, lingerMs });
   let isClosed = false;
 
   const giveUp = (entry: Entry, reason: PublishReason, text: string): void => {
-    queues.remove(entry);
+    sender.remove(entry);
     const last = entry.lastError;
     pending.reject(entry, reason, last === undefined ? text : `${text} (last error: ${last.message})`);
   };
@@ -183,11 +199,19 @@ export function createPublisher(
         const rejection = whyRejected(signal);
         const cancel = (): void => giveUp(entry, "CANCELLED", "the signal was aborted");
         const entry: Entry = {
-          ...encoded,
+          // A spread would be slower.
+          key: encoded.key,
+          request: encoded.request,
+          bytes: encoded.bytes,
           caller: activeContext(),
           resolve,
           reject,
           release: signal && onAbort(signal, cancel),
+          token: getToken ? undefined : "",
+          renewToken: undefined,
+          timer: undefined,
+          turnTime: undefined,
+          restarts: 0,
           flushGroup: undefined,
           deadline: 0,
           isExtended: false,
@@ -203,7 +227,7 @@ export function createPublisher(
         }
         queues.add(entry);
         slots.take(entry.bytes);
-        sender.wake();
+        sender.start(entry);
       });
       if (onRefused !== undefined) receipt.catch(() => {});
       return receipt;

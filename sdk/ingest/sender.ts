@@ -8,6 +8,7 @@ import {
   type EventResult,
   type IngestService,
 } from "../gen/weir/v1/ingest_pb.ts";
+import { supplyTokens, type TokenSupply } from "./caller-token.ts";
 import { type BatchLimits, type KeyQueues } from "./key-queues.ts";
 import { backoffMs, errorOfStatus, isRetryable, isOutcomeUnknown } from "../rpc/retry.ts";
 import { type Timer, type Timers } from "../timers.ts";
@@ -15,30 +16,37 @@ import { isUnsent } from "../rpc/unsent.ts";
 import { type Entry, type PendingEvents } from "./pending-events.ts";
 import { callFor, type TraceContext } from "./trace-context.ts";
 
-/** Maximum concurrent calls. They never share a key (docs/internals/decisions/publisher.md). */
-const CONCURRENCY = 4;
+/** Maximum concurrent calls with one token, and in all. They never share a key (docs/internals/decisions/publisher.md). */
+const CALLS_PER_TOKEN = 4;
+const MAX_CALLS = 32;
 /** Applies even if the client has no timeout, because a few hanging calls would block all sending. */
 const MAX_CALL_MS = 60_000;
 /** The field number of BatchCreateEventsRequest.events. */
 const EVENTS_FIELD = 1;
 
 /** The clients that have had a response from Weir. A publisher can be short-lived, so it learns this from its client. */
-const succeededClients = new WeakSet<SenderOptions["ingest"]>();
+const succeededClients = new WeakSet<SenderOptions["client"]>();
 
 /** Sends queued events in batches. */
 export interface Sender {
-  /** Call after queueing an event. */
-  wake(): void;
+  /** Call after queueing an event, in the async context of its caller. */
+  start(entry: Entry): void;
+  /** Removes an event that has been given up, and lets the later events of its key go ahead. */
+  remove(entry: Entry): void;
   /** Sends queued events without waiting for `lingerMs`. */
   sendNow(): void;
+  /** When a call last succeeded, or an event was removed because of its own token, by performance.now(). */
+  progressTime(): number;
 }
 
 /** Options of {@link createSender}. */
 export interface SenderOptions {
   /** Its transport must use binary protobuf. */
   readonly ingest: Client<typeof IngestService>;
-  /** Whether each call gets a new token, which makes an expired token worth a retry. */
-  readonly hasFreshTokens: boolean;
+  /** The client's options. A token function makes an expired token worth a retry. */
+  readonly client: { readonly token?: unknown };
+  /** Returns the token of an event's caller. Without it, every event has the token "", and the transport adds the real one. */
+  readonly getToken: TokenSupply["getToken"] | undefined;
   readonly queues: KeyQueues<Entry>;
   readonly pending: PendingEvents;
   readonly timers: Timers;
@@ -51,11 +59,16 @@ export interface SenderOptions {
  * of its events is in flight or waiting for a retry. A call is aborted once all its events have settled.
  */
 export function createSender(options: SenderOptions): Sender {
-  const { ingest, hasFreshTokens, queues, pending, timers, lingerMs } = options;
+  const { ingest, client, getToken, queues, pending, timers, lingerMs } = options;
+  const hasFreshTokens = typeof client.token === "function";
   const limits = { ...options.limits };
   const { open } = queues;
-  let calls = 0;
-  /** Consecutive failed calls. */
+  /** The token of each running call. */
+  const calls: string[] = [];
+  let progressTime = -Infinity;
+  /** The token of the last failed call. Only this token is paused, because the fault may be its own, such as a rate limit. */
+  let failedToken: string | undefined;
+  /** Consecutive failed calls with that token. */
   let failures = 0;
   /** Whether the queued events have lingered long enough. */
   let isDue = false;
@@ -64,14 +77,26 @@ export function createSender(options: SenderOptions): Sender {
   /** When the pause ends, by performance.now(). */
   let pausedUntil = 0;
 
-  const wake = (): void => {
+  const maySend = (token: string): boolean => {
+    const hasFailed = token === failedToken;
+    if (hasFailed && pause !== undefined) return false;
     // After a failure, probe with one call at a time until one succeeds.
-    const maxCalls = failures > 0 ? 1 : CONCURRENCY;
+    return calls.filter((each) => each === token).length < (hasFailed && failures > 0 ? 1 : CALLS_PER_TOKEN);
+  };
+
+  const sendSoon = (): void => {
+    if (open.events > 0) linger ??= timers.set(lingerMs, sendNow);
+  };
+
+  const wake = (): void => {
     const isEnough = (): boolean => isDue || open.events >= limits.events || open.bytes >= limits.bytes;
-    while (pause === undefined && calls < maxCalls && open.events > 0 && isEnough())
-      void send(queues.take(limits));
+    // A token that has more to send comes round again.
+    for (const token of queues.readyTokens()) {
+      if (calls.length >= MAX_CALLS || !isEnough()) break;
+      if (maySend(token)) void send(token, queues.take(token, limits));
+    }
     if (open.events > 0) {
-      if (!isDue) linger ??= timers.set(lingerMs, sendNow);
+      if (!isDue) sendSoon();
       return;
     }
     isDue = false;
@@ -86,29 +111,70 @@ export function createSender(options: SenderOptions): Sender {
     wake();
   };
 
-  const send = async (batch: readonly Entry[]): Promise<void> => {
-    calls += 1;
+  const remove = (entry: Entry): void => {
+    queues.remove(entry);
+    if (getToken === undefined) return;
+    const hadNoToken = entry.token === undefined && entry.attempts === 0;
+    if (hadNoToken || entry.lastError?.reason === "TOKEN_EXPIRED") progressTime = performance.now();
+    sendSoon();
+  };
+
+  const supply: TokenSupply | undefined = getToken && {
+    getToken,
+    timers,
+    onToken(entry, token) {
+      entry.token = token;
+      queues.refresh(entry.key);
+      // Not at once, because the other tokens of a burst are about to arrive.
+      sendSoon();
+    },
+    onError(entry, error) {
+      if (shouldRetry(entry, error, true)) return true;
+      remove(entry);
+      return false;
+    },
+  };
+
+  const requeue = (retries: readonly Entry[]): void => {
+    for (const entry of supply ? retries : []) {
+      entry.token = undefined;
+      entry.renewToken!();
+    }
+    queues.requeue(retries);
+  };
+
+  const send = async (token: string, batch: readonly Entry[]): Promise<void> => {
+    calls.push(token);
     const call = new AbortController();
     const countdown = { remaining: batch.length, onSettled: () => call.abort() };
     for (const entry of batch) {
       entry.call = countdown;
       entry.attempts += 1;
+      entry.turnTime ??= progressTime;
     }
     const limit = timers.set(MAX_CALL_MS, () =>
       call.abort(new ConnectError("the call timed out", Code.DeadlineExceeded)),
     );
+    const callOptions = {
+      signal: call.signal,
+      ...(token && { headers: { authorization: `Bearer ${token}` } }),
+    };
     let failure: unknown;
     const response = await callFor(
       batch.map(({ caller }) => caller),
-      (traceContexts) => ingest.batchCreateEvents(requestOf(batch, traceContexts), { signal: call.signal }),
+      (traceContexts) => ingest.batchCreateEvents(requestOf(batch, traceContexts), callOptions),
     ).catch((error: unknown) => void (failure = error));
-    if (response !== undefined) succeededClients.add(ingest);
+    if (response !== undefined) {
+      succeededClients.add(client);
+      progressTime = performance.now();
+      if (token === failedToken) failures = 0;
+    }
     timers.clear(limit);
-    calls -= 1;
+    calls.splice(calls.indexOf(token), 1);
     for (const entry of batch) entry.call = undefined;
     const error = weirErrorOf(failure);
     if (error === undefined) handleResults(batch, response?.results ?? []);
-    else handleCallError(batch, error, isUnsent(failure));
+    else handleCallError(token, batch, error, isUnsent(failure));
     // Events queued during the call have lingered long enough.
     sendNow();
   };
@@ -117,14 +183,13 @@ export function createSender(options: SenderOptions): Sender {
   const shouldRetry = (entry: Entry, error: WeirError, wasUnsent = false): boolean => {
     entry.lastError = error;
     entry.isUnknown ||= !wasUnsent && isOutcomeUnknown(error);
-    if (isRetryable(error, { hasFreshTokens, hasSucceeded: succeededClients.has(ingest) }))
+    if (isRetryable(error, { hasFreshTokens, hasSucceeded: succeededClients.has(client) }))
       return pending.entries.has(entry);
     pending.reject(entry, error.reason ?? "UNREACHABLE", error.message);
     return false;
   };
 
   const handleResults = (batch: readonly Entry[], results: readonly EventResult[]): void => {
-    failures = 0;
     let waitMs = 0;
     const retries = batch.filter((entry, index) => {
       const outcome = results[index]?.outcome;
@@ -137,8 +202,13 @@ export function createSender(options: SenderOptions): Sender {
       waitMs = Math.max(waitMs, backoffMs(entry.attempts, error.retryAfterMs));
       return true;
     });
-    queues.requeue(retries);
-    const retrying = new Set(retries.map(({ key }) => key));
+    retryAfter(waitMs, batch, retries);
+  };
+
+  /** Requeues events, and holds back their keys for a time. The batch's other keys are reopened at once. */
+  const retryAfter = (waitMs: number, batch: readonly Entry[], retries: readonly Entry[]): void => {
+    requeue(retries);
+    const retrying = new Set(waitMs > 0 ? retries.map(({ key }) => key) : []);
     queues.reopen(batch.map(({ key }) => key).filter((key) => !retrying.has(key)));
     if (retrying.size === 0) return;
     timers.set(waitMs, () => {
@@ -147,14 +217,25 @@ export function createSender(options: SenderOptions): Sender {
     });
   };
 
-  const handleCallError = (batch: readonly Entry[], error: WeirError, wasUnsent: boolean): void => {
+  const handleCallError = (
+    token: string,
+    batch: readonly Entry[],
+    error: WeirError,
+    wasUnsent: boolean,
+  ): void => {
     const hasShrunk = shrink(batch, error);
     const retries = batch.filter((entry) =>
       hasShrunk ? pending.entries.has(entry) : shouldRetry(entry, error, wasUnsent),
     );
-    queues.requeue(retries);
-    queues.reopen(batch.map(({ key }) => key));
-    if (hasShrunk || retries.length === 0) return;
+    if (hasShrunk || retries.length === 0) return retryAfter(0, batch, retries);
+    // A renewed token may differ and so escape the pause, so the keys back off too. But a token can expire in the queue.
+    const attempts = Math.min(...retries.map((entry) => entry.attempts));
+    const backsOff = supply && (attempts > 1 || error.reason !== "TOKEN_EXPIRED");
+    retryAfter(backsOff ? backoffMs(attempts, error.retryAfterMs) : 0, batch, retries);
+    if (token !== failedToken) {
+      timers.clear(pause);
+      [failedToken, failures, pause] = [token, 0, undefined];
+    }
     if (pause === undefined) failures += 1;
     const pauseMs = backoffMs(failures, error.retryAfterMs);
     const until = performance.now() + pauseMs;
@@ -176,7 +257,12 @@ export function createSender(options: SenderOptions): Sender {
     return true;
   };
 
-  return { wake, sendNow };
+  return {
+    start: (entry) => (supply ? void supplyTokens(entry, supply) : wake()),
+    remove,
+    sendNow,
+    progressTime: () => progressTime,
+  };
 }
 
 function requestOf(batch: readonly Entry[], traceContexts: TraceContext[]): BatchCreateEventsRequest {

@@ -35,7 +35,8 @@ export interface Violation {
 }
 
 /**
- * Decodes the error of a failed call. Returns undefined for any other value.
+ * Decodes the error of a failed call. For a PublishError, it returns the event's `answer`, which is undefined if no call
+ * for the event has failed. Returns undefined for any other value.
  *
  * @example
  * ```ts
@@ -48,6 +49,8 @@ export interface Violation {
  * ```
  */
 export function weirErrorOf(error: unknown): WeirError | undefined {
+  // The class's module imports this one, so its brand stands in for `instanceof`.
+  if (Symbol.for("weir.PublishError") in Object(error)) return (error as { answer?: WeirError }).answer;
   if (!(error instanceof ConnectError)) return undefined;
   const info = error.findDetails(ErrorInfoSchema).find((detail) => detail.domain === "weir");
   const delay = error.findDetails(RetryInfoSchema)[0]?.retryDelay;

@@ -2,6 +2,7 @@ import { create, type DescMethod, fromBinary, toBinary } from "@bufbuild/protobu
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { isWellFormed } from "../cloudevents/cloud-event.ts";
 import { MAX_TIMER_MS } from "../timers.ts";
+import { bindContext } from "./bind-context.ts";
 import { readDuring, startCall } from "./call.ts";
 import { createFetchTransport } from "./fetch-transport.ts";
 import { checkOptions, type ClientOptions, type WeirClientOptions } from "./options.ts";
@@ -18,14 +19,16 @@ export const defaultTransports: WeakMap<ClientOptions, typeof createFetchTranspo
 
 /**
  * Creates a transport that adds the token and the timeout to every call. Unless the options have a transport, the calls go
- * through the one from `createDefault`. Throws a TypeError for an invalid option.
+ * through the one from `createDefault`. The token is that of `identity`. Throws a TypeError for an invalid option.
  */
 export function createTransport(
   options: ClientOptions,
   createDefault: typeof createFetchTransport = defaultTransports.get(options) ?? createFetchTransport,
+  identity: { readonly token?: ClientOptions["token"] } = options,
 ): Transport {
   checkOptions(options);
-  const { baseUrl, token, fetch } = options;
+  const { baseUrl, fetch } = options;
+  const { token } = identity;
   const defaultTimeoutMs = normalizeTimeout(options.timeoutMs ?? 10_000);
   const transport = options.transport ?? createDefault(baseUrl!, fetch);
   return {
@@ -60,6 +63,17 @@ export function createTransport(
       }
     },
   };
+}
+
+/**
+ * Creates the transport of a publisher, a consumer or a tail. It calls a token function in the async context that is active
+ * now, so that its identity does not depend on whose code happens to trigger a call.
+ */
+export function createBoundTransport(options: ClientOptions): Transport {
+  const { token } = options;
+  return createTransport(options, undefined, {
+    token: typeof token === "function" ? bindContext(token) : token,
+  });
 }
 
 async function* normalizeAll<T>(

@@ -64,7 +64,11 @@ export function createTestPublisher(
     });
   });
   const ingest = createClient(IngestService, transport);
-  return { publisher: createPublisher(ingest, options, hasFreshTokens), calls, log };
+  return {
+    publisher: createPublisher(ingest, options, { token: hasFreshTokens ? () => "t" : "t" }),
+    calls,
+    log,
+  };
 }
 
 export function event(id: number | string, init: Partial<CloudEventInit> = {}): CloudEvent {

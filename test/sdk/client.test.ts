@@ -1,4 +1,5 @@
 import { createConnectTransport } from "@connectrpc/connect-web";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";
 import { once } from "node:events";
@@ -41,6 +42,24 @@ afterAll(() => weir[Symbol.asyncDispose]());
 function eventInit(init: Partial<CloudEventInit> = {}): CloudEventInit {
   return { id: randomUUID(), source: "/sdk", type: "com.example.sdk", time: new Date(), ...init };
 }
+
+test("concurrent callers publish under their own principals, and only with their own scopes", async () => {
+  const session = new AsyncLocalStorage<string>();
+  const shared = createWeirClient({ baseUrl: weir.baseUrl, token: () => session.getStore()! });
+  const tokens = {
+    ann: await weir.token({ sub: "ann" }),
+    bob: await weir.token({ sub: "bob" }),
+    reader: await weir.token({ sub: "reader", scope: "events.read" }),
+  };
+  const principalOf = async (user: keyof typeof tokens) => {
+    const { name } = await session.run(tokens[user], () => shared.publish({ source: "/callers", type: "t" }));
+    await client.search.waitForEvent({ name, stage: Stage.STORED });
+    return (await client.search.getEvent({ name })).event?.principal;
+  };
+  const users = ["reader", "ann", "bob", "reader", "bob", "ann"] as const;
+  const results = users.map((user) => principalOf(user).catch((error) => weirErrorOf(error)?.reason));
+  expect(await Promise.all(results)).toEqual(["SCOPE_MISSING", "ann", "bob", "SCOPE_MISSING", "bob", "ann"]);
+});
 
 test("publishes, finds and reads back, byte for byte", async () => {
   const data = new Uint8Array([0x00, 0xff, 0xc3, 0x28]);

@@ -13,6 +13,7 @@ from weir._deliveries.results import describe
 from weir.gen.weir.v1 import delivery_pb as pb
 from weir.gen.weir.v1.delivery_connect import DeliveryServiceClient, DeliveryServiceClientSync
 from weir.gen.weir.v1.subscription_pb import DeleteSubscriptionRequest
+from weir.testing import create_test_client
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("unique", "UniqueViolation"), ("check (name = '')", "CheckViolation")])
@@ -36,6 +37,12 @@ def test_the_advice_for_a_handlers_mistake_comes_before_its_cause() -> None:
     error = weir.InboxError("NOT_COMMITTED", "Use a savepoint.")
     error.__cause__ = ValueError("aborted")
     assert describe(error).endswith("InboxError: Use a savepoint. Cause: ValueError: aborted")
+
+
+def test_decoding_a_publish_error_gives_its_reason() -> None:
+    with pytest.raises(weir.PublishError) as raised:
+        create_test_client().publish({"source": "/a", "type": ""})
+    assert weir.WeirError.of(raised.value).reason == "INVALID_ATTRIBUTES"
 
 
 def test_a_call_does_not_drop_the_selection_of_another_methods_request(client: weir.Client) -> None:

@@ -54,8 +54,10 @@ class WeirError(Exception):
     """The seconds to wait before a retry, if Weir or a proxy suggested a delay."""
 
     @classmethod
-    def of(cls, error: ConnectError) -> Self:
-        """Decodes the error of a generated client."""
+    def of(cls, error: ConnectError | Self) -> Self:
+        """Decodes the error of a generated client. A WeirError, such as a PublishError, is returned as it is."""
+        if not isinstance(error, ConnectError):
+            return error
         decoded = cls(error.message or error.code.value)
         decoded.code = error.code
         for detail in error.details:

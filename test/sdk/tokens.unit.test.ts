@@ -1,0 +1,223 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { Code, ConnectError, createRouterTransport } from "@connectrpc/connect";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+
+import { DeliveryService } from "../../sdk/gen/weir/v1/delivery_pb.ts";
+import { TailService } from "../../sdk/gen/weir/v1/tail_pb.ts";
+import { createWeirClient, IngestService, weirErrorOf } from "../../sdk/index.ts";
+import { createWeirTailClient } from "../../sdk/tail.ts";
+import { failure, failureWithRetry, numbers, outcome, outcomes } from "../../sdk/testing/publisher.ts";
+
+const caller = new AsyncLocalStorage<string>();
+const tokenOfCaller = (): string => caller.getStore() ?? "nobody";
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+const tokenIn = (header: Headers) => header.get("authorization")!.replace("Bearer ", "");
+const eventOf = (id: string, subject?: string) => ({
+  id,
+  source: "/s",
+  type: "t",
+  time: new Date(),
+  subject,
+});
+
+/** A client whose server calls `respond` for each request, and accepts the events unless that throws. */
+function setUp(token: () => string | Promise<string>, respond: (token: string) => unknown = () => {}) {
+  const requests: { token: string; ids: string[] }[] = [];
+  const warnings: string[] = [];
+  const transport = createRouterTransport(({ rpc }) =>
+    rpc(IngestService.method.batchCreateEvents, async ({ events }, { requestHeader }) => {
+      const ids = events.map(({ id }) => id);
+      requests.push({ token: tokenIn(requestHeader), ids });
+      await respond(tokenIn(requestHeader));
+      const receiptOf = (name: string) => ({ name, position: {}, acceptTime: {} });
+      return { results: ids.map((id) => ({ outcome: { case: "receipt" as const, value: receiptOf(id) } })) };
+    }),
+  );
+  const logger = { warn: (text: string) => warnings.push(text), error() {} };
+  const weir = createWeirClient({ transport, token, logger });
+  const publishAs = (user: string, id: string, subject?: string) =>
+    caller.run(user, () => weir.publish(eventOf(id, subject)));
+  return { weir, publishAs, requests, warnings };
+}
+
+async function after<T>(ms: number, promise: Promise<T>): Promise<T | "pending"> {
+  await vi.advanceTimersByTimeAsync(ms);
+  return await Promise.race([promise, Promise.resolve("pending" as const)]);
+}
+
+describe("publish", () => {
+  beforeEach(() => void vi.useFakeTimers());
+  afterEach(() => void vi.useRealTimers());
+
+  let minted = 0;
+  const mint = (): string => `${tokenOfCaller()}.${minted++}`;
+
+  test.each([
+    ["reads the caller", tokenOfCaller],
+    ["answers later callers first", async () => (await sleep(100 - (minted++ % 20)), tokenOfCaller())],
+    ["mints a token for each call", mint],
+  ])(
+    "sends and retries each event with its caller's token, in order, if the function %s",
+    async (_, token) => {
+      let calls = 0;
+      const { publishAs, requests } = setUp(token, () => {
+        if (calls++ % 3 === 0) throw failureWithRetry();
+      });
+      const users = numbers(20).map((number) => (number % 4 < 2 ? "ann" : "bob"));
+      const ids = users.map((user, number) => `${user}.${number}`);
+      const receipts = outcomes(users.map((user, number) => publishAs(user, ids[number]!)));
+      expect(await after(29_000, receipts)).toEqual(ids);
+      const userOf = (text: string) => text.split(".")[0];
+      for (const request of requests)
+        expect(new Set(request.ids.map(userOf))).toEqual(new Set([userOf(request.token)]));
+      expect(requests.filter((_, call) => call % 3 !== 0).flatMap((request) => request.ids)).toEqual(ids);
+      expect(vi.getTimerCount()).toBe(0);
+    },
+  );
+
+  test("puts events with the same token in full batches, also if the function is async", async () => {
+    const { publishAs, requests } = setUp(async () => tokenOfCaller());
+    const receipts = numbers(1_024).map((id) => publishAs(`user${id % 2}`, String(id), String(id)));
+    expect(await after(10, outcomes(receipts))).toHaveLength(1_024);
+    expect(requests.map(({ ids }) => ids.length)).toEqual([256, 256, 256, 256]);
+  });
+
+  test("replaces an expired token with a new one of the same caller", async () => {
+    minted = 0;
+    const { publishAs, requests } = setUp(mint, (token) => {
+      if (token === "ann.0") throw failure(Code.Unauthenticated, "TOKEN_EXPIRED");
+    });
+    expect(await after(10, outcomes([publishAs("ann", "a"), publishAs("bob", "b")]))).toEqual(["a", "b"]);
+    expect(requests.map(({ token }) => token)).toEqual(["ann.0", "ann.2", "bob.1"]);
+  });
+
+  const fail = (error: Error): never => {
+    throw error;
+  };
+  test.each<[string, () => string | Promise<string>, Error | undefined, string]>([
+    ["throws", () => fail(new Error("no session")), undefined, "refused UNREACHABLE"],
+    ["is gone", () => fail(new ConnectError("", Code.Unauthenticated)), undefined, "refused UNREACHABLE"],
+    ["never arrives", () => new Promise(() => {}), undefined, "refused UNREACHABLE"],
+    ["is no header value", () => "a\nb", undefined, "refused UNREACHABLE"],
+    ["has expired", () => "bad", failure(Code.Unauthenticated, "TOKEN_EXPIRED"), "refused TOKEN_EXPIRED"],
+    ["lacks a scope", () => "bad", failure(Code.PermissionDenied, "SCOPE_MISSING"), "refused SCOPE_MISSING"],
+    ["is told to wait", () => "bad", failureWithRetry(10_000), "refused PRODUCER_UNAVAILABLE"],
+  ])("a token that %s delays no other key", async (_, badToken, error, expected) => {
+    const { publishAs } = setUp(
+      () => (tokenOfCaller() === "eve" ? badToken() : tokenOfCaller()),
+      (token) => token === "bad" && fail(error!),
+    );
+    const failing = outcomes(numbers(50).map((id) => publishAs("eve", "e", String(id))));
+    for (const ms of [0, 10, 1_000]) {
+      await vi.advanceTimersByTimeAsync(ms);
+      expect(await after(2, outcome(publishAs("ann", "a", "other")))).toBe("a");
+    }
+    expect(await after(30_000, failing)).toEqual(numbers(50).map(() => expected));
+  });
+
+  test.each([
+    ["cannot be fetched", () => fail(new Error("no session")), "refused UNREACHABLE"],
+    ["has expired", () => "bad", "refused TOKEN_EXPIRED"],
+  ])("an event is published after an earlier one with its key whose token %s", async (_, bad, expected) => {
+    const { publishAs } = setUp(
+      () => (tokenOfCaller() === "eve" ? bad() : tokenOfCaller()),
+      (token) => token === "bad" && fail(failure(Code.Unauthenticated, "TOKEN_EXPIRED")),
+    );
+    const receipts = outcomes([publishAs("eve", "e"), publishAs("ann", "a")]);
+    expect(await after(36_000, receipts)).toEqual([expected, "a"]);
+  });
+
+  test("cancelling an event that waits for its token frees its key, and leaves no timer", async () => {
+    const { weir, publishAs } = setUp(() => caller.getStore() ?? new Promise(() => {}));
+    const controller = new AbortController();
+    const receipts = outcomes([
+      weir.publish(eventOf("e"), { signal: controller.signal }),
+      publishAs("ann", "a"),
+    ]);
+    expect(await after(100, receipts)).toBe("pending");
+    controller.abort();
+    expect(await after(2, receipts)).toEqual(["refused CANCELLED", "a"]);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  test("a burst with one key and a new token for each event does not time out on a distant server", async () => {
+    const { publishAs, requests, warnings } = setUp(mint, () => sleep(150));
+    const ids = numbers(2_000).map(String);
+    expect(await after(310_000, outcomes(ids.map((id) => publishAs("ann", id))))).toEqual(ids);
+    expect(requests.flatMap((request) => request.ids)).toEqual(ids);
+    expect(warnings).toEqual([expect.stringContaining("cache your tokens")]);
+  });
+
+  test("such a burst waits for ten minutes at most", async () => {
+    const { publishAs } = setUp(mint, () => sleep(7_000));
+    const results = await after(600_001, outcomes(numbers(100).map((id) => publishAs("ann", String(id)))));
+    expect(results[84]).toBe("84");
+    expect(results[99]).toBe("refused DEADLINE_EXCEEDED");
+  });
+
+  test("such a burst fails after 30 seconds in an outage, with few requests", async () => {
+    const { publishAs, requests } = setUp(mint, () => fail(failureWithRetry(1_000)));
+    const results = await after(30_001, outcomes(numbers(100).map((id) => publishAs("ann", String(id)))));
+    expect(results).toEqual(numbers(100).map(() => expect.stringMatching(/^refused/)));
+    expect(requests.length).toBeLessThanOrEqual(30);
+  });
+
+  test("weirErrorOf returns Weir's answer from a PublishError", async () => {
+    const { publishAs } = setUp(tokenOfCaller, () => fail(failure(Code.PermissionDenied, "SCOPE_MISSING")));
+    expect(await after(2, publishAs("ann", "a").catch(weirErrorOf))).toMatchObject({
+      code: Code.PermissionDenied,
+      reason: "SCOPE_MISSING",
+    });
+  });
+});
+
+describe("the identity is that of whoever created", () => {
+  test("a publisher", async () => {
+    const { weir, requests } = setUp(tokenOfCaller);
+    const publisher = caller.run("ann", () => weir.publisher());
+    await caller.run("bob", () => publisher.publish(eventOf("1")));
+    await caller.run("eve", () => Promise.all([publisher.publish(eventOf("2")), publisher.close()]));
+    expect(requests.map(({ token }) => token)).toEqual(["ann", "ann"]);
+  });
+
+  test.each([createWeirClient, createWeirTailClient])("a tail (%#)", async (create) => {
+    const transport = createRouterTransport(({ rpc }) =>
+      rpc(TailService.method.tailEvents, (_, { requestHeader }) => {
+        throw new ConnectError(tokenIn(requestHeader), Code.PermissionDenied);
+      }),
+    );
+    const weir = create({ transport, token: tokenOfCaller });
+    const tail = caller.run("ann", () => weir.tail());
+    await expect(caller.run("bob", () => tail[Symbol.asyncIterator]().next())).rejects.toThrow("ann");
+  });
+
+  test("a consumer", async () => {
+    const tokens = new Set<string>();
+    const stop = new AbortController();
+    const transport = createRouterTransport(
+      ({ service }) =>
+        service(DeliveryService, {
+          pullDeliveries: () => ({
+            lease: { seconds: 60n },
+            deliveries: ["1", "2"].map((ackId) => ({ ackId, event: { cloudEvent: {}, receiveTime: {} } })),
+          }),
+          ackDeliveries: () => ({}),
+          releaseDeliveries: () => ({}),
+          reportConsumer: () => ({}),
+        }),
+      {
+        transport: {
+          interceptors: [(next) => (request) => (tokens.add(tokenIn(request.header)), next(request))],
+        },
+      },
+    );
+    const weir = createWeirClient({ transport, token: tokenOfCaller });
+    const handler = async () => {
+      // Stopping releases the second delivery.
+      caller.run("bob", () => stop.abort());
+      await sleep(0);
+    };
+    await caller.run("ann", () => weir.consume("s", handler, { signal: stop.signal, concurrency: 1 }));
+    expect([...tokens]).toEqual(["ann"]);
+  });
+});
