@@ -4,6 +4,7 @@ import { type OffsetRange } from "#core/store/log.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type ProducerConfig } from "#runtime/settings/event-log/producer.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+import { type TraceContext } from "#runtime/telemetry/trace-context.ts";
 
 import { type Topic, type TopicLayout } from "./topics.ts";
 
@@ -68,6 +69,8 @@ export interface RecordContent {
 export interface OutgoingRecord extends RecordContent {
   readonly topic: string;
   readonly partition: number;
+  /** The span of the request that brought the record, if the record has another trace context. It is not written. */
+  readonly requestSpan?: TraceContext;
 }
 
 /** A record as read from the log. */

@@ -15,8 +15,8 @@ import { traceContextOfRecord, withTraceContext } from "./record.ts";
 
 /**
  * Adds a PRODUCER span for each sampled record, from the call to its result. The parent is the record's trace context,
- * or else the active span, and the record then carries the new span's context. Without a tracer, returns the producer
- * unchanged.
+ * or else the active span, and the record then carries the new span's context. The span links to the record's
+ * `requestSpan`. Without a tracer, returns the producer unchanged.
  */
 export function traceProducer(producer: Producer, tracer: Tracer | undefined): Producer {
   if (tracer === undefined) return producer;
@@ -32,6 +32,7 @@ export function traceProducer(producer: Producer, tracer: Tracer | undefined): P
         "messaging.message.body.size": record.value?.length ?? 0,
       },
       parent: traceContextOfRecord(record),
+      links: record.requestSpan ? [record.requestSpan] : [],
     });
   const finish = async (
     span: Span<"publish">,

@@ -21,7 +21,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Failure, failureOf } from "../rpc/errors.ts";
 import { type Acceptance } from "../rpc/mappers.ts";
 import { checkSource, type Publisher } from "./publisher.ts";
-import { type SentTrace, traceToStore } from "./trace-contexts.ts";
+import { requestSpanToLink, type SentTrace, traceToStore } from "./trace-contexts.ts";
 
 /** Options of {@link createAdmission}. */
 export interface AdmissionOptions {
@@ -126,8 +126,15 @@ export function createAdmission(options: AdmissionOptions): Admission {
     const event = decoded.value;
     const acceptTime = now();
     const { principal } = publisher;
-    const { traceParent, traceState } = traceToStore(trace, event);
-    const record = encodeRecord({ event, acceptTime, principal, traceParent, traceState }, topic, partitions);
+    const stored = traceToStore(trace, event);
+    const { traceParent, traceState } = stored;
+    const encoded = encodeRecord(
+      { event, acceptTime, principal, traceParent, traceState },
+      topic,
+      partitions,
+    );
+    const requestSpan = requestSpanToLink(trace, stored);
+    const record = requestSpan ? { ...encoded, requestSpan } : encoded;
     return { ok: true, event, key: partitionKey(event), acceptTime, record };
   };
 

@@ -1,13 +1,15 @@
 import { type CloudEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
 import { type TraceContext as TraceContextMessage } from "#gen/weir/v1/ingest_pb.ts";
-import { type TraceContext, traceContextOf } from "#runtime/telemetry/trace-context.ts";
+import { isSampled, type TraceContext, traceContextOf } from "#runtime/telemetry/trace-context.ts";
 import { NEW_TRACE_HEADER } from "../http/request-span.ts";
 
 /** The trace context that came with an event. */
 export interface SentTrace extends TraceContext {
   /** The request named no trace, so this is one that the server has started. */
   readonly isNew?: boolean;
+  /** The context of the request, if this one was sent beside the event. */
+  readonly request?: TraceContext;
 }
 
 /** Reads the trace context of a request from the headers that its handler gets. */
@@ -25,7 +27,17 @@ export function traceToStore(sent: SentTrace, { extensions }: CloudEvent): Trace
 
 /** The context that was sent beside an event, even if it names no trace, or else that of the request. */
 export function traceOfEvent(own: TraceContextMessage | undefined, request: SentTrace): SentTrace {
-  return own === undefined ? request : traceContextOf((name) => own[name]);
+  return own === undefined ? request : { ...traceContextOf((name) => own[name]), request };
+}
+
+/**
+ * The request's span, if it is recorded and the event continues another span. An event outside every trace gets none,
+ * because a link would start a trace for it.
+ */
+export function requestSpanToLink(sent: SentTrace, stored: TraceContext): TraceContext | undefined {
+  const request = sent.request ?? sent;
+  const isOther = stored.traceParent !== undefined && stored.traceParent !== request.traceParent;
+  return isOther && isSampled(request) ? request : undefined;
 }
 
 /** Rejects a number of contexts that leaves it unclear which event each belongs to. */

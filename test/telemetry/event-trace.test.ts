@@ -297,6 +297,21 @@ it("gives each event of a batch a span for storing it, with its outcome, in its 
   expect(publish).toMatchObject({ kind: "PRODUCER", parentSpanId: callers[0]!.spanId });
 });
 
+it("links each event that has its own trace to the call's span, and starts no trace for the others", async () => {
+  const [request, first, second] = [createCaller(), createCaller(), createCaller()];
+  const { ingest } = createClients(weir.baseUrl, token, "Connect binary", request.headers);
+  const events = [sketch(), sketch(), sketch()].map(toMessage);
+  await ingest.batchCreateEvents({ events, traceContexts: [{}, first.headers, second.headers] });
+
+  const childOf = ({ spanId }: Caller) =>
+    sink.until((spans) => spans.find(({ parentSpanId }) => parentSpanId === spanId));
+  const { name, traceId, spanId } = await childOf(request);
+  expect(name).toBe("weir.v1.IngestService/BatchCreateEvents");
+  for (const caller of [first, second])
+    expect(await childOf(caller)).toMatchObject({ kind: "PRODUCER", links: [{ traceId, spanId }] });
+  expect(headerOf((await recordOf(events[0]!.id)).headers, "traceparent")).toBeUndefined();
+});
+
 it(
   "continues the trace in an event's extension, unless its request names one",
   { tags: "slow" },

@@ -153,7 +153,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   publish: {
     kind: "PRODUCER",
     name: "send and the topic",
-    help: "One record, from being queued to being acknowledged by the event log. It is a child of the context that was sent with its event, or else of the request's or the relay's span, or of the batch's span for a dead letter. The record's traceparent and the row's trace_parent refer to this span.",
+    help: "One record, from being queued to being acknowledged by the event log. It is a child of the context that was sent with its event, or else of the request's or the relay's span, or of the batch's span for a dead letter. If its event has a context of its own, it links to the request's span. The record's traceparent and the row's trace_parent refer to this span.",
     attributes: {
       "messaging.system.name": "The event log: kafka or postgresql.",
       "messaging.operation.name": "send.",

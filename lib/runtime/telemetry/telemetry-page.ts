@@ -102,12 +102,13 @@ answer. A request names that span in its W3C \`traceparent\` and \`tracestate\` 
 extensions of the same names.
 
     request ─────→ rpc or http ─┐            ┌→ store, for each event
-                                ├→ publish ──┼→ consume → transaction, for each batch
+    an event's own context ─────┼→ publish ──┼→ consume → transaction, for each batch
     outbox entry → relay ───────┘            ├→ webhook or sqs, for each attempt → receiver
                                              └→ process in an SDK, for each attempt → handler
 
 - In \`BatchCreateEvents\` and \`StreamEvents\`, each event can have its own context, in \`trace_contexts\` or \`trace_context\`. It replaces the
-  headers for that event, and an empty context means no trace. [The SDK](sdk.md#traces) uses this when callers share a batch.
+  headers for that event, and an empty context means no trace. [The SDK](sdk.md#traces) sends the context of each caller in this way.
+  The event's \`publish\` span is then a child of that context, and has a link to the \`rpc\` span of the call, if that span is recorded.
 - If neither the request nor that context names a trace, an event continues the trace in its \`traceparent\` extension, as from an outbox.
 - By default, a request with a traceparent is recorded if its sampled flag is set. \`WEIR_TRACE_SAMPLING\` or
   \`OTEL_TRACES_SAMPLER\` decides for other requests. The relay, Weir's attempts and a pull consumer's calls only continue a trace, and never start a new trace.
