@@ -3,7 +3,6 @@ import { type CallOptions, type Client } from "@connectrpc/connect";
 import type { WeirAdminClient } from "./admin.ts";
 import { checkKeys } from "./checks.ts";
 import {
-  fromNewEvent,
   type NewEvent,
   type PlainEvent,
   type PlainReceipt,
@@ -16,6 +15,7 @@ import type { WeirEventTypeClient } from "./event-types.ts";
 import { IngestService } from "./gen/weir/v1/ingest_pb.ts";
 import { type Event } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
+import { fromPublishedEvent } from "./ingest/publisher-input.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { bindContext } from "./rpc/bind-context.ts";
@@ -222,7 +222,9 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS }, true);
       // Only calls from one run of synchronous code are sure to belong to one request.
       if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));
-      return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event, options), publishOptions));
+      return toPlainReceipt(
+        await sharedPublisher.publish(fromPublishedEvent(event, options), publishOptions),
+      );
     },
     async get(name, callOptions = {}) {
       if (typeof name !== "string") throw new TypeError("name must be a string");

@@ -2,6 +2,7 @@ import { utf8Length } from "../lib/core/encoding/utf8.ts";
 import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../lib/core/idempotency-key.ts";
 import { attributeOf, buildMessage, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
+import { warnOfBareId } from "./ingest/id-warning.ts";
 import { activeTraceContext } from "./ingest/trace-context.ts";
 import { queryText, type Statement, type Transaction } from "./outbox-transaction.ts";
 import { type NewEntry, statementForOne } from "./outbox/statements.ts";
@@ -18,7 +19,7 @@ export { createOutbox, type Outbox } from "./outbox/create-outbox.ts";
 
 /** An event to record. Unlike {@link CloudEventInit}, `id` and `time` are optional. */
 export interface OutboxEvent extends Omit<CloudEventInit, "id" | "time"> {
-  /** Defaults to a random UUID. */
+  /** Defaults to a random UUID. An id deduplicates the event only together with a fixed `time`. */
   readonly id?: string | undefined;
   /** Defaults to the database's clock. It is kept to the microsecond. */
   readonly time?: Date | string | undefined;
@@ -109,6 +110,7 @@ export function recordEventStatement(event: OutboxEvent, options?: SchemaOptions
     extensions,
     data: dataOf(message) ?? null,
   };
+  warnOfBareId(event, options);
   warnOfDroppedKeys(event, options);
   warnIfPoisoned(entry, options);
   return statementForOne(entry);

@@ -93,7 +93,7 @@ jobs:
           curl -fsS --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:8080/readyz
       - name: Publish an event and read it back
         run: |
-          docker exec weir weir publish --source /ci --type com.example.built --id 1 --data '{"amount":120}' --wait
+          docker exec weir weir publish --source /ci --type com.example.built --id 1 --idempotency-key 1 --data '{"amount":120}' --wait
           docker exec weir weir get /ci 1 | grep -F '"amount":120'
           curl -fsS -o /dev/null http://127.0.0.1:8080/console/
       - if: failure()

@@ -73,6 +73,10 @@ async function publish(options: Options): Promise<number> {
   const time = options.time === undefined ? new Date().toISOString() : formatTimestamp(options.time);
   const event = eventOf(options, id, time);
   const { url, client } = connect(options, createWeirClient);
+  if (options.id !== undefined && options.time === undefined && !("weiridempotencykey" in event.attributes))
+    process.stderr.write(
+      "Warning: --id alone does not deduplicate, because each run adds the current time. To make the command safe to run again, also pass a fixed --time, or --idempotency-key.\n",
+    );
   try {
     const { receipt } = await client.ingest.createEvent(
       { event, ...(options.wait && { waitFor: Stage.STORED }) },

@@ -32,7 +32,10 @@ export interface CloudEventInit {
   readonly type: string;
   /** When the event happened: a Date, or an RFC 3339 string for sub-millisecond precision. It is sent in UTC. */
   readonly time: Date | string;
-  /** The entity that the event is about, within the source. Events with the same source and subject stay in order. */
+  /**
+   * The entity that the event is about, within the source. Events with the same source and subject stay in order in the
+   * event log. Handlers see this order only in an ordered subscription.
+   */
   readonly subject?: string | undefined;
   /** The media type of data, such as "application/json". */
   readonly datacontenttype?: string | undefined;

@@ -4,6 +4,7 @@ import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/clou
 import { normalizeRequest } from "../rpc/request.ts";
 import { SchemaMismatch } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
+import { warnOfBareId } from "./id-warning.ts";
 import { PublishError } from "./publish-error.ts";
 
 // What real and test publishers accept.
@@ -23,11 +24,18 @@ export const PUBLISHER_KEYS: readonly string[] = [
 
 const PUBLISH = { localName: "publish", input: CloudEventSchema };
 
+/** Like `fromNewEvent`, and warns if the event's id will not deduplicate it. */
+export function fromPublishedEvent(event: NewEvent, options: SchemaOptions): CloudEvent {
+  const message = fromNewEvent(event, options);
+  warnOfBareId(event, options);
+  return message;
+}
+
 /** Returns the message to send for a plain event or a message. If the event is invalid, returns the error instead. */
 export function toMessage(event: CloudEvent | NewEvent, options: SchemaOptions): CloudEvent | PublishError {
   const isMessage = (event as CloudEvent | undefined)?.attributes !== undefined;
   try {
-    if (!isMessage) return fromNewEvent(event as NewEvent, options);
+    if (!isMessage) return fromPublishedEvent(event as NewEvent, options);
     const dataError = dataErrorOf(event as CloudEvent, options);
     if (dataError !== undefined) throw new SchemaMismatch(dataError);
     return normalizeRequest(PUBLISH, event as CloudEvent, options, "event");

@@ -9,7 +9,7 @@ import { type Violation } from "../../lib/core/reason.ts";
 import { summarizeViolations } from "../../lib/core/violations.ts";
 import { checkKeys } from "../checks.ts";
 import { createWeirClient, type WeirClient } from "../client.ts";
-import { fromNewEvent, type PlainEvent, toPlainReceipt, typeUrlOf } from "../cloudevents/plain-event.ts";
+import { type PlainEvent, toPlainReceipt, typeUrlOf } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { BadRequestSchema, ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
@@ -26,7 +26,7 @@ import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { plainEventOf } from "../webhook/content.ts";
 import { PublishError } from "./publish-error.ts";
 import type { Publisher, PublisherOptions } from "./publisher.ts";
-import { PUBLISHER_KEYS, toMessage } from "./publisher-input.ts";
+import { fromPublishedEvent, PUBLISHER_KEYS, toMessage } from "./publisher-input.ts";
 
 /** A client for unit tests. */
 export interface TestClient<Events = unknown> extends WeirClient<Events> {
@@ -92,7 +92,7 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
       return toPlainReceipt(
-        await createImmediatePublisher(accept).publish(fromNewEvent(event, options), publishOptions),
+        await createImmediatePublisher(accept).publish(fromPublishedEvent(event, options), publishOptions),
       );
     },
     ingest: {

@@ -182,12 +182,15 @@ test.concurrent.for([
     const { fixture } = suite;
     await using receiver = await startReceiver();
     const { name, source } = await fixture.webhook({ url: receiver.url });
-    const publish = () =>
-      json<{ name: string; time: string; duplicate?: true }>(
-        `publish --source ${source} --type paid --id o-1 --wait${key}`,
-      );
-    const [first, second] = [await publish(), await publish()];
     const isRepeat = count === 1;
+    const publish = async () => {
+      const { code, stdout, stderr } = await weir(
+        `publish --source ${source} --type paid --id o-1 --wait --json${key}`,
+      );
+      expect([code, /a fixed --time, or --idempotency-key/.test(stderr)]).toEqual([0, !isRepeat]);
+      return JSON.parse(stdout) as { name: string; time: string; duplicate?: true };
+    };
+    const [first, second] = [await publish(), await publish()];
     expect(second).toMatchObject({ name: first.name, stage: "STAGE_STORED" });
     expect([first.duplicate, second.duplicate ?? false, second.time === first.time]).toEqual([
       undefined,

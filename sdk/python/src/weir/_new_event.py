@@ -4,6 +4,7 @@ import json
 import math
 import re
 import sys
+import threading
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from datetime import UTC, date, datetime, timedelta
@@ -17,6 +18,7 @@ from protobuf import Oneof
 from protobuf.wkt import Timestamp
 
 from ._causes import Cause, cause_extensions
+from ._log import Log
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
 Attribute = CloudEvent.CloudEventAttributeValue
@@ -30,11 +32,15 @@ class NewEvent(TypedDict, total=False):
     type: Required[str]
     """What happened, such as "com.acme.order.placed"."""
     id: str
-    """Default: a random UUID."""
+    """Default: a random UUID. An id deduplicates the event only together with a fixed `time`."""
     time: datetime | str
     """A datetime with a time zone, or RFC 3339 text. It is sent in UTC. Default: now."""
     subject: str | None
-    """The entity that the event is about. Events with the same source and subject stay in order."""
+    """The entity that the event is about.
+
+    Events with the same source and subject stay in order in the event log. Handlers see this order only in an ordered
+    subscription.
+    """
     data: object
     """Text and bytes are sent unchanged, and need a datacontenttype. None is no data. Anything else is sent as JSON."""
     datacontenttype: str | None
@@ -54,6 +60,21 @@ class NewEvent(TypedDict, total=False):
 ENCODER = json.JSONEncoder(ensure_ascii=False)
 KEYS = list(NewEvent.__annotations__)
 RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
+
+# Whoever warns takes it, and never releases it.
+bare_id_lock = threading.Lock()
+
+
+def warn_of_bare_id(event: NewEvent, log: Log) -> None:
+    """Warns, once in a process, of a valid event whose id will not deduplicate it."""
+    if "id" not in event or "time" in event:
+        return
+    has_key = event.get("idempotency_key") or event.get("extensions", {}).get("weiridempotencykey")
+    if not has_key and bare_id_lock.acquire(blocking=False):
+        log.warn(
+            "An event has an id but no time, so it gets the current time, and sending it again creates a second event. "
+            "To deduplicate it, also set a fixed time, or an idempotency_key."
+        )
 
 
 def with_id_and_time(event: NewEvent) -> NewEvent:

@@ -7,7 +7,8 @@ from typing import Any, NamedTuple, Protocol
 from ._admission import DEFAULT_LIMITS, Limits, as_received, violations_of
 from ._inbox.statements import Statement, for_dbapi, for_sqlalchemy, record_statement
 from ._libraries import classes, is_a
-from ._new_event import NewEvent, to_message, with_id_and_time
+from ._log import Log
+from ._new_event import NewEvent, to_message, warn_of_bare_id, with_id_and_time
 
 NO_TRANSACTION = "The outbox needs a transaction, but none is open, so the event would commit on its own. %s"
 WRONG_TX = (
@@ -82,6 +83,7 @@ def to_entry(event: NewEvent, limits: Limits | None) -> Entry:
         is_limit = any(each.reason != "INVALID_ATTRIBUTES" for each in violations)
         advice = " If your Weir has other limits, pass the argument limits." if is_limit else ""
         raise ValueError(" ".join(each.description for each in violations) + advice)
+    warn_of_bare_id(event, Log(None))
     if "time" not in event:
         del message.attributes["time"]
     return Entry(as_received(message).name, record_statement(message))
