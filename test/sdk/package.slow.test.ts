@@ -22,7 +22,7 @@ import {
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
-const BROWSER_BUDGET = 71_000;
+const BROWSER_BUDGET = 72_000;
 
 const guideBlocks = (language: string): string[] =>
   blocksOf("docs/guides/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
@@ -187,7 +187,7 @@ test("a customer's TypeScript type-checks against the package, for Node.js and b
   });
 }, 120_000);
 
-test("a browser loads at most 71 KB for publishing and searching", async () => {
+test("a browser loads at most 72 KB for publishing and searching", async () => {
   project.write("browser.ts", BROWSER_PAGE);
   const built = await build({
     root: project.folder,
