@@ -67,11 +67,11 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
   "docs/operating/authentication.md": [
     { has: "create admin --local", before: SETTINGS, after: "weir keys list", prints: /^apiKeys\/admin /m },
     { has: "keys create billing", prints: /weir_ak_[^]*The billing service[^]*Deleted apiKeys\/billing/ },
+    ...runBy("test/console/keycloak.release.test.ts", "resource_access", "client_credentials"),
     ...notRun(
       "It only sets variables.",
       "login.example.com",
       "auth0.com",
-      "/realms/",
       "microsoftonline.com",
       "okta.com",
       "amazonaws.com",

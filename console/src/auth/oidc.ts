@@ -2,9 +2,11 @@ import { OidcClient, UserManager, WebStorageStateStore } from "oidc-client-ts";
 
 import { type OidcConfig } from "../api/config.ts";
 import { APP_URL } from "../api/environment.ts";
+import { session } from "./session.ts";
 import { signIn } from "./token.ts";
 
 let manager: UserManager | undefined;
+let renewal: Promise<unknown> | undefined;
 
 function managerFor({ issuer, clientId, scope, audience }: OidcConfig): UserManager {
   if (manager !== undefined) return manager;
@@ -21,11 +23,27 @@ function managerFor({ issuer, clientId, scope, audience }: OidcConfig): UserMana
   });
   const created = manager;
   created.events.addUserLoaded((user) => signIn(user.access_token));
-  created.events.addAccessTokenExpiring(async () => {
-    // If renewal fails, the token expires and the user is asked to sign in again.
-    if ((await created.getUser())?.refresh_token) await created.signinSilent().catch(() => null);
+  created.events.addAccessTokenExpiring(() => renew(created));
+  // The timed renewal can fail, for example if a laptop wakes up before its network does.
+  session.subscribe(() => {
+    if (session.get()?.rejection !== undefined) void renewIfExpired(created);
   });
   return created;
+}
+
+/** Renews the provider's token, unless the user has supplied another token since. If renewal fails, the old token stays. */
+async function renew(users: UserManager): Promise<void> {
+  const user = await users.getUser();
+  if (!user?.refresh_token || user.access_token !== session.get()?.token) return;
+  // One request at a time, because a provider may end the session if a refresh token is used twice.
+  renewal ??= users.signinSilent().catch(() => null);
+  await renewal;
+  renewal = undefined;
+}
+
+/** Leaves a current token alone, because a server that rejects it would reject every replacement too. */
+async function renewIfExpired(users: UserManager): Promise<void> {
+  if ((await users.getUser())?.expired) await renew(users);
 }
 
 /** Goes to the provider's sign-in page (authorization code flow with PKCE), and later returns to the current page. */
@@ -38,12 +56,12 @@ export async function signInByPopup(config: OidcConfig): Promise<void> {
   await managerFor(config).signinPopup({ popupAbortOnClose: true });
 }
 
-/** Completes a sign-in if the provider has just redirected here, and schedules token renewal. */
+/** Completes a sign-in if the provider has just redirected here, renews an expired token, and schedules the next renewal. */
 export async function resumeOidc(config: OidcConfig): Promise<void> {
   const users = managerFor(config);
   const params = new URLSearchParams(location.search);
   if (!params.has("state") || !(params.has("code") || params.has("error"))) {
-    await users.getUser();
+    await renewIfExpired(users);
     return;
   }
   const callback = location.href;

@@ -8,6 +8,8 @@ export { type Scope };
 export interface Session {
   readonly token: string;
   readonly subject: string;
+  /** What people call the user, if the token says so. */
+  readonly name?: string | undefined;
   readonly scopes: readonly string[];
   /** In epoch milliseconds. Infinity if the token does not expire. */
   readonly expiresAt: number;

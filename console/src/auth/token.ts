@@ -67,7 +67,10 @@ function decodeJwt(token: string): Session | undefined {
     const { sub, exp } = claims;
     if (typeof sub !== "string" || typeof exp !== "number") return undefined;
     const scopes = readScopes(claims, scopeClaims);
-    return { token, subject: sub, scopes, expiresAt: Math.min(exp * 1000, Date.UTC(9999, 0)) };
+    const name = [claims["name"], claims["preferred_username"], claims["email"]].find(
+      (claim): claim is string => typeof claim === "string" && claim.trim() !== "",
+    );
+    return { token, subject: sub, name, scopes, expiresAt: Math.min(exp * 1000, Date.UTC(9999, 0)) };
   } catch {
     return undefined;
   }

@@ -78,16 +78,17 @@ export function Sidebar({ session }: { readonly session: Session }) {
   );
 }
 
-function Account({ session: { subject, scopes, expiresAt } }: { readonly session: Session }) {
+function Account({ session }: { readonly session: Session }) {
+  const { subject, name = subject, scopes, expiresAt } = session;
   const chosenZone = useStore(zone);
   const trigger = (
     <button type="button" className="nav-item account">
       <span className="visually-hidden">Account and settings: </span>
       <span className="avatar" aria-hidden>
-        {Array.from(subject)[0]}
+        {Array.from(name)[0]}
       </span>
       <span className="grow truncate">
-        {subject}
+        {name}
         <small>{chosenZone === "utc" ? "Times in UTC" : "Local time"}</small>
       </span>
       <ChevronsUpDown />
@@ -98,7 +99,8 @@ function Account({ session: { subject, scopes, expiresAt } }: { readonly session
       {() => (
         <div className="stack account-panel">
           <div>
-            <strong>{subject}</strong>
+            <strong>{name}</strong>
+            {name !== subject && <p className="muted">Principal: {subject}</p>}
             <p className="muted">
               Token expiry: {expiresAt === Infinity ? "never" : <Time value={expiresAt} relative />}
             </p>
