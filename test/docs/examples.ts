@@ -93,6 +93,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/server/pages.slow.test.ts", "/TailEvents"),
     { has: "weir.tail", isEndless: true, prints: /^com\.acme\.door\.opened \{"door":4\}$/m },
   ],
+  "docs/guides/nextjs.md": [{ runBy: "test/docs/nextjs.release.test.ts" }],
   "docs/guides/browser.md": [
     { has: "createViewerToken", prints: /^\S{40,}$/m },
     ...runBy("test/sdk/browser.release.test.ts", "weir.tail", "searchEvents"),
