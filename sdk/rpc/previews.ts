@@ -24,9 +24,12 @@ export function previewFieldOf(request: DescMessage | undefined): DescField | un
 
 /** Whether a key asks for a preview, in any spelling. Inside a resource or an event, `plan` and `preview` can mean anything. */
 export function asksForPreview(key: string, value: unknown, isNested = false): boolean {
-  if (nearest(key, PREVIEW_FIELDS)) return Boolean(value) && value !== "false" && value !== "0";
+  const name = simplified(key).replace(/^is/, "");
+  // A typo keeps the first letters. Otherwise `rerun` would count as one.
+  if (/^(?:dr|va)/.test(name) && nearest(name, PREVIEW_FIELDS))
+    return Boolean(value) && value !== "false" && value !== "0";
   const isTrue = value === true || value === "true";
-  return isTrue && !isNested && /^(?:is)?(?:dry|plan|preview)(?:only)?$/.test(simplified(key));
+  return isTrue && !isNested && /^(?:dry|plan|preview)(?:only)?$/.test(name);
 }
 
 /** Tells the caller how to preview a call. */

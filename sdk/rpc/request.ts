@@ -11,7 +11,7 @@ type Members = Record<string, unknown>;
  * that protobuf-es would drop.
  *
  * Throws a TypeError that names the field if any other time or duration is not of the form `{ seconds, nanos }`, or if
- * the call would do more than its author meant without an unknown key.
+ * ignoring an unknown key could make the call do more than its author meant.
  */
 export function normalizeRequest<T>(
   { localName, input }: Pick<DescMethod, "localName" | "input">,

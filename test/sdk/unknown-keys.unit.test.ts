@@ -180,6 +180,7 @@ describe("a call is sent, with one warning", () => {
     ],
     // These keys ask for no preview, or the call changes nothing anyway.
     ["request.dryRun. Expected", () => weir.subscriptions.deleteSubscription({ name: "a", dryRun: false })],
+    ["request.rerun. Expected", () => weir.deliveries.retryDelivery({ name: "a", rerun: true })],
     ["request.plan. Expected", () => weir.tenants.deleteTenant({ name: "a", plan: "pro" })],
     ["request.subscription.preview. Expected", () => subscribe({ preview: true })],
     ["request.dryRun.", () => weir.subscriptions.deleteSubscription({ dryRun: true, validateOnly: true })],
