@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 
-import { classify, isQueryTimeout, isTransientReadError } from "./errors.ts";
+import { classify, isOutOfSlots, isQueryTimeout, isTransientReadError } from "./errors.ts";
 
 const withCode = (code: string): Error => Object.assign(new Error("failed"), { code });
 
@@ -95,6 +95,24 @@ test.each([
   ["57014", false, "query_canceled"],
 ] as const)("%s is a transient read error: %s (%s)", (code, expected, _name) => {
   expect(isTransientReadError(withCode(code))).toBe(expected);
+});
+
+test.each([
+  ["08P01", "no more connections allowed (max_client_conn)", true],
+  ["08P01", "client connections exceeded (max_db_client_connections)", true],
+  ["08P01", "client connections exceeded (max_user_client_connections)", true],
+  ["08P01", "sorry, too many clients already", true],
+  ["08P01", 'too many connections for database "weir"', true],
+  ["08P01", "remaining connection slots are reserved for roles with the SUPERUSER attribute", true],
+  ["08P01", 'server login has been failing, cached error: too many connections for role "weir"', true],
+  ["XX000", "Max client connections reached", true],
+  ["08P01", "SASL authentication failed", false],
+  ["08P01", "server login has been failing, cached error: connect failed (server_login_retry)", false],
+  // PgBouncer also says this while PostgreSQL is down.
+  ["08P01", "query_wait_timeout", false],
+  ["22P02", 'invalid input syntax for type integer: "client connections exceeded"', false],
+])("whether a pooler's error %s, %s, is a lack of connection slots: %s", (code, message, expected) => {
+  expect(isOutOfSlots(Object.assign(new Error(message), { code }))).toBe(expected);
 });
 
 test("a query timeout is distinguished from other failures", () => {

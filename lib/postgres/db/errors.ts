@@ -189,7 +189,10 @@ export function dependentObjectsOf(error: unknown): string | undefined {
 }
 
 /** The refusals of PgBouncer and Supavisor, whose SQLSTATEs are those of any other error. */
-const POOLER_IS_FULL = /no more connections allowed|max client(s| connections) reached/i;
+const POOLER_IS_FULL =
+  /no more connections allowed|client connections exceeded|max client(s| connections) reached/i;
+/** PostgreSQL's own refusals, which PgBouncer repeats without their SQLSTATE. */
+const SERVER_IS_FULL = /too many (clients already|connections for)|remaining connection slots are reserved/;
 
 /** Whether PostgreSQL (53300, too_many_connections) or a pooler refused a connection for lack of slots, in an error or its causes. */
 export function isOutOfSlots(error: unknown, depth: number = 0): boolean {
@@ -197,7 +200,7 @@ export function isOutOfSlots(error: unknown, depth: number = 0): boolean {
   const code = codeOf(error);
   return (
     code === "53300" ||
-    (/^(08|XX)/.test(code) && POOLER_IS_FULL.test(error.message)) ||
+    (/^(08|XX)/.test(code) && (POOLER_IS_FULL.test(error.message) || SERVER_IS_FULL.test(error.message))) ||
     isOutOfSlots(error.cause, depth + 1)
   );
 }

@@ -1,8 +1,10 @@
-import { afterEach, expect, test, vi } from "vitest";
+import pg from "pg";
+import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { openEventLog } from "#event-log/open.ts";
 import { probe } from "#postgres/db/health/probe.ts";
 import { findReadOnlyCause } from "#postgres/db/health/read-only.ts";
+import { createLogins } from "#postgres/db/sessions/login-backoff.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { loadConfig } from "#runtime/config.ts";
 
@@ -59,6 +61,53 @@ test("all pools share one backoff for a wrong password, which lasts at most two 
   await queryOnce(database.superuserUrl, `alter role ${database.name} password 'new'`);
   vi.advanceTimersByTime(2_000);
   for (const pool of [db.pool, db.probes]) await pool.query("select");
+});
+
+describe.each([
+  { cause: "a rejected login", refuse: "nologin", admit: "login", code: "28000" },
+  { cause: "a lack of slots", refuse: "connection limit 0", admit: "connection limit -1", code: "53300" },
+])("the backoff for $cause", ({ refuse, admit, code }) => {
+  async function startRefusing(stack: AsyncDisposableStack) {
+    const database = stack.use(await createOwnedDatabase());
+    const link = stack.use(await startLossyLink(database.url));
+    const alterRole = (how: string) => queryOnce(database.superuserUrl, `alter role ${database.name} ${how}`);
+    await alterRole(refuse);
+    const { Client } = createLogins(link.url, pg.Client);
+    const pool = new pg.Pool({ connectionString: link.url, Client });
+    stack.defer(() => pool.end());
+    vi.useFakeTimers({ toFake: ["performance"] });
+    /** Waits, and makes three logins at once. Returns their errors' codes, and how many reached the server. */
+    async function logInAfter(ms: number) {
+      vi.advanceTimersByTime(ms);
+      const before = link.logins;
+      const logIn = () =>
+        pool.connect().then(
+          (client) => client.release(true),
+          (error) => error.code,
+        );
+      return { codes: await Promise.all([logIn(), logIn(), logIn()]), attempts: link.logins - before };
+    }
+    return { logInAfter, alterRole };
+  }
+
+  test("lets only one of several callers try when it ends, and all of them after a success", async () => {
+    await using stack = new AsyncDisposableStack();
+    const { logInAfter, alterRole } = await startRefusing(stack);
+    await logInAfter(0);
+    expect(await logInAfter(2_000)).toEqual({ codes: [code, code, code], attempts: 1 });
+    await alterRole(admit);
+    await logInAfter(2_000);
+    expect(await logInAfter(0)).toEqual({ codes: [undefined, undefined, undefined], attempts: 3 });
+  });
+
+  test("starts anew after ten seconds without an attempt", async () => {
+    await using stack = new AsyncDisposableStack();
+    const { logInAfter } = await startRefusing(stack);
+    for (let round = 0; round < 4; round++) await logInAfter(9_000);
+    expect(await logInAfter(1_000)).toMatchObject({ attempts: 0 });
+    await logInAfter(10_000);
+    expect(await logInAfter(1_000)).toMatchObject({ attempts: 1 });
+  });
 });
 
 test("read-only connections are kept during the backoff, and all replaced once a new connection can write", async () => {
