@@ -270,7 +270,7 @@ function printCurl({ json }: Context["options"], curl: string): void {
 function curlOf({ url }: Context, rpc: string, request: object): string {
   const data = shellQuote(JSON.stringify(request));
   const service = `${url.replace(/\/$/, "")}/weir.admin.v1.ConsumerAdminService`;
-  return `npx @bufbuild/buf curl -H "authorization: Bearer $WEIR_TOKEN" -d ${data} ${service}/${rpc}\n\n`;
+  return `npx @bufbuild/buf curl --http2-prior-knowledge -H "authorization: Bearer $WEIR_TOKEN" -d ${data} ${service}/${rpc}\n\n`;
 }
 
 function timeoutOf({ waitSeconds }: Context): { readonly timeoutMs: number } {

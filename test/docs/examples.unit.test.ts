@@ -45,6 +45,12 @@ test("every example is run, or test/docs/examples.ts says why not", () => {
   expect(unlisted).toEqual([]);
 });
 
+test("every buf curl command has the flag that older releases of buf need for an http:// address", () => {
+  const commands = MANUAL.flatMap(blocksOf).flatMap(({ text }) => text.match(/\bbuf curl .*/g) ?? []);
+  expect(commands).not.toEqual([]);
+  expect(commands.filter((command) => !command.includes("--http2-prior-knowledge"))).toEqual([]);
+});
+
 test("every entry in test/docs/examples.ts selects one block, and names a test that exists", () => {
   const stale = Object.entries(EXAMPLES).flatMap(([page, examples]) =>
     examples
