@@ -17,6 +17,8 @@ jobs:
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with: { init-shell: none }
+      # The tests need PgBouncer 1.24 or newer, which PostgreSQL's own apt repository has and Ubuntu lacks.
+      - run: sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
       - run: sudo apt-get update -q && sudo apt-get install -yq --no-install-recommends pgbouncer
       - run: .ci/run release
 

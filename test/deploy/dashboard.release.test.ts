@@ -6,12 +6,17 @@ import { stringify } from "yaml";
 
 import { startChild, untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
+import { describeAgain } from "../support/describe-again.ts";
 import { record } from "../support/outbox/application.ts";
+import { createClients } from "../support/server/clients.ts";
 import { startDemo } from "./demo.ts";
-import { QUERIES } from "./files.ts";
+import { PANELS, QUERIES } from "./files.ts";
 import { DEPLOY, findProgram } from "../support/programs/find.ts";
 
 const installed = findProgram("--version", ["prometheus"]);
+
+// In this tier, .ci/run puts Prometheus 3 on the PATH.
+describeAgain("deploy/promtool.slow.test.ts");
 
 interface Sample {
   readonly metric: Readonly<Record<string, string>>;
@@ -55,7 +60,7 @@ async function startPrometheus(jobs: Readonly<Record<string, string>>) {
 }
 
 test.skipIf(installed === undefined)(
-  "every query of the dashboard returns data, and only the demo's real problems raise alerts",
+  "every query of the dashboard returns data, and only real problems raise alerts and turn the top row red",
   async () => {
     await using demo = await startDemo();
     // Dead letters are counted at startup and then once a minute, so a second worker reports them sooner.
@@ -90,6 +95,28 @@ test.skipIf(installed === undefined)(
     await expect
       .poll(async () => (await alerts()).toSorted(), { timeout: 90_000, interval: 1_000 })
       .toEqual(["WeirDeadLetters", "WeirOutboxPoisoned"]);
+
+    async function redPanels(): Promise<string[]> {
+      const red = [];
+      for (const { title, targets, fieldConfig } of PANELS.filter(({ gridPos }) => gridPos.y === 0)) {
+        const limit = fieldConfig!.defaults.thresholds!.steps.find(({ color }) => color === "red")?.value;
+        if (limit !== undefined && (await prometheus.query(`${targets![0]!.expr} >= ${limit}`)).length > 0)
+          red.push(title);
+      }
+      return red;
+    }
+    expect(await redPanels()).toEqual(["Dead letters"]);
+
+    const { deliveries } = createClients(demo.weir.baseUrl, await demo.weir.token());
+    const setUp = `weir subscriptions create billing --pull --filter 'source = "/billing"' &&
+      weir publish --source /billing --type invoice.created --wait`;
+    expect(await demo.shell(setUp)).toMatchObject({ code: 0 });
+    const subscription = "subscriptions/billing";
+    const [first] = (await deliveries.pullDeliveries({ subscription })).deliveries;
+    await deliveries.rejectDeliveries({ subscription, ackIds: [first!.ackId] });
+    await expect
+      .poll(redPanels, { timeout: 90_000, interval: 1_000 })
+      .toEqual(["Dead letters", "Failed deliveries"]);
   },
   240_000,
 );

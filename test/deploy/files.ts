@@ -10,8 +10,13 @@ interface Rule {
   readonly annotations: { readonly runbook_url: string };
 }
 
-interface Dashboard {
-  readonly panels: readonly { readonly targets?: readonly { readonly expr: string }[] }[];
+interface Panel {
+  readonly title: string;
+  readonly gridPos: { readonly y: number };
+  readonly targets?: readonly { readonly expr: string }[];
+  readonly fieldConfig?: {
+    readonly defaults: { readonly thresholds?: { readonly steps: { color: string; value: number }[] } };
+  };
 }
 
 /** Reads a file by its path from deploy/. */
@@ -24,7 +29,11 @@ export const RULES: readonly Rule[] = (
   parse(read("prometheus/alerts.yaml")) as { groups: { rules: Rule[] }[] }
 ).groups.flatMap(({ rules }) => rules);
 
+/** Every panel of the dashboard. */
+export const PANELS: readonly Panel[] = (JSON.parse(read("grafana/dashboard.json")) as { panels: Panel[] })
+  .panels;
+
 /** Every query of the dashboard. */
-export const QUERIES: readonly string[] = (
-  JSON.parse(read("grafana/dashboard.json")) as Dashboard
-).panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
+export const QUERIES: readonly string[] = PANELS.flatMap(({ targets = [] }) =>
+  targets.map(({ expr }) => expr),
+);

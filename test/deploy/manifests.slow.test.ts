@@ -17,7 +17,6 @@ import { DEPLOY, findProgram, run } from "../support/programs/find.ts";
 // None of these programs contacts a container engine or a cluster.
 const compose = findProgram("version", ["docker-compose"], ["docker", "compose"]);
 const helm = findProgram("version", ["helm"]);
-const promtool = findProgram("--version", ["promtool"]);
 
 /** Reads an environment's settings as a server and a worker would, and returns what they choose. */
 function choicesOf(env: Record<string, string>) {
@@ -330,14 +329,5 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     [{ server: { replica: 3 } }, /server.*replica\b.*not allowed/],
   ])("explains what is wrong with %j", async (values, message) => {
     await expect(render(values)).rejects.toThrow(message);
-  });
-});
-
-describe.skipIf(promtool === undefined)("the Prometheus files", () => {
-  test.each([
-    ["check", "config", "prometheus.yaml"],
-    ["test", "rules", "alerts.test.yaml"],
-  ])("pass promtool %s %s", async (verb, noun, file) => {
-    expect(await run(promtool!, [verb, noun, join(DEPLOY, "prometheus", file)])).toContain("SUCCESS");
   });
 });

@@ -63,11 +63,14 @@ migrate:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 512Mi }
 
+# Add your own Ingress or Gateway. It needs HTTP/2 to the pods, timeouts of over an hour, and no limit on a request's
+# size (docs/operating/proxies.md).
 service:
   type: ClusterIP
   port: 8080
   # kubernetes.io/h2c makes a Gateway or service mesh use HTTP/2 to the pods, which gRPC needs.
   appProtocol: ""
+  # Of the servers' Service. For HTTP/2, Traefik's Ingress needs traefik.ingress.kubernetes.io/service.serversscheme: h2c.
   annotations: {}
 
 # Requires the Prometheus Operator.

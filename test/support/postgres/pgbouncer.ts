@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { chmodSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
@@ -16,6 +17,14 @@ const PGBOUNCER: string | undefined = [...(process.env["PATH"] ?? "").split(deli
 export const isSkipped: boolean = PGBOUNCER === undefined && process.env["WEIR_TEST_INTEROP"] !== "required";
 if (isSkipped)
   process.stderr.write("\nSKIPPED: the tests with PgBouncer. Install the package pgbouncer.\n\n");
+
+/** Whether PgBouncer is release 1.24 or newer, which the release tier of .ci/run installs. */
+export function isCurrent(): boolean {
+  if (PGBOUNCER === undefined) return false;
+  const { stdout } = spawnSync(PGBOUNCER, ["--version"], { encoding: "utf8" });
+  const [major = 0, minor = 0] = (/\d+\.\d+/.exec(stdout)?.[0] ?? "").split(".").map(Number);
+  return major > 1 || minor >= 24;
+}
 
 /** A PgBouncer in front of one database. */
 export interface PgBouncer extends AsyncDisposable {
