@@ -12,8 +12,8 @@ import { type ResultQueue } from "./leases/result-queue.ts";
 import { type Demand, type Scheduler } from "./scheduler.ts";
 import { createWaitIds } from "./wait-ids.ts";
 
-// A consumer makes two kinds of call. A pull leases deliveries and returns at once. A long poll waits until
-// deliveries are due, so a stop or a proxy may cut it off. It therefore leases nothing, unless it has a wait id, by which the
+// A consumer makes two kinds of call. A pull leases deliveries and returns at once. A long poll waits until deliveries are
+// due, so a stop or a proxy may cut it off. It therefore has `wait_only`, and leases nothing unless it has a wait id, by which the
 // consumer can tell Weir that it was cut off.
 
 /** Shorter than the idle timeout of common proxies. */

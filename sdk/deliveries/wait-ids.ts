@@ -24,7 +24,7 @@ export interface WaitIds {
 }
 
 export function createWaitIds(server: ServerSupport, prefetches: boolean, blockedMs: () => number): WaitIds {
-  /** It has at most two ids, because a call that abandons a long poll begins no other. */
+  /** A failed call leaves up to two ids. Each later call abandons one, and creates no new id unless it resumes a kept long poll. */
   const unanswered = new Set<bigint>();
   const firstUnanswered = (): bigint => unanswered.values().next().value ?? 0n;
   let hasKeptWait = false;

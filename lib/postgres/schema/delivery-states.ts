@@ -14,7 +14,10 @@ export const IS = {
   leased: "(leased_at is not null)",
   /** It was leased together with others of its order key, so the client may not have begun it. */
   inRun: "(leased_at is not null and suspicion is not distinct from 'IN_RUN')",
-  /** The transaction that stored its event leased it to a waiting client, which may not have received it. */
+  /**
+   * The transaction that stored its event leased it to a long poll, whose client may not have received it. Only that first
+   * lease began at `stored_at`, and extensions do not change when a lease began.
+   */
   handedOver: "(wait_id is not null and leased_at is not distinct from stored_at)",
   /** It is leased, and will be cancelled unless the client acknowledges it. */
   cancelling: `(leased_at is not null and failure_reason is not distinct from '${CANCELLED.failureReason}')`,

@@ -48,17 +48,17 @@ export interface PulledLeases {
 export interface LeaseGroup extends Pick<Lease, "confirmedAt"> {
   remainingMs(): number;
   /** Stops extending a lease, sends a result, and reports the loss if that came too late. */
-  end(lease: KeptLease, sendResult: (deadline: number) => Promise<Receipt>): Promise<void>;
+  end(lease: HeldLease, sendResult: (deadline: number) => Promise<Receipt>): Promise<void>;
   /** Stops extending a lease, and interrupts it. */
-  drop(lease: KeptLease, reason: Error): void;
+  drop(lease: HeldLease, reason: Error): void;
   /** Ends a lease and reports the loss, because Weir says that it has ended. */
-  lose(lease: KeptLease): void;
+  lose(lease: HeldLease): void;
   readonly acks: ResultQueue;
   readonly releases: ResultQueue;
 }
 
 /** The lease keeper's own leases. They share their methods, because closures for each delivery slow a busy consumer down. */
-export class KeptLease implements Lease {
+export class HeldLease implements Lease {
   readonly ackId: string;
   readonly pulled: PulledLeases;
   readonly group: LeaseGroup;

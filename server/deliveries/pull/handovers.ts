@@ -37,8 +37,8 @@ export interface Handovers {
    * @param terms undefined unless the queue is known to be empty. A long poll that was kept has its own terms.
    */
   reserve(key: number, terms: HandoverTerms | undefined): ReservedLongPoll | undefined;
-  /** Gives up on a long poll that is open, has been answered, or has yet to arrive. */
-  abandon(key: number, waitId: bigint): void;
+  /** Reacts to a client that has abandoned a long poll, which may be open, may have responded, or may have yet to arrive. */
+  onAbandoned(key: number, waitId: bigint): void;
   /** Sets who releases the leases that will not reach a long poll's client. */
   onUndelivered(release: (ref: LongPollRef) => void): void;
 }
@@ -55,12 +55,12 @@ const MAX_USED_IDS = 10_000;
 export function createHandovers(): Handovers {
   /** By the subscription's key, oldest first. */
   const entries = new Map<number, Set<Entry>>();
-  /** The ids that a new long poll cannot have again, each with its queue if the id may still have leases. */
-  const usedIds = new Map<string, PullQueue | undefined>();
+  /** The ids under which a new long poll gets no handovers. `leasedFrom` is set while the id may have unreleased leases. */
+  const usedIds = new Map<string, { readonly leasedFrom: PullQueue | undefined }>();
   let release: (ref: LongPollRef) => void = () => {};
 
-  function markUsed(key: number, waitId: bigint, queue?: PullQueue): void {
-    usedIds.set(`${key} ${waitId}`, queue);
+  function markUsed(key: number, waitId: bigint, leasedFrom?: PullQueue): void {
+    usedIds.set(`${key} ${waitId}`, { leasedFrom });
     if (usedIds.size > MAX_USED_IDS) usedIds.delete(usedIds.keys().next().value!);
   }
 
@@ -121,11 +121,11 @@ export function createHandovers(): Handovers {
       const terms = queueTerms ?? entry.terms!;
       return { ...terms, waitId: entry.waitId, holder: entry.holder, ...entry.poll.reserve(terms) };
     },
-    abandon(key, waitId) {
-      const queue = usedIds.get(`${key} ${waitId}`);
+    onAbandoned(key, waitId) {
+      const queue = usedIds.get(`${key} ${waitId}`)?.leasedFrom;
       markUsed(key, waitId);
       for (const entry of entries.get(key) ?? []) if (entry.waitId === waitId) entry.poll.end();
-      // The long poll may already have responded, with deliveries that the client never received.
+      // If the client told another server, a handover can have committed between that server's release and its notification.
       if (queue !== undefined) release({ queue, waitId });
     },
     onUndelivered: (listener) => void (release = listener),

@@ -49,13 +49,13 @@ export interface LongPoll extends Disposable {
   state(): State["name"];
   /** Gives a kept long poll its call. */
   resume(call: PollingCall): void;
-  /** Sleeps until the queue may have changed, the long poll is over, `ms` have passed or the signal aborts. */
+  /** Sleeps until the queue may have changed, the call must respond, `ms` have passed or the signal aborts. */
   sleep(ms: number, signal: AbortSignal): Promise<void>;
-  /** Whether its call should respond now, because it has deliveries or has ended. */
-  isOver(): boolean;
+  /** Whether its call must respond now, because it has deliveries or has ended. */
+  mustRespond(): boolean;
   /** Ends it, and returns the deliveries for the response, if any can be passed on. */
   finish(): Promise<HandedOver | undefined>;
-  /** Ends it without passing any deliveries on. */
+  /** Ends it without passing any deliveries on. If a transaction has reserved it, those leases are released when that ends. */
   end(): void;
   /** How many deliveries the persist worker's next transaction may lease to it. */
   freeRoom(): number;
@@ -95,13 +95,13 @@ function createLongPoll(state: State, room: number, observer: LongPollObserver |
     if (state.name === "open") state.call.wakeup.notify();
   }
 
-  function end(mayHaveLeases: boolean): void {
+  function end(mustRelease: boolean): void {
     if (state.name === "kept") clearTimeout(state.expiry);
     wake();
     state = { name: "ended" };
     handedOver = undefined;
     observer?.onEnded();
-    if (mayHaveLeases) observer?.onUndelivered();
+    if (mustRelease) observer?.onUndelivered();
   }
 
   async function finish(): Promise<HandedOver | undefined> {
@@ -166,7 +166,7 @@ function createLongPoll(state: State, room: number, observer: LongPollObserver |
     async sleep(ms, signal) {
       if (state.name === "open") await state.call.wakeup.wait(ms, signal);
     },
-    isOver: () => state.name === "ended" || handedOver !== undefined,
+    mustRespond: () => state.name === "ended" || handedOver !== undefined,
     finish,
     end: () => end(handedOver !== undefined),
     freeRoom,

@@ -55,7 +55,7 @@ const RELEASE_BYTES = 2 * WRITTEN_BYTES.delivery;
 /** The methods of DeliveryService for pull clients. */
 export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   const { transactions, consumers } = server;
-  const { withQueue } = transactions;
+  const { withPermitAndQueue } = transactions;
 
   /** Applies `work` to the leases of a request, and reports those that were no longer current. */
   async function withLeases(
@@ -71,7 +71,7 @@ export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof D
     const ref = allowedRef(request.subscription, context);
     const leases = readAckIds(request.ackIds, fields);
     fields.throwIfInvalid();
-    const current = await withQueue(ref, context, (queue) =>
+    const current = await withPermitAndQueue(ref, context, (queue) =>
       transactions.change(queue, (locked, store) => work(locked, leases, store)),
     );
     return { expiredAckIds: without(request.ackIds, current) };
@@ -106,7 +106,9 @@ export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof D
       const fields = createRequestFields();
       const leases = readAcks(ackIds, skippedAckIds, fields);
       fields.throwIfInvalid();
-      const current = await withQueue(ref, context, (queue) => transactions.acknowledge(queue, leases));
+      const current = await withPermitAndQueue(ref, context, (queue) =>
+        transactions.acknowledge(queue, leases),
+      );
       return { expiredAckIds: without(ackIds, current) };
     },
 
@@ -146,12 +148,13 @@ export function createPullMethods(server: PullServer): Pick<ServiceImpl<typeof D
       const fields = createRequestFields();
       const consumer = readConsumer(request, context, fields);
       fields.throwIfInvalid();
-      await withQueue(ref, context, (queue) => {
+      await withPermitAndQueue(ref, context, (queue) => {
         consumers.note(queue.key, consumer, request.stopped);
         return transactions.report(queue, consumer, request.stopped);
       });
       const waitId = readAbandonedWaitId(request, ref);
-      if (waitId !== undefined) await withQueue(ref, context, (queue) => transactions.abandon(queue, waitId));
+      if (waitId !== undefined)
+        await withPermitAndQueue(ref, context, (queue) => transactions.abandon(queue, waitId));
       return {};
     },
 

@@ -74,10 +74,14 @@ export async function answerPull(
   const startedAt = performance.now();
   const call: Call = { server, ref, context, request, startedAt, respondBy: deadlineOf(context), resources };
 
-  const { queue, start, first } = await server.transactions.withQueue(ref, context, async (found) => {
-    noteConsumer(call, found);
-    return { queue: found, start: await begin(call, found), first: await read(call, found, request.acks) };
-  });
+  const { queue, start, first } = await server.transactions.withPermitAndQueue(
+    ref,
+    context,
+    async (found) => {
+      noteConsumer(call, found);
+      return { queue: found, start: await begin(call, found), first: await read(call, found, request.acks) };
+    },
+  );
   const last = await readUntilDone(call, start, first);
   const pulled = await addHandover(call, start, { ...last, acknowledged: first.acknowledged });
 
@@ -151,16 +155,17 @@ async function readUntilDone(call: Call, { waiting }: Start, first: Pulled): Pro
     hasFound || remainingMs(call, nextDueMs === 0 ? Math.max(waitMs, MAX_CLEARING_MS) : waitMs) <= 0;
 
   let pulled = first;
+  let interrupted: AbortSignal | undefined;
   while (!isDone(pulled)) {
     if (pulled.nextDueMs > 0) {
       if (waiting === undefined) throw pullCapacityReached();
       // If all long polls woke when the rate allows the next lease, all but one would read the queue in vain.
       const dueMs = pulled.isRateLimited && !waiting.waiter.isFirst() ? Infinity : pulled.nextDueMs;
-      const interrupted = AbortSignal.any([context.signal, server.stopping]);
+      interrupted ??= AbortSignal.any([context.signal, server.stopping]);
       await waiting.poll.sleep(Math.min(remainingMs(call, waitMs), dueMs), interrupted);
-      if (server.stopping.aborted || waiting.poll.isOver()) break;
+      if (server.stopping.aborted || waiting.poll.mustRespond()) break;
     }
-    pulled = await server.transactions.withQueue(ref, context, (queue) => read(call, queue, []));
+    pulled = await server.transactions.withPermitAndQueue(ref, context, (queue) => read(call, queue, []));
   }
   return pulled;
 }
@@ -172,10 +177,11 @@ async function addHandover(
   pulled: Pulled,
 ): Promise<Pulled & Pick<PullResult, "waitedMs">> {
   if (waiting === undefined) return pulled;
-  const wasOver = waiting.poll.isOver();
+  const wasCutShort = waiting.poll.mustRespond();
   const handedOver = await waiting.poll.finish();
-  // A long poll that is over without deliveries was abandoned, or its handover failed. Either can have made a delivery due.
-  if (handedOver === undefined) return wasOver ? { ...pulled, nextDueMs: 0 } : pulled;
+  // The long poll was abandoned, or its handover failed or could not be passed on. Whatever was leased to it is being
+  // released, so the response gets `more_due`.
+  if (handedOver === undefined) return wasCutShort ? { ...pulled, nextDueMs: 0 } : pulled;
   const { leased, leaseMs, isMoreDue, reservedAt } = handedOver;
   const nextDueMs = isMoreDue ? 0 : pulled.nextDueMs;
   return { ...pulled, leased, leaseMs, nextDueMs, waitedMs: Math.floor(reservedAt - startedAt) };

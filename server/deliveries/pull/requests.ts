@@ -26,7 +26,7 @@ type PullKind =
   | { readonly kind: "resumed long poll"; readonly waitId: bigint }
   /** Like a long poll, but the persist worker may answer it with new deliveries. Their leases are saved with its id. */
   | ({ readonly kind: "long poll with handover"; readonly waitId: bigint } & Abandoning)
-  /** A pull responds at once, and a long poll waits until a delivery is due. */
+  /** A pull responds at once, and a long poll waits until a delivery is due. Both lease it, unless they have `wait_only`. */
   | ({ readonly kind: "pull" | "long poll" } & Abandoning);
 
 interface Abandoning {

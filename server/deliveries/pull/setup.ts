@@ -22,7 +22,7 @@ import { createPullWakeups } from "./wakeups.ts";
 // - long-poll.ts owns the lifetime of one long poll.
 // - transactions.ts runs the transactions, whose SQL is in lib/postgres/deliveries/pull/.
 //
-// The server keeps four things in memory:
+// Every server keeps four things in memory:
 //
 // - Which queue a subscription's name refers to (queue-lookup.ts).
 // - Which long polls are asleep, so that a notification can wake the first of them (wakeups.ts).
@@ -31,7 +31,8 @@ import { createPullWakeups } from "./wakeups.ts";
 //
 // In `weir serve`, the persist worker can lease a new delivery to a long poll, in the transaction that stores the event. This
 // is a "handover". The worker finds the long poll in handovers.ts, through shared-with-workers.ts. If the delivery does not
-// reach the client, undelivered-handovers.ts releases it.
+// reach the client, undelivered-handovers.ts releases it. Both files keep their lists in memory, but each lease is saved with its
+// long poll's id, so after a crash any server can release it.
 
 const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 const LAST_SAVE_MS = 1_000;

@@ -26,7 +26,7 @@ export interface PullTransactions {
    * Waits for a permit to use the database, and calls `work` with the subscription's queue. Call the other methods only
    * inside `work`. If the subscription has been replaced by one of the same name, `work` runs again with the new queue.
    */
-  readonly withQueue: <T>(
+  readonly withPermitAndQueue: <T>(
     ref: SubscriptionRef,
     context: HandlerContext,
     work: (queue: PullQueue) => Promise<T>,
@@ -80,7 +80,7 @@ export function createPullTransactions({
 }: Options): PullTransactions {
   const usePullQueue = createQueueLookup(database);
 
-  function withQueue<T>(
+  function withPermitAndQueue<T>(
     ref: SubscriptionRef,
     context: HandlerContext,
     work: (queue: PullQueue) => Promise<T>,
@@ -136,7 +136,7 @@ export function createPullTransactions({
   }
 
   return {
-    withQueue,
+    withPermitAndQueue,
     pull: pullOnce,
     acknowledge: acknowledgeOnly,
     change,

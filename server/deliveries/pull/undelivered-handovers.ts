@@ -17,6 +17,7 @@ const RETRY_MS = 1_000;
 
 /** Releases what was leased to a long poll so far, and tells every server to lease no more to it. */
 export async function abandonLongPoll(database: Database, poll: LongPollRef): Promise<void> {
+  // This process's own listener runs before `send` returns.
   database.notifierOf(CHANNEL).send(`${poll.queue.key} ${poll.waitId}`);
   await release(database, poll);
 }
@@ -37,12 +38,13 @@ export function createReleaseTask(database: Database, handovers: Handovers, log:
     }
   });
   handovers.onUndelivered((poll) => {
+    // Beyond this limit, and once the server stops, the leases are left to expire.
     if (undelivered.size < MAX_LONG_POLLS) undelivered.add(poll);
     releasing.wake();
   });
   const listener = database.listener.on(CHANNEL, (payload = "") => {
     const [, key, waitId] = /^(\d+) (-?\d+)$/.exec(payload) ?? [];
-    if (waitId !== undefined) handovers.abandon(Number(key), BigInt(waitId));
+    if (waitId !== undefined) handovers.onAbandoned(Number(key), BigInt(waitId));
   });
   // The persist worker and pulls use the prefix. Any other notification can mean a pause, a cancellation or an erasure.
   const changes = database.listener.on(DELIVERIES_CHANNEL, (payload) => {

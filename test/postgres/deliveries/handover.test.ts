@@ -179,7 +179,7 @@ it("a wait whose transaction is rolled back ends without deliveries", async () =
   expect(await queue.commit([repeated, { ...queue.event("a"), event: repeated.event }])).toBe(
     "maybe-not-new",
   );
-  expect([queue.wait.isOver(), await queue.taken()]).toEqual([true, []]);
+  expect([queue.wait.mustRespond(), await queue.taken()]).toEqual([true, []]);
 });
 
 it.each([
@@ -193,7 +193,7 @@ it.each([
   expect(await queue.leaseCount()).toBe(1);
   if (fault === "the wait has ended") await queue.wait.finish();
   if (fault === "the call is aborted") queue.call.abort();
-  if (fault === "the wait is abandoned") pulls.handovers.abandon(queue.key, queue.ref.waitId);
+  if (fault === "the wait is abandoned") pulls.handovers.onAbandoned(queue.key, queue.ref.waitId);
   if (fault === "the response to COMMIT is lost") storing.failed();
   else storing.committed();
   expect(await queue.taken()).toEqual([]);
@@ -205,7 +205,7 @@ it("a server that hears late of an abandoned wait releases what it has answered 
   const queue = await startWaiting();
   await queue.commit();
   expect(await queue.taken()).toEqual(["a"]);
-  pulls.handovers.abandon(queue.key, queue.ref.waitId);
+  pulls.handovers.onAbandoned(queue.key, queue.ref.waitId);
   await expect.poll(queue.leaseCount).toBe(0);
 });
 

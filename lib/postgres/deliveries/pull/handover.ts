@@ -28,7 +28,7 @@ export interface ReservedLongPoll extends HandoverTerms {
   readonly count: number;
   /** Gives it what was leased, which may be nothing. */
   committed(leased: readonly LeasedDelivery[], isMoreDue: boolean): void;
-  /** Whatever may have been leased to it must be released. */
+  /** The commit failed or is in doubt, or a leased delivery must not be attempted. Every lease of the long poll must be released. */
   failed(): void;
 }
 
