@@ -1,4 +1,6 @@
 import { createWeirClient as createFetchClient, type WeirClient } from "./client.ts";
+import { tokenSharing } from "./ingest/caller-token.ts";
+import { shareMintedTokens } from "./ingest/minted-tokens.ts";
 import { loadOnce } from "./lazy.ts";
 import { createNodeTransport } from "./rpc/node-transport.ts";
 import { type ClientOptions, defaultTransports } from "./rpc/transport.ts";
@@ -12,6 +14,7 @@ export const createWeirClient: typeof createFetchClient = (options: ClientOption
   // Invalid options get their error from the client.
   if (Object(options) === options) defaultTransports.set(options, createNodeTransport);
   const weir = createFetchClient(options);
+  tokenSharing.set(options, shareMintedTokens);
   // A connection of its own would bypass the user's fetch.
   if (options.fetch !== undefined) return weir;
   const load = loadOnce(async () => (await import("./ingest/event-stream.ts")).createStreamEvents(options));

@@ -7,9 +7,23 @@ import { type Entry } from "./pending-events.ts";
 /** After this, a token function that has not answered is called again. */
 const TOKEN_TIMEOUT_MS = 10_000;
 
+/** The option `token` of a client, if it is a function. */
+export type TokenFunction = () => string | Promise<string>;
+
+/**
+ * Call it with what the token function has just returned for an event, and call its result when the token has arrived, both
+ * in the context of the event's caller. That gives the token to send, which may be that of another event of the same caller.
+ */
+export type ShareToken = (result: ReturnType<TokenFunction>) => (token: string) => string | Promise<string>;
+
+/** By a client's options. Only node.ts adds entries, so that browsers load no code for it. */
+export const tokenSharing: WeakMap<object, (getToken: TokenFunction) => ShareToken | undefined> =
+  new WeakMap();
+
 /** Options of {@link supplyTokens}. */
 export interface TokenSupply {
-  readonly getToken: () => string | Promise<string>;
+  readonly getToken: TokenFunction;
+  readonly shareToken: ShareToken | undefined;
   readonly timers: Timers;
   readonly onToken: (entry: Entry, token: string) => void;
   /** Returns whether to try again. */
@@ -21,13 +35,17 @@ export interface TokenSupply {
  * caller. An `await` restores that context, so the token function always runs there, whoever triggers the retry.
  */
 export async function supplyTokens(entry: Entry, supply: TokenSupply): Promise<void> {
-  const { getToken, timers, onToken, onError } = supply;
+  const { getToken, shareToken, timers, onToken, onError } = supply;
   for (let failures = 1; ;) {
     try {
       const result = getToken();
-      const token = typeof result === "string" ? result : await inTime(result, entry, timers);
+      const share = shareToken?.(result);
+      const own = (typeof result === "string" ? result : await inTime(result, entry, timers)) ?? "";
       timers.clear(entry.timer);
-      onToken(entry, token ?? "");
+      const shared = share?.(own) ?? own;
+      const token = typeof shared === "string" ? shared : await inTime(shared, entry, timers);
+      timers.clear(entry.timer);
+      onToken(entry, token!);
       await new Promise<void>((resolve) => (entry.renewToken = resolve));
     } catch (thrown) {
       timers.clear(entry.timer);

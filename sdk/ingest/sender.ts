@@ -8,7 +8,7 @@ import {
   type EventResult,
   type IngestService,
 } from "../gen/weir/v1/ingest_pb.ts";
-import { supplyTokens, type TokenSupply } from "./caller-token.ts";
+import { supplyTokens, tokenSharing, type TokenSupply } from "./caller-token.ts";
 import { type BatchLimits, type KeyQueues } from "./key-queues.ts";
 import { backoffMs, errorOfStatus, isRetryable, isOutcomeUnknown } from "../rpc/retry.ts";
 import { type Timer, type Timers } from "../timers.ts";
@@ -121,6 +121,7 @@ export function createSender(options: SenderOptions): Sender {
 
   const supply: TokenSupply | undefined = getToken && {
     getToken,
+    shareToken: tokenSharing.get(client)?.(getToken),
     timers,
     onToken(entry, token) {
       entry.token = token;

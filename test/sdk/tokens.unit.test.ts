@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 
 import { DeliveryService } from "../../sdk/gen/weir/v1/delivery_pb.ts";
 import { TailService } from "../../sdk/gen/weir/v1/tail_pb.ts";
-import { createWeirClient, IngestService, weirErrorOf } from "../../sdk/index.ts";
+import { createWeirClient, IngestService, weirErrorOf } from "../../sdk/node.ts";
 import { createWeirTailClient } from "../../sdk/tail.ts";
 import { failure, failureWithRetry, numbers, outcome, outcomes } from "../../sdk/testing/publisher.ts";
 
@@ -88,7 +88,7 @@ describe("publish", () => {
       if (token === "ann.0") throw failure(Code.Unauthenticated, "TOKEN_EXPIRED");
     });
     expect(await after(10, outcomes([publishAs("ann", "a"), publishAs("bob", "b")]))).toEqual(["a", "b"]);
-    expect(requests.map(({ token }) => token)).toEqual(["ann.0", "ann.2", "bob.1"]);
+    expect(requests.map(({ token }) => token)).toEqual(["ann.0", "ann.3", "bob.1"]);
   });
 
   const fail = (error: Error): never => {
@@ -140,24 +140,54 @@ describe("publish", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  test("a burst with one key and a new token for each event does not time out on a distant server", async () => {
+  test.each([
+    ["mints", mint],
+    ["fetches", async () => (await sleep(50), mint())],
+  ])(
+    "a loop with one key sends full batches to a distant server if the function %s every token",
+    async (_, token) => {
+      const { publishAs, requests, warnings } = setUp(token, () => sleep(150));
+      const ids = numbers(2_000).map(String);
+      expect(await after(2_000, outcomes(ids.map((id) => publishAs("ann", id))))).toEqual(ids);
+      expect([requests.flatMap((request) => request.ids), warnings]).toEqual([ids, []]);
+    },
+  );
+
+  test.each([false, true])(
+    "a loop that changes the user in a variable shares no token (async: %s)",
+    async (isAsync) => {
+      let user = "";
+      const { weir, requests } = setUp(() => (isAsync ? Promise.resolve(user) : user));
+      const users = ["ann", "bob", "eve", "bob"];
+      await after(10, outcomes(users.map((each) => weir.publish(eventOf((user = each))))));
+      expect(requests).toEqual(users.map((each) => ({ token: each, ids: [each] })));
+    },
+  );
+
+  test("a burst with one key and a new caller for each event does not time out on a distant server", async () => {
     const { publishAs, requests, warnings } = setUp(mint, () => sleep(150));
     const ids = numbers(2_000).map(String);
-    expect(await after(310_000, outcomes(ids.map((id) => publishAs("ann", id))))).toEqual(ids);
+    expect(await after(310_000, outcomes(ids.map((id) => publishAs(id, id))))).toEqual(ids);
     expect(requests.flatMap((request) => request.ids)).toEqual(ids);
     expect(warnings).toEqual([expect.stringContaining("cache your tokens")]);
   });
 
   test("such a burst waits for ten minutes at most", async () => {
     const { publishAs } = setUp(mint, () => sleep(7_000));
-    const results = await after(600_001, outcomes(numbers(100).map((id) => publishAs("ann", String(id)))));
+    const results = await after(
+      600_001,
+      outcomes(numbers(100).map((id) => publishAs(`user${id}`, String(id)))),
+    );
     expect(results[84]).toBe("84");
     expect(results[99]).toBe("refused DEADLINE_EXCEEDED");
   });
 
   test("such a burst fails after 30 seconds in an outage, with few requests", async () => {
     const { publishAs, requests } = setUp(mint, () => fail(failureWithRetry(1_000)));
-    const results = await after(30_001, outcomes(numbers(100).map((id) => publishAs("ann", String(id)))));
+    const results = await after(
+      30_001,
+      outcomes(numbers(100).map((id) => publishAs(`user${id}`, String(id)))),
+    );
     expect(results).toEqual(numbers(100).map(() => expect.stringMatching(/^refused/)));
     expect(requests.length).toBeLessThanOrEqual(30);
   });
