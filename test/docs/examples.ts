@@ -27,7 +27,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/getting-started/customer-webhooks.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
   "docs/getting-started/production.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
   "docs/guides/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
-  "docs/guides/sources.md": [{ has: "create builds", prints: /v1\/inbound\/builds[^]*v1\/inbound\/alerts/ }],
   "docs/reference/api.md": [
     { has: "-o openapi.json", after: "head -c 100 openapi.json", prints: /"openapi":"3\.1/ },
     { has: "SearchEvents", prints: /"events":.*events\/%2Fshop:order-1/ },
@@ -168,6 +167,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "sources rotate-secret", before: STRIPE_SECRET, prints: /The new secret works now/ },
     { has: "--expect-every", prints: /\b6h\b/ },
     { has: "weir listen", before: STRIPE_SECRET, isEndless: true, prints: /Ready/ },
+    { has: "create builds", prints: /v1\/inbound\/builds[^]*v1\/inbound\/alerts/ },
   ],
   "docs/reference/sources.md": [{ has: "openssl ecparam", prints: /sendgrid[^]*^MFkw/m }],
   "docs/reference/webhooks.md": runBy("test/cli/webhooks.slow.test.ts", "createPublicKey"),
