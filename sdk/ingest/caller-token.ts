@@ -4,8 +4,9 @@ import { backoffMs } from "../rpc/retry.ts";
 import { type Timers } from "../timers.ts";
 import { type Entry } from "./pending-events.ts";
 
-/** After this, a token function that has not answered is called again. */
-const TOKEN_TIMEOUT_MS = 10_000;
+const DEFAULT_TIMEOUT_MS = 10_000;
+/** Less than the 30 seconds of `publish`, so that an event whose token never arrives has that as its error. */
+const MAX_TIMEOUT_MS = 28_000;
 
 /** The option `token` of a client, if it is a function. */
 export type TokenFunction = () => string | Promise<string>;
@@ -25,6 +26,10 @@ export interface TokenSupply {
   readonly getToken: TokenFunction;
   readonly shareToken: ShareToken | undefined;
   readonly timers: Timers;
+  /** The client's timeout. After it, a token function that has not answered is called again. */
+  readonly timeoutMs: number | undefined;
+  /** Numbers the calls that returned a promise. */
+  readonly calls: { made: number; lastAnswered: number };
   readonly onToken: (entry: Entry, token: string) => void;
   /** Returns whether to try again. */
   readonly onError: (entry: Entry, error: WeirError) => boolean;
@@ -40,10 +45,10 @@ export async function supplyTokens(entry: Entry, supply: TokenSupply): Promise<v
     try {
       const result = getToken();
       const share = shareToken?.(result);
-      const own = (typeof result === "string" ? result : await inTime(result, entry, timers)) ?? "";
+      const own = (typeof result === "string" ? result : await inTime(result, entry, supply)) ?? "";
       timers.clear(entry.timer);
       const shared = share?.(own) ?? own;
-      const token = typeof shared === "string" ? shared : await inTime(shared, entry, timers);
+      const token = typeof shared === "string" ? shared : await inTime(shared, entry, supply);
       timers.clear(entry.timer);
       onToken(entry, token!);
       await new Promise<void>((resolve) => (entry.renewToken = resolve));
@@ -57,17 +62,28 @@ export async function supplyTokens(entry: Entry, supply: TokenSupply): Promise<v
   }
 }
 
-/** Unlike `within`, it leaves the timer with the event, which clears it when it settles. */
-function inTime(token: Promise<string>, entry: Entry, timers: Timers): Promise<string | undefined> {
+/**
+ * Waits for a token. Unlike `within`, it leaves the timer with the event, which clears it when it settles. The timeout
+ * restarts while the function is still answering earlier calls, because calling it again would only lengthen its queue.
+ */
+function inTime(token: Promise<string>, entry: Entry, supply: TokenSupply): Promise<string | undefined> {
+  const { timers, calls, timeoutMs = DEFAULT_TIMEOUT_MS } = supply;
+  const number = ++calls.made;
   return new Promise((resolve, reject) => {
     let hasArrived = false;
-    Promise.resolve(token).then((value) => ((hasArrived = true), resolve(value)), reject);
+    Promise.resolve(token).then((value) => {
+      [hasArrived, calls.lastAnswered] = [true, number];
+      resolve(value);
+    }, reject);
+
+    function startTimer(): void {
+      const answeredBefore = calls.lastAnswered;
+      entry.timer = timers.set(timeoutMs > 0 ? Math.min(timeoutMs, MAX_TIMEOUT_MS) : MAX_TIMEOUT_MS, () => {
+        if (calls.lastAnswered > answeredBefore && calls.lastAnswered < number) startTimer();
+        else reject(new ConnectError("the token function timed out", Code.DeadlineExceeded));
+      });
+    }
     // A cached token arrives first, which saves a timer for each event.
-    void Promise.resolve().then(() => {
-      if (hasArrived) return;
-      entry.timer = timers.set(TOKEN_TIMEOUT_MS, () =>
-        reject(new ConnectError("the token function timed out", Code.DeadlineExceeded)),
-      );
-    });
+    void Promise.resolve().then(() => hasArrived || startTimer());
   });
 }

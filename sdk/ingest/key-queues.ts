@@ -31,6 +31,8 @@ export interface KeyQueues<T extends Queued> {
   take(token: string, limits: Readonly<BatchLimits>): T[];
   /** Call when a queued item with this key has received its token. */
   refresh(key: string): void;
+  /** Whether an item with this key is queued with a different token. */
+  hasOtherToken(key: string, token: string): boolean;
   /** Puts taken items back at the front of their queues, in the given order. */
   requeue(items: readonly T[]): void;
   /** Reopens the queues of these keys. */
@@ -102,6 +104,8 @@ export function createKeyQueues<T extends Queued>(): KeyQueues<T> {
     open,
     readyTokens: () => ready.keys(),
     refresh: updateReady,
+    hasOtherToken: (key, token) =>
+      queues.get(key)?.items.some((item) => (item.token ?? token) !== token && waiting.has(item)) === true,
     add(item) {
       const queue = queueOf(item.key);
       queue.items.push(item);

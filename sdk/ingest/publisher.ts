@@ -91,7 +91,7 @@ export interface Publisher<Events = any> extends AsyncDisposable {
 /** With the 30 seconds of `weir.publish`, an event waits for at most ten minutes. */
 const MAX_RESTARTS = 19;
 const BACKLOG_WARNING =
-  "events are waiting in publish behind others whose tokens differ or fail. Only events with the same token share a request, so cache your tokens, or use weir.publisher().";
+  "events are waiting in publish behind others whose tokens differ, are slow or fail. Only events with the same token share a request, so cache your tokens, or use weir.publisher().";
 
 /**
  * Creates a publisher. The transport of `ingest` must use binary protobuf. An event that does not fit its schema is
@@ -131,8 +131,9 @@ export function createPublisher(
     onSettled: () => slots.free(),
     onRejected: report,
     onTimeout(entry) {
-      // If tokens differ, one key's events need a round trip each. An event does not fail for waiting in a queue that moves.
-      const turnTime = entry.turnTime ?? (entry.token === undefined ? -Infinity : sender.progressTime());
+      // Events can queue for their tokens, or for a round trip each. An event does not fail for waiting in a queue that moves.
+      const turnTime =
+        entry.turnTime ?? (entry.token === undefined && entry.lastError ? -Infinity : sender.progressTime());
       if (getToken && performance.now() - turnTime < timeoutMs / 2 && entry.restarts++ < MAX_RESTARTS)
         return warnOnce(client, BACKLOG_WARNING);
       const last = entry.lastError;

@@ -35,7 +35,7 @@ export interface Sender {
   remove(entry: Entry): void;
   /** Sends queued events without waiting for `lingerMs`. */
   sendNow(): void;
-  /** When a call last succeeded, or an event was removed because of its own token, by performance.now(). */
+  /** When a call last succeeded, or an event was removed because it never got a token, by performance.now(). */
   progressTime(): number;
 }
 
@@ -44,7 +44,7 @@ export interface SenderOptions {
   /** Its transport must use binary protobuf. */
   readonly ingest: Client<typeof IngestService>;
   /** The client's options. A token function makes an expired token worth a retry. */
-  readonly client: { readonly token?: unknown };
+  readonly client: { readonly token?: unknown; readonly timeoutMs?: number | undefined };
   /** Returns the token of an event's caller. Without it, every event has the token "", and the transport adds the real one. */
   readonly getToken: TokenSupply["getToken"] | undefined;
   readonly queues: KeyQueues<Entry>;
@@ -114,8 +114,7 @@ export function createSender(options: SenderOptions): Sender {
   const remove = (entry: Entry): void => {
     queues.remove(entry);
     if (getToken === undefined) return;
-    const hadNoToken = entry.token === undefined && entry.attempts === 0;
-    if (hadNoToken || entry.lastError?.reason === "TOKEN_EXPIRED") progressTime = performance.now();
+    if (entry.token === undefined && entry.attempts === 0) progressTime = performance.now();
     sendSoon();
   };
 
@@ -123,6 +122,8 @@ export function createSender(options: SenderOptions): Sender {
     getToken,
     shareToken: tokenSharing.get(client)?.(getToken),
     timers,
+    timeoutMs: client.timeoutMs,
+    calls: { made: 0, lastAnswered: 0 },
     onToken(entry, token) {
       entry.token = token;
       queues.refresh(entry.key);
@@ -181,10 +182,15 @@ export function createSender(options: SenderOptions): Sender {
   };
 
   /** Records an event's error, and rejects the event unless the error is retryable. */
-  const shouldRetry = (entry: Entry, error: WeirError, wasUnsent = false): boolean => {
+  const shouldRetry = (entry: Entry, error: WeirError, wasUnsent = false, mayRenew = true): boolean => {
     entry.lastError = error;
     entry.isUnknown ||= !wasUnsent && isOutcomeUnknown(error);
-    if (isRetryable(error, { hasFreshTokens, hasSucceeded: succeededClients.has(client) }))
+    if (
+      isRetryable(error, {
+        hasFreshTokens: hasFreshTokens && mayRenew,
+        hasSucceeded: succeededClients.has(client),
+      })
+    )
       return pending.entries.has(entry);
     pending.reject(entry, error.reason ?? "UNREACHABLE", error.message);
     return false;
@@ -225,9 +231,12 @@ export function createSender(options: SenderOptions): Sender {
     wasUnsent: boolean,
   ): void => {
     const hasShrunk = shrink(batch, error);
-    const retries = batch.filter((entry) =>
-      hasShrunk ? pending.entries.has(entry) : shouldRetry(entry, error, wasUnsent),
-    );
+    const retries = batch.filter((entry) => {
+      if (hasShrunk) return pending.entries.has(entry);
+      // A token that a caller took from its request cannot be renewed, and retries would only hold up the key's other callers.
+      const staysExpired = error.reason === "TOKEN_EXPIRED" && entry.lastError?.reason === error.reason;
+      return shouldRetry(entry, error, wasUnsent, !(staysExpired && queues.hasOtherToken(entry.key, token)));
+    });
     if (hasShrunk || retries.length === 0) return retryAfter(0, batch, retries);
     // A renewed token may differ and so escape the pause, so the keys back off too. But a token can expire in the queue.
     const attempts = Math.min(...retries.map((entry) => entry.attempts));

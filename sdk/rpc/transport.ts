@@ -108,12 +108,20 @@ async function prepareRequest(
 ): Promise<Headers> {
   try {
     checkWellFormed(message);
-    const header = new Headers(callHeader);
-    const value = typeof token === "function" ? await getToken(token, signal) : token;
-    if (value !== undefined) header.set("authorization", `Bearer ${value}`);
-    return header;
+    return toHeaders(callHeader, typeof token === "function" ? await getToken(token, signal) : token);
   } catch (error) {
     throw markUnsent(error);
+  }
+}
+
+function toHeaders(callHeader: HeadersInit | undefined, token: string | undefined): Headers {
+  try {
+    const header = new Headers(callHeader);
+    if (token !== undefined) header.set("authorization", `Bearer ${token}`);
+    return header;
+  } catch {
+    // The runtime's own error quotes the value.
+    throw new TypeError("The token or a header has an invalid character, such as a line break.");
   }
 }
 

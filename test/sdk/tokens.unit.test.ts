@@ -21,7 +21,11 @@ const eventOf = (id: string, subject?: string) => ({
 });
 
 /** A client whose server calls `respond` for each request, and accepts the events unless that throws. */
-function setUp(token: () => string | Promise<string>, respond: (token: string) => unknown = () => {}) {
+function setUp(
+  token: () => string | Promise<string>,
+  respond: (token: string) => unknown = () => {},
+  options = {},
+) {
   const requests: { token: string; ids: string[] }[] = [];
   const warnings: string[] = [];
   const transport = createRouterTransport(({ rpc }) =>
@@ -34,7 +38,7 @@ function setUp(token: () => string | Promise<string>, respond: (token: string) =
     }),
   );
   const logger = { warn: (text: string) => warnings.push(text), error() {} };
-  const weir = createWeirClient({ transport, token, logger });
+  const weir = createWeirClient({ transport, token, logger, ...options });
   const publishAs = (user: string, id: string, subject?: string) =>
     caller.run(user, () => weir.publish(eventOf(id, subject)));
   return { weir, publishAs, requests, warnings };
@@ -125,6 +129,51 @@ describe("publish", () => {
     );
     const receipts = outcomes([publishAs("eve", "e"), publishAs("ann", "a")]);
     expect(await after(36_000, receipts)).toEqual([expected, "a"]);
+  });
+
+  test("callers with expired tokens do not hold up a valid caller with the same key", async () => {
+    const { publishAs } = setUp(
+      tokenOfCaller,
+      (token) => token !== "ann" && fail(failure(Code.Unauthenticated, "TOKEN_EXPIRED")),
+    );
+    const expired = outcomes(numbers(5).map((id) => publishAs(`expired${id}`, "e")));
+    await vi.advanceTimersByTimeAsync(4_000);
+    expect(await after(10_000, outcome(publishAs("ann", "a")))).toBe("a");
+    expect(await expired).toEqual(numbers(5).map(() => "refused TOKEN_EXPIRED"));
+  });
+
+  test("an expired token that is refreshed in the background is waited for", async () => {
+    let token = "old";
+    setTimeout(() => (token = "new"), 10_000);
+    const { publishAs } = setUp(
+      () => token,
+      (sent) => sent === "old" && fail(failure(Code.Unauthenticated, "TOKEN_EXPIRED")),
+    );
+    const first = outcome(publishAs("ann", "a"));
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(await after(28_000, Promise.all([first, outcome(publishAs("ann", "b"))]))).toEqual(["a", "b"]);
+  });
+
+  test("a function that answers one call at a time is called once for each event, and no event fails", async () => {
+    let [queue, calls] = [Promise.resolve("t"), 0];
+    const { publishAs } = setUp(() => (calls++, (queue = queue.then(async () => (await sleep(200), "t")))));
+    const ids = numbers(200).map(String);
+    expect(await after(41_000, outcomes(ids.map((id) => publishAs("ann", id, id))))).toEqual(ids);
+    // One more call checks whether it mints tokens.
+    expect(calls).toBe(201);
+  });
+
+  test("a token function has as long as the client's timeout", async () => {
+    const { publishAs } = setUp(async () => (await sleep(12_000), "t"), undefined, { timeoutMs: 25_000 });
+    expect(await after(13_000, outcome(publishAs("ann", "a")))).toBe("a");
+  });
+
+  test("an error does not quote a token that is no header value", async () => {
+    const { weir, publishAs } = setUp(() => "secret\nvalue");
+    const errors = Promise.all(
+      [publishAs("ann", "a"), weir.get("events/a")].map((call) => call.catch(String)),
+    );
+    expect(await after(31_000, errors)).toEqual([0, 1].map(() => expect.not.stringContaining("secret")));
   });
 
   test("cancelling an event that waits for its token frees its key, and leaves no timer", async () => {
