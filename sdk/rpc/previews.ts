@@ -24,11 +24,14 @@ export function previewFieldOf(request: DescMessage | undefined): DescField | un
 
 /** Whether a key asks for a preview, in any spelling. Inside a resource or an event, `plan` and `preview` can mean anything. */
 export function asksForPreview(key: string, value: unknown, isNested = false): boolean {
-  const name = simplified(key).replace(/^is/, "");
+  if (key === "options" && !isNested && typeof value === "object")
+    return Object.entries(value ?? {}).some(([inner, each]) => asksForPreview(inner, each, true));
+  const name = simplified(key).replace(/^is|mode$/g, "");
   // A typo keeps the first letters. Otherwise `rerun` would count as one.
-  if (/^(?:dr|va)/.test(name) && nearest(name, PREVIEW_FIELDS))
+  const isTypo = /^(?:dr|va)/.test(name) && nearest(name, PREVIEW_FIELDS);
+  if (isTypo || /^(?:dryrunonly|validationonly|onlyvalidate)$/.test(name))
     return Boolean(value) && value !== "false" && value !== "0";
-  const isTrue = value === true || value === "true";
+  const isTrue = value === true || value === "true" || (value === 1 && name !== "plan");
   return isTrue && !isNested && /^(?:dry|plan|preview)(?:only)?$/.test(name);
 }
 

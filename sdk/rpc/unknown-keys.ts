@@ -58,7 +58,10 @@ export function reportIgnored(call: string, ignored: readonly Ignored[], options
 /** Throws a TypeError if an unknown key asks for a preview, and the call would change something. */
 function refusePreview(call: string, place: Place, key: string): void {
   const isNested = place.path.includes(".") || place.path === "event";
-  if (!asksForPreview(key, (place.value as Members)[key], isNested) || READ_ONLY.test(call)) return;
+  const value = (place.value as Members)[key];
+  // In any other call, `validate` can mean that the call should check its input, which it does.
+  const onlyValidates = key === "validate" && value === true && IRREVERSIBLE.test(call);
+  if (!(onlyValidates || asksForPreview(key, value, isNested)) || READ_ONLY.test(call)) return;
   let request = place;
   while (request.parent) request = request.parent;
   const field = "members" in request.schema ? previewFieldOf(request.schema) : undefined;

@@ -11,6 +11,7 @@ import { jsonResponse } from "../http/response.ts";
 import { type HttpCall } from "../http/http-routes.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type Validate } from "./validate.ts";
+import { rejectPreviewInQuery } from "../rpc/preview-in-url.ts";
 import { warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
 import { publisherOf } from "./publisher.ts";
 import { receiptJson } from "./receipt-json.ts";
@@ -43,6 +44,7 @@ export function createEventRoutes({
 }: EventRoutesOptions): readonly DocumentedRoute[] {
   const shared = { method: "POST", scope: "events.write", narrowScope: true, maxBodyBytes } as const;
   async function admitBatch(call: HttpCall): Promise<HttpResponse> {
+    rejectPreview(call);
     throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
     const arrivals = decodeBatch(call, limits.batchEvents);
     throwIfInvalid(batchSizeViolations({ events: arrivals.length }, limits, ""));
@@ -56,6 +58,7 @@ export function createEventRoutes({
       doc: publishDoc,
       async handle(call) {
         if (isBatch(call)) return admitBatch(call);
+        rejectPreview(call);
         const arrival = withHeaderKey(decodeEvent(call), call.headers);
         const admitted = await admission.admit(submissionsOf(call)(arrival), call.signal);
         if (!admitted.ok) throw toConnectError(admitted.failure);
@@ -77,6 +80,15 @@ export function createEventRoutes({
       },
     },
   ];
+}
+
+function rejectPreview({ rawQuery }: HttpCall): void {
+  if (rawQuery !== "")
+    rejectPreviewInQuery(
+      `?${rawQuery}`,
+      "The request",
+      "For a preview, post the event to /v1/events:validate.",
+    );
 }
 
 /**

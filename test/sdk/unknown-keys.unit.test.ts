@@ -349,6 +349,12 @@ describe("a call that would ignore a request for a preview is not sent", () => {
     { plan: true },
     { preview: true },
     { previewOnly: true },
+    { previewMode: true },
+    { preview: 1 },
+    { dryRunMode: "server" },
+    { onlyValidate: true },
+    { validate: true },
+    { options: { dryRun: true } },
   ])("with %o", async (key) => {
     const { deleteSubscription } = weir.subscriptions;
     const advice = "Did you mean request.validateOnly?";

@@ -150,6 +150,18 @@ describe("an event is accepted", () => {
   });
 });
 
+test("a request for a preview in the URL is rejected, and publishes nothing", async () => {
+  const event = sketch();
+  for (const request of [toStructured(event), toJsonBatch([event])]) {
+    const response = await post(request, "/v1/events?dryRun=true");
+    expect([response.status, await response.text()]).toEqual([
+      400,
+      expect.stringContaining("/v1/events:validate"),
+    ]);
+  }
+  expect(await recordOf(event.attributes["id"]!)).toBeUndefined();
+});
+
 describe("the header Idempotency-Key", () => {
   test.each([
     ["is taken as it is", toBinaryMode, "100% a", undefined, "100% a"],

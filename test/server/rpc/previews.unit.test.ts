@@ -33,6 +33,7 @@ test.each([
   ["DeleteSubscription", { dryRun: true }, "dryRun"],
   ["DeleteSubscription?dryRun=All", {}, "ignore dryRun in the URL. Set validate_only in the body."],
   ["DeleteSubscription?a=1&validate_only=true", {}, "ignore validate_only in the URL."],
+  ["DeleteSubscription?a=b&dry=server", {}, "ignore dry in the URL."],
   ["CreateEvent?dryRun=true", {}, "It has no preview field."],
   ["DeleteSubscription?dry-run", {}, "ignore dry-run in the URL."],
 ])("%s with %o asks for a preview in the wrong way, and does not run", async (path, body, message) => {
