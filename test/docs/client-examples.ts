@@ -23,7 +23,6 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "weir.consume",
       "weir.list",
       "searchEvents",
-      "/viewer-token",
       "verifyWebhook",
       "createTestClient",
     ),
@@ -63,11 +62,6 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/guides/django.md": [{ runBy: "test/sdk/python-guides.release.test.ts" }],
   "docs/guides/sqlalchemy.md": [{ runBy: "test/sdk/python-guides.release.test.ts" }],
-  "docs/guides/viewer-tokens.md": notRun(
-    "The shop's test runs the same calls.",
-    "createViewerToken",
-    "weir.tail",
-  ),
   "examples/shop/README.md": notRun(
     "test/examples/shop.release.test.ts runs the same script and request on other ports.",
     "npm run shop",

@@ -285,9 +285,10 @@ describe("the snippets of the tour and the reference, run against a real Weir", 
   test("a page follows the order with a token from its backend", async () => {
     const browser = `const send = fetch;
 globalThis.fetch = async (url, init) => url === "/viewer-token" ? new Response(process.env.WEIR_TOKEN) : send(url, init);
-console.log = (line) => process.stdout.write(line, () => process.exit());`;
-    const page = snippetWith("/viewer-token").replace(/baseUrl: ".*?"/, "baseUrl: process.env.WEIR_URL");
-    expect(await run(`${browser}\n${page}`)).toEqual(["order-17"]);
+globalThis.document = { body: { append: (text) => process.stdout.write(text.trim(), () => process.exit()) } };`;
+    const { text } = blocksOf("docs/guides/browser.md").find((block) => block.text.includes("weir.tail"))!;
+    const page = text.replace(/baseUrl: ".*?"/, "baseUrl: process.env.WEIR_URL");
+    expect(await run(`${browser}\n${page}`)).toEqual(["order-17: 120."]);
   });
 
   test("an order and its event are committed together", async () => {
