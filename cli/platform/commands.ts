@@ -92,7 +92,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
             "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
               "retention, lets the backup's API keys only publish, and lists what to review. Weir still accepts and stores events. Without Kafka, " +
               "it also has each outbox in $WEIR_OUTBOXES resend the events that the backup lacks, unless a worker is relaying it. " +
-              "It is safe to run again. See docs/operating/backup.md. " +
+              "It is safe to run again. See docs/operating/restore.md. " +
               SETTINGS,
           )
           .option(

@@ -3,7 +3,8 @@ import { AUDIT_MESSAGE, type Logger } from "#runtime/log.ts";
 
 /**
  * Logs a change, so that an operator can repeat it after a restore, which loses the audit log too. The request is left out,
- * because it can have URLs, filters and examples. docs/operating/backup.md relies on the message and the fields.
+ * because it can have URLs, filters and examples. docs/operating/restore.md relies on the message and
+ * the fields.
  */
 export function logChange(
   log: Logger,

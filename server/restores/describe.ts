@@ -17,7 +17,7 @@ export function describeHold({ heldAt }: Hold): string {
 }
 
 /** Says how to end the hold. */
-export const HOW_TO_RELEASE: string = `Repeat the changes that the backup lacks (docs/operating/backup.md), then run \`${weirCommand("restore --release")}\`.`;
+export const HOW_TO_RELEASE: string = `Repeat the changes that the backup lacks (docs/operating/restore.md), then run \`${weirCommand("restore --release")}\`.`;
 
 /** Reports the hold to `weir status` and the console. */
 export async function checkHold(database: Database): Promise<Finding[]> {

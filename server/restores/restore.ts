@@ -34,7 +34,7 @@ const NO_LIST =
 
 const CANCELLATIONS_UNDONE =
   "Deliveries that were cancelled after the backup are no longer cancelled, and are sent once the hold ends. Cancel them " +
-  "again before that, when the outboxes have no resent entries pending. docs/operating/backup.md says how.";
+  "again before that, when the outboxes have no resent entries pending. docs/operating/restore.md says how.";
 
 const LOG_RESTORED =
   "The event log is in this database, so events that were accepted after the backup are lost, unless an outbox or their " +
@@ -82,7 +82,7 @@ export async function holdRestored(
   1. Start the servers, but no worker yet. If you use an API key, get one that is not on hold:
      ${weirCommand("keys create ID --local")}
   2. Look up ${changes}. The servers' logs have them, as
-     "Audited change". docs/operating/backup.md says how.
+     "Audited change". docs/operating/restore.md says how.
   3. Create subscriptions and expectations, widen filters and make types public again. An event that is stored before that
      gets no delivery from them.
   4. Start the workers, wait until they have stored everything, and repeat the other changes.

@@ -40,9 +40,8 @@ const env = {
 };
 
 function block(has: string): string {
-  const { text } = blocksOf("docs/operating/backup.md").find(
-    (each) => each.language === "sh" && each.text.includes(has),
-  )!;
+  const blocks = ["docs/operating/backup.md", "docs/operating/restore.md"].flatMap(blocksOf);
+  const { text } = blocks.find((each) => each.language === "sh" && each.text.includes(has))!;
   return text.replaceAll("weir.persist.v1", env.WEIR_PERSIST_GROUP);
 }
 
@@ -74,7 +73,7 @@ async function setUp(stack: AsyncDisposableStack) {
 const SLOWLY = { timeout: 60_000 };
 
 test.skipIf(findPgDump() === undefined)(
-  "following docs/operating/backup.md brings back every event, and undoes no revocation",
+  "following docs/operating/restore.md brings back every event, and undoes no revocation",
   async () => {
     await using stack = new AsyncDisposableStack();
     const { restored, sh, restore } = await setUp(stack);

@@ -223,12 +223,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/support/outbox/application.ts", "to shop_app", "to shop_relay"),
     ...notRun("It configures drizzle-kit, which the tests do not install.", "schemaFilter"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
+    { has: "createOutbox", after: stored("subject = order-18"), prints: /"order-18"/ },
+  ],
+  "docs/reference/outbox.md": [
     ...notRun(
       "It needs a generated client. test/outbox/sdk.test.ts records with Prisma.",
       "prisma.$transaction",
     ),
     ...runBy("test/outbox/end-to-end.test.ts", "delete from weir.poisoned"),
-    { has: "createOutbox", after: stored("subject = order-18"), prints: /"order-18"/ },
     {
       has: "weir outbox list",
       before: `entry=$(psql "$DATABASE_URL" -qAt -c "
@@ -241,17 +243,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /com\.acme\.poisoned[^]*discarded/i,
     },
   ],
-  "docs/guides/inbox.md": [
-    {
-      has: "insert into invoices",
-      before: `psql "$DATABASE_URL" -c "create table invoices (order_id text)"
-        weir subscriptions create invoicing --pull --filter 'source = "/till" AND subject = order-71'
-        weir publish --source /till --type com.acme.order.placed --subject order-71 --wait
-        ${stored("type = com.acme.invoice.created AND subject = order-71")} &`,
-      isEndless: true,
-      prints: /"causationid"/,
-    },
-    { has: "grant usage", replace: { billing_app: "current_user" }, prints: /GRANT\nGRANT/ },
+  "docs/reference/inbox.md": [
     {
       has: "new Kysely",
       before: `psql "$DATABASE_URL" -c "create table shipments (order_id text)"
@@ -265,6 +257,19 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "savepoint before_insert",
     ),
     { has: "select weir.mark_handled", prints: /^ t$/m },
+  ],
+  "docs/guides/inbox.md": [
+    {
+      has: "insert into invoices",
+      before: `psql "$DATABASE_URL" -c "create table invoices (order_id text)"
+        weir subscriptions create invoicing --pull --filter 'source = "/till" AND subject = order-71'
+        weir publish --source /till --type com.acme.order.placed --subject order-71 --wait
+        ${stored("type = com.acme.invoice.created AND subject = order-71")} &`,
+      isEndless: true,
+      prints: /"causationid"/,
+    },
+    { has: "grant usage", replace: { billing_app: "current_user" }, prints: /GRANT\nGRANT/ },
+    // Deletes the row that the reference's example has inserted.
     { has: "delete from", prints: /DELETE 1/ },
   ],
   "docs/guides/batches.md": [
@@ -332,11 +337,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       // A redrive of one dead letter may end before it can be paused.
       replace: { "--reason": "--yes --reason", "redrives/ID": "--help" },
       prints: /redrives\/(?!ID)/,
-    },
-    {
-      has: "GetDeadLetterDepth",
-      replace: { "buf curl": "node_modules/.bin/buf curl" },
-      prints: /"total":\s*"[1-9]/,
     },
     { has: "letter_scan", prints: /^DELETE/ },
   ],

@@ -34,6 +34,7 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
     },
   ],
   "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
+  "docs/operating/restore.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operating/runbook.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
   "docs/operating/consumer-groups.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
   "docs/operating/buf-curl.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],

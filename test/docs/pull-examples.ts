@@ -6,7 +6,12 @@ export const PULL_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "create parcels", prints: /subscriptions\/parcels/ },
     { has: "weir.consume", isEndless: true, prints: /^Packed parcel-7$/m },
   ],
-  "docs/guides/running-a-consumer.md": [{ runBy: "test/docs/running-a-consumer.release.test.ts" }],
+  "docs/guides/running-a-consumer.md": [
+    ...runBy("test/docs/running-a-consumer.release.test.ts", "// subscriptions.ts", "// handlers.ts"),
+    ...notRun("It needs Sentry, which the tests do not install.", "withIsolationScope"),
+  ],
+  "docs/guides/nestjs.md": [{ runBy: "test/docs/running-a-consumer.release.test.ts" }],
+  "docs/reference/delivery-topics.md": [{ runBy: "test/docs/running-a-consumer.release.test.ts" }],
   "docs/guides/fairness.md": [
     { has: "create mails", after: "weir subscriptions delete mails --yes", prints: /"tenant":"small"/ },
     {

@@ -9,8 +9,13 @@ import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { blocksOf, ROOT } from "../support/markdown.ts";
 
-// Compiles the guide's files in a project with NestJS and the packed SDK, and runs them.
+// Compiles the example's files in a project with NestJS and the packed SDK, and runs them.
 
+const PAGES = [
+  "docs/guides/running-a-consumer.md",
+  "docs/guides/nestjs.md",
+  "docs/reference/delivery-topics.md",
+];
 const NEST = ["common", "core", "testing"].map((name) => `@nestjs/${name}@12.8.0`);
 const CONSUMER_SCOPES = "deliveries.pull:imports deliveries.pull:failed-imports";
 
@@ -45,7 +50,7 @@ let client: WeirClient;
 let env: Record<string, string>;
 beforeAll(async () => {
   project = stack.use(await installPackedSdk([...NEST, "reflect-metadata@0.2.2", "rxjs@7.8.2", "zod@4.6.7"]));
-  for (const { text } of blocksOf("docs/guides/running-a-consumer.md"))
+  for (const { text } of PAGES.flatMap(blocksOf).filter(({ language }) => language === "ts"))
     project.write(/^\/\/ (\S+)/.exec(text)![1]!, text);
   for (const [name, text] of Object.entries(APPLICATION)) project.write(name, text);
   const flags =

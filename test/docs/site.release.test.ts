@@ -37,7 +37,7 @@ const QUERIES: readonly (readonly [string, readonly string[]])[] = [
   ["exactly once", ["docs/guides/inbox.md"]],
   ["idempotency key", ["docs/guides/ingest.md", "docs/reference/ingest.md"]],
   ["environment variables", ["docs/reference/settings.md"]],
-  ["backup restore", ["docs/operating/backup.md"]],
+  ["backup restore", ["docs/operating/backup.md", "docs/operating/restore.md"]],
   ["upgrade", ["docs/operating/upgrading.md"]],
   ["prometheus metrics", ["docs/reference/telemetry.md", "docs/operating/deploy.md"]],
   ["rotate api key", ["docs/operating/authentication.md"]],
@@ -138,7 +138,7 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
   });
 
   test.each([
-    ["Kysely inbox", ["docs/guides/inbox.md"]],
+    ["Kysely inbox", ["docs/guides/inbox.md", "docs/reference/inbox.md"]],
     ["max attempts", ["docs/guides/deliveries.md", "docs/reference/delivery-limits.md"]],
     ["poison message", ["docs/guides/deliveries.md", "docs/reference/pull-limits.md"]],
     ["point in time recovery", ["docs/operating/backup.md"]],

@@ -30,12 +30,9 @@ export async function backUpAndRestore(platform: Platform, orders: number): Prom
   const { applicationUrl, databaseUrl } = platform;
   using folder = mkdtempDisposableSync(join(tmpdir(), "weir-backup-"));
   const sh = (script: string) => runAsOperator(platform, script, folder.path);
+  const blocks = ["docs/operating/backup.md", "docs/operating/restore.md"].flatMap(blocksOf);
   const follow = (has: string) =>
-    sh(
-      blocksOf("docs/operating/backup.md").find(
-        ({ language, text }) => language === "sh" && text.includes(has),
-      )!.text,
-    );
+    sh(blocks.find(({ language, text }) => language === "sh" && text.includes(has))!.text);
   const until = (condition: string) =>
     poll(condition, async () => (await queryOnce(applicationUrl, `select from run where ${condition}`))[0]);
   const share = Math.floor(orders / 6);

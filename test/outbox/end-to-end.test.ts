@@ -316,7 +316,7 @@ describe("with a default worker", () => {
     await expect.poll(() => shop.count("poisoned"), { timeout: 20_000 }).toBe(1);
     const [entry] = (await shop.owner.query("select seq from weir.poisoned")).rows;
     expect((await cli("outbox", "get", entryOf(entry.seq))).stdout).toMatch(/Error.*customerId/);
-    const correction = blocksOf("docs/guides/outbox.md")
+    const correction = blocksOf("docs/reference/outbox.md")
       .find(({ text }) => text.includes("delete from weir.poisoned"))!
       .text.replace("42", entry.seq);
     expect(await queryOnce(shop.relayUrl, correction)).toEqual([{ name }]);

@@ -5,7 +5,7 @@ import { type Tx } from "../db/tx.ts";
 import { restores } from "../schema/tables/restores.ts";
 
 // A restored database lacks the revocations that were made after its backup. Until the operator has repeated them, the hold
-// stops whatever hands events out or deletes them. See docs/operating/backup.md.
+// stops whatever hands events out or deletes them. See docs/operating/restore.md.
 
 /** The hold after a restore. Times are in microseconds since 1970. */
 export type Hold = typeof restores.$inferSelect;

@@ -2,7 +2,7 @@ import { INSTALLED_LIBRARIES } from "../../support/outbox/inbox-libraries.ts";
 import { testScenarios } from "./runner.suite.ts";
 import { conformanceOf, installForSuite } from "./typescript.ts";
 
-// docs/guides/inbox.md lists the versions of this file and of older-libraries.release.test.ts.
+// docs/reference/inbox.md lists the versions of this file and of older-libraries.release.test.ts.
 
 const folder = installForSuite([
   "pg@8.23.1",

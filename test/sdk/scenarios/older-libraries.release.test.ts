@@ -2,7 +2,7 @@ import { LIBRARY_NAMES } from "../../support/outbox/inbox-libraries.ts";
 import { testScenarios } from "./runner.suite.ts";
 import { conformanceOf, installForSuite } from "./typescript.ts";
 
-// Versions that are about a year old. docs/guides/inbox.md lists them.
+// Versions that are about a year old. docs/reference/inbox.md lists them.
 
 const folder = installForSuite([
   "pg@8.16.3",

@@ -30,7 +30,7 @@ export interface InboxLibrary<Tx = object> {
   close(): Promise<unknown>;
 }
 
-/** The combinations that docs/guides/inbox.md lists. */
+/** The combinations that docs/reference/inbox.md lists. */
 export const LIBRARY_NAMES = [
   "pg",
   "Drizzle on pg",
