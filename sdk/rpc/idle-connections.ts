@@ -45,7 +45,7 @@ export function closeIdleConnectionsOnFailure(): void {
     sockets.set(socket, { origin: String(request.origin), last: new WeakRef(request) });
   });
   channels.subscribe<{ error?: Error }>("undici:request:error", ({ request, error }) => {
-    if (!request.path.includes("/weir.v1.") || error?.name === "AbortError") return;
+    if (!/\/weir\.(?:admin\.)?v1\./.test(request.path) || error?.name === "AbortError") return;
     for (const [socket, { origin, last }] of sockets)
       if (origin === String(request.origin) && last.deref()?.completed !== false) socket.destroy();
   });

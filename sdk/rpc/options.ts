@@ -56,7 +56,7 @@ export function checkOptions(options: ClientOptions): void {
   } else if (typeof baseUrl === "string" && baseUrl.startsWith("/")) {
     if (!(globalThis as { location?: unknown }).location)
       throw new TypeError(
-        `baseUrl must be an absolute http or https URL outside a browser, not "${baseUrl}"`,
+        `baseUrl must be an absolute http or https URL outside a browser, not "${baseUrl}". In a page that is also rendered on a server, create the client in an effect.`,
       );
   } else if (!baseUrl || !URL.canParse(baseUrl) || !/^https?:$/.test(new URL(baseUrl).protocol)) {
     throw new TypeError(`baseUrl must be an absolute http or https URL, not "${baseUrl}"`);

@@ -30,7 +30,6 @@ const suite = useConsole(async () => ({
   // The fixture would wait for the workers with a token of its own, which this server does not accept.
   workers: false,
   env: {
-    WEIR_JWT_ALGORITHM: "RS256",
     WEIR_JWT_SECRET: "",
     WEIR_JWT_LEEWAY: "0s",
     ...(parseEnv(block("resource_access")) as Record<string, string>),

@@ -5,7 +5,7 @@ import { request } from "node:https";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { setDefaultCACertificates } from "node:tls";
+import { connect, setDefaultCACertificates } from "node:tls";
 import { toJson } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
@@ -196,6 +196,21 @@ describe.skipIf(!isInstalled).concurrent("the proxy configurations", { timeout: 
     const large = Array.from({ length: 30 }, (_, index) => [`large${index}`, "x".repeat(4_096)]);
     expect(await send(Object.fromEntries(large))).toMatchObject({ status: 200 });
     expect(await send({ order_id: "7" })).toEqual({ status: 400, body: expect.stringContaining("order_id") });
+  });
+
+  test("nginx answers unusual requests, and a malformed one makes it avoid no server", async () => {
+    const statusOf = async (head: string): Promise<string> => {
+      const socket = connect({ port: Number(new URL(urls.nginx).port), host: "127.0.0.1" });
+      socket.write(`GET /readyz HTTP/1.0\r\n${head}\r\n`);
+      return (await text(socket)).split(" ")[1]!;
+    };
+    expect(await statusOf("")).toBe("200");
+    expect(await statusOf("Host: localhost\r\nProxy-Connection: keep-alive\r\n")).toBe("200");
+    const tooLarge = Array.from({ length: 50 }, (_, index) => `x-${index}: ${"x".repeat(4_000)}\r\n`).join(
+      "",
+    );
+    for (let count = 0; count < 4; count += 1) await statusOf(`Host: localhost\r\n${tooLarge}`);
+    expect(await statusOf("Host: localhost\r\n")).toBe("200");
   });
 
   test.for(PROXIES)("%s hides the metrics, and tells Weir the public address", async (name) => {

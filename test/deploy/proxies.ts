@@ -22,7 +22,8 @@ interface Place {
 const CONFIGURE = {
   nginx({ folder, port, adapt }: Place): string[] {
     const site = replaceOnce(
-      adapt("nginx/weir.conf"),
+      // nginx never avoids its only server, so the same Weir counts as two.
+      adapt("nginx/weir.conf").replace(/^ +server \d.*\n/m, "$&$&"),
       "listen 443 ssl http2",
       `listen 127.0.0.1:${port} ssl http2`,
     );

@@ -66,6 +66,16 @@ test.each<[string, () => WeirClient]>([
   await expect(openFour(weir)).resolves.toHaveLength(4);
 });
 
+test("silent connections cost an admin client one call too", async () => {
+  const { consumers } = await createWeirClient(options).admin();
+  await openFour(createWeirClient(options));
+  proxy.silence();
+  await expect(consumers.listConsumers({}, { timeoutMs: 200 })).rejects.toMatchObject({
+    code: Code.DeadlineExceeded,
+  });
+  await expect(consumers.listConsumers({}, { timeoutMs: 4_000 })).resolves.toBeDefined();
+});
+
 test.each([
   ["the dispatcher", createWeirClient],
   ["fetch", createFetchClient],
