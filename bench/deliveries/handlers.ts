@@ -16,7 +16,7 @@ const CASES: Readonly<Record<string, Case>> = {
     events: 300,
     work: [5, 1, 12, 3, 5, 50, 2, 8, 1, 5, 4],
   },
-  empty: { what: "the default with an empty handler", options: {}, events: 2_400, work: [0] },
+  empty: { what: "the default with an empty handler", options: {}, events: 8_000, work: [0] },
   ordered: {
     what: "one ordered key with an empty handler",
     options: {},
