@@ -8,7 +8,8 @@ interface Burst {
   /** What the function returned for the first event. */
   readonly firstResult: ReturnType<TokenFunction>;
   readonly share: ReturnType<ShareToken>;
-  isMinting?: Promise<boolean>;
+  /** Resolves with undefined unless the function mints tokens. */
+  mintedClaims?: Promise<readonly string[] | undefined>;
 }
 
 /** The part of `node:async_hooks` that this file uses. */
@@ -28,7 +29,7 @@ export function shareMintedTokens(getToken: TokenFunction): ShareToken | undefin
     if (burst === undefined) {
       burst = startBurst(result, hooks);
       queueMicrotask(() => (burst = undefined));
-    } else if (result !== burst.firstResult) burst.isMinting ??= isMinting(result, getToken);
+    } else if (result !== burst.firstResult) burst.mintedClaims ??= findMintedClaims(result, getToken);
     return burst.share;
   };
 }
@@ -40,23 +41,52 @@ function startBurst(firstResult: Burst["firstResult"], hooks: AsyncHooks): Burst
     firstResult,
     share(token) {
       // A cached token ends here, without the cost of reading the context.
-      if (token === (firstToken ??= token) || burst.isMinting === undefined) return token;
+      if (token === (firstToken ??= token) || burst.mintedClaims === undefined) return token;
       const context = readContext(hooks);
       if (caller === undefined || !isSame(caller.context, context)) caller = { context, token };
       const shared = caller.token;
-      return shared === token ? token : burst.isMinting.then((mints) => (mints ? shared : token));
+      if (shared === token) return token;
+      // A loop can also change its user within one context, in a variable or in the store. The other claims then differ too.
+      return burst.mintedClaims.then((minted) =>
+        minted && differingClaims(shared, token).every((name) => minted.includes(name)) ? shared : token,
+      );
     },
   };
   return burst;
 }
 
-/** Calls the function again at once. Tokens that differ only because the loop changes a variable are then equal. */
-async function isMinting(result: ReturnType<TokenFunction>, getToken: TokenFunction): Promise<boolean> {
+/**
+ * Calls the function again at once, so both tokens are one caller's. Returns undefined if they are equal, and otherwise the
+ * claims that can differ between that caller's tokens.
+ */
+async function findMintedClaims(
+  result: ReturnType<TokenFunction>,
+  getToken: TokenFunction,
+): Promise<readonly string[] | undefined> {
   try {
     const [first, second] = await Promise.all([result, getToken()]);
-    return first !== second;
+    return first === second ? undefined : ["iat", "nbf", "exp", ...differingClaims(first, second)];
   } catch {
-    return false;
+    return undefined;
+  }
+}
+
+function differingClaims(a: string, b: string): string[] {
+  const [left, right] = [claimsOf(a), claimsOf(b)];
+  return Object.keys({ ...left, ...right }).filter(
+    (name) => JSON.stringify(left[name]) !== JSON.stringify(right[name]),
+  );
+}
+
+/** A token that is no JWT has none. */
+function claimsOf(token: string): Record<string, unknown> {
+  try {
+    return Object(JSON.parse(atob(token.split(".")[1]!.replaceAll("-", "+").replaceAll("_", "/")))) as Record<
+      string,
+      unknown
+    >;
+  } catch {
+    return {};
   }
 }
 

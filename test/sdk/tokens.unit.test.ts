@@ -213,6 +213,19 @@ describe("publish", () => {
     },
   );
 
+  test("a loop that changes the user in a variable shares a minted JWT only among that user's events", async () => {
+    let user = "";
+    const { weir, requests } = setUp(
+      () => `h.${Buffer.from(JSON.stringify({ sub: user, serial: minted++ })).toString("base64url")}.s`,
+    );
+    const users = ["ann", "ann", "ann", "ann", "bob", "eve", "bob"];
+    await after(10, outcomes(users.map((each) => weir.publish(eventOf((user = each))))));
+    const subjectOf = (token: string) =>
+      JSON.parse(Buffer.from(token.split(".")[1]!, "base64url").toString()).sub;
+    expect(requests.flatMap(({ token, ids }) => ids.map(() => subjectOf(token)))).toEqual(users);
+    expect(requests.map(({ ids }) => ids)).toContainEqual(["ann", "ann", "ann"]);
+  });
+
   test("a burst with one key and a new caller for each event does not time out on a distant server", async () => {
     const { publishAs, requests, warnings } = setUp(mint, () => sleep(150));
     const ids = numbers(2_000).map(String);
