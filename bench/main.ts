@@ -74,7 +74,7 @@ const COMPARED_WITH_RELEASE: readonly Benchmark[] = [
 const THIS_CHECKOUT_ONLY: readonly Benchmark[] = [
   {
     name: "deliver",
-    measures: "What backlogs, slow neighbours, old snapshots and table partitions cost delivery",
+    measures: "What backlogs, slow neighbours, long-running transactions and table partitions cost delivery",
     load: () => import("./deliveries/run.ts"),
   },
   {

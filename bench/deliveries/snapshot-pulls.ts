@@ -9,7 +9,7 @@ import { currentVersion } from "../support/versions.ts";
 import { addressOf } from "./consumers.ts";
 import { openBulkDatabase } from "./platform.ts";
 
-// `npm run bench -- consume --only snapshot`: the buffers that all of Weir reads for an event, with and without an old snapshot.
+// `npm run bench -- consume --only snapshot`: the buffers that all of Weir reads for an event, with and without a long-running transaction.
 
 const FINISHED = 100_000;
 const PER_SECOND = 20;
@@ -88,7 +88,7 @@ async function compare(
   stop.abort();
   await Promise.all([consuming, dump.end()]);
   printRow({
-    what: `buffers for an event that is pulled ${kind}, after ${FINISHED.toLocaleString("en")} deliveries beside an old snapshot`,
+    what: `buffers for an event that is pulled ${kind}, after ${FINISHED.toLocaleString("en")} deliveries during a long-running transaction`,
     measured: `${beside} buffers`,
     baseline: `${usual} buffers`,
     ratio: (beside / usual).toFixed(1),

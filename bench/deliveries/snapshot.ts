@@ -17,7 +17,7 @@ const FINISH = `
 update delivery.delivery set state = 'DELIVERED', due_at = null, finished_at = now()
 where source = '/finished' and due_at is not null`;
 
-/** Compares draining a backlog as usual with draining it behind finished deliveries that an old snapshot keeps. */
+/** Compares draining a backlog as usual with draining it behind finished deliveries that a long-running transaction keeps. */
 export async function compareOldSnapshot(
   weir: DeliveryPlatform,
   rounds: number,
@@ -54,7 +54,7 @@ export async function compareOldSnapshot(
   const rates = await alternate(rounds, { usual: () => drain(false), snapshot: () => drain(true) });
   const ratio = ratiosOf(rates.snapshot, rates.usual);
   printRow({
-    what: `delivery rate beside ${DEAD_ROWS.toLocaleString("en")} dead rows under an old snapshot`,
+    what: `delivery rate with ${DEAD_ROWS.toLocaleString("en")} dead rows during a long-running transaction`,
     measured: describeRates(rates.snapshot, "deliveries"),
     baseline: describeRates(rates.usual, "deliveries"),
     ratio: describeRatio(ratio),

@@ -202,7 +202,7 @@ it.each([
     "drizzle-orm/pg-proxy",
   ],
   ["a URL", () => "postgres://", { name }, "takes a pg pool"],
-  ["a pool that is none", () => () => {}, { name, pool: {} }, "must be the pg pool"],
+  ["an object that is not a pool", () => () => {}, { name, pool: {} }, "must be the pg pool"],
   ["another client's pool", () => drizzle(new pg.Pool()), { name, pool: new pg.Pool() }, "is not the pool"],
   ["a name without its object", () => shop.app, name, '{ name: "billing" }'],
 ])("createInbox rejects %s", (_, make, options, message) => {
