@@ -1,7 +1,11 @@
 import * as http2 from "node:http2";
 import { Code, type ConnectError, type ContextValues, createContextValues } from "@connectrpc/connect";
 import { type UniversalHandler, type UniversalServerRequest } from "@connectrpc/connect/protocol";
-import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
+import {
+  rejectInvalidNodeRequest,
+  universalRequestFromNodeRequest,
+  universalResponseToNodeResponse,
+} from "@connectrpc/connect-node";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type TraceContext, traceContextOf } from "#runtime/telemetry/trace-context.ts";
 import { NEW_TRACE_HEADER } from "../http/request-span.ts";
@@ -51,11 +55,11 @@ export async function serveCall(
     await writeResponse({ ...reply, status: status ?? reply.status }, request, response);
   };
   try {
+    if (rejectInvalidNodeRequest(request) !== undefined) return await reject(addressInvalid());
     const values = createContextValues();
     const reservation = openReservation(options.bodies, values);
     const isStream = method.methodKind !== "unary";
     const universal = universalRequestOf(request, response, values, { ...begun, reservation }, options);
-    if (universal === undefined) return await reject(addressInvalid());
     clampDeadline(universal.header, isStream, options.deadlines);
     const { header } = universal;
     const body = checkMessages(
@@ -91,20 +95,15 @@ function isReset(response: ServerResponse): boolean {
   return (response.socket?.errored ?? null) !== null;
 }
 
-/** Converts the request for connect-node. Returns undefined if its host does not form a valid URL. */
+/** Converts the request for connect-node. */
 function universalRequestOf(
   request: ServerRequest,
   response: ServerResponse,
   values: ContextValues,
   begun: Pick<Call, "startedAt" | "span" | "reservation">,
   { bodies, maxBodyBytes = Infinity, overheadBytes = 0 }: AdapterOptions,
-): (UniversalServerRequest & { readonly body: AsyncIterable<Uint8Array> }) | undefined {
-  let universal: UniversalServerRequest;
-  try {
-    universal = universalRequestFromNodeRequest(request, response, undefined, values);
-  } catch {
-    return undefined;
-  }
+): UniversalServerRequest & { readonly body: AsyncIterable<Uint8Array> } {
+  const universal = universalRequestFromNodeRequest(request, response, undefined, values);
   if (begun.span !== undefined) setTraceHeaders(begun.span.context, universal.header);
   const { signal } = universal;
   const isClientGone = (): boolean => signal.aborted || isReset(response);
