@@ -263,7 +263,6 @@ describe("the wire protocol", () => {
   });
 
   it.each([
-    "GET /weir.v1.SearchService/GetEvent HTTP/1.0\r\n\r\n",
     "GET /weir.v1.SearchService/GetEvent HTTP/1.1\r\nHost: [\r\n\r\n",
     "GET //weir.v1.SearchService/GetEvent HTTP/1.1\r\nHost: x\r\n\r\n",
     "GET http://[/ HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -277,6 +276,23 @@ describe("the wire protocol", () => {
     expect(received.toString()).toMatch(/^HTTP\/1\.1 40[04] /);
     expect((await fetch(`${url}/`)).status).toBe(404);
     expect(errors).toEqual([]);
+  });
+
+  it.each([
+    ["serves HTTP/1.0 without a Host", "HTTP/1.0", /^HTTP\/1\.1 200 /],
+    ["rejects an invalid Host", "HTTP/1.1\r\nHost: [", /^HTTP\/1\.1 400 .*needs a valid Host/s],
+  ])("%s", async (_, version, expected) => {
+    const { port } = await start({
+      routes: (router) => router.service(SearchService, { getEvent: () => ({}) }),
+    });
+    const { headers } = await authorization();
+    const socket = net.connect({ host: "127.0.0.1", port });
+    stack.defer(() => void socket.destroy());
+    socket.write(
+      `POST /weir.v1.SearchService/GetEvent ${version}\r\nAuthorization: ${headers.authorization}\r\n` +
+        "Connection: close\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}",
+    );
+    expect(Buffer.concat(await socket.toArray()).toString()).toMatch(expected);
   });
 
   it("supports protobuf over Connect", async () => {
