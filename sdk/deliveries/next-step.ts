@@ -61,7 +61,7 @@ export function nextStep(snapshot: Snapshot): Step {
     if (overdue.length > 0) return { kind: isStopping ? "release" : "backOff", tasks: overdue };
   }
   const { released, clashing, alone, batch, isFull } = scan(snapshot);
-  if (released.length > 0) return { kind: "release", tasks: released };
+  if (released !== undefined) return { kind: "release", tasks: [...released] };
   if (clashing.length > 0) return { kind: "block", tasks: clashing };
   const remainingMs = batch.length === 0 ? Infinity : isFull ? 0 : remainingWaitMs(batch[0]!, snapshot);
   const isBatchNext = remainingMs <= 0 && !(alone && alone.receivedAt <= batch[0]!.receivedAt);
@@ -74,7 +74,8 @@ export function nextStep(snapshot: Snapshot): Step {
 }
 
 interface Scan {
-  readonly released: readonly Task[];
+  /** Undefined if there are none, as is usual. */
+  readonly released: ReadonlySet<Task> | undefined;
   /** Those whose deliveries are still in a handler. */
   readonly clashing: readonly Task[];
   /** The first task that can begin, and needs a call of its own. */
@@ -87,11 +88,14 @@ interface Scan {
 /** Sorts the waiting tasks. It stops early where it can, because it runs after every call, and hundreds may be waiting. */
 function scan(snapshot: Snapshot): Scan {
   const { waiting, inHandler, slots, mayBegin, isBatching, batchSize, isFailing } = snapshot;
-  const [released, clashing, batch] = [new Set<Task>(), [] as Task[], new Set<Task>()];
+  const clashing: Task[] = [];
+  let released: Set<Task> | undefined;
+  let batch: Set<Task> | undefined;
   let first: Task | undefined;
   let alone: Task | undefined;
-  let [bytes, failingCount] = [0, 0];
-  const isFull = (): boolean => batch.size >= batchSize || bytes >= MAX_BATCH_BYTES;
+  let bytes = 0;
+  let failingCount = 0;
+  let isFull = false;
 
   for (const task of waiting) {
     const previous = task.previous?.hasSucceeded ? undefined : task.previous;
@@ -99,12 +103,12 @@ function scan(snapshot: Snapshot): Scan {
     if (willFail) failingCount += 1;
     // Of those that will probably fail, one for each slot is enough. Weir's turns then bring other groups' events forward.
     const isSurplus = willFail && failingCount > slots && task.canRelease;
-    const followsFailure = previous !== undefined && (released.has(previous) || hasFailed(previous));
+    const followsFailure = previous !== undefined && (released?.has(previous) || hasFailed(previous));
     if (isSurplus || followsFailure || shouldRelease(task, snapshot)) {
-      released.add(task);
+      (released ??= new Set()).add(task);
       continue;
     }
-    if (task.lease.confirmedAt() === Infinity || (previous && !batch.has(previous))) continue;
+    if (task.lease.confirmedAt() === Infinity || (previous && !batch?.has(previous))) continue;
     if (inHandler.has(task.name)) {
       clashing.push(task);
       continue;
@@ -115,12 +119,13 @@ function scan(snapshot: Snapshot): Scan {
       continue;
     }
     first ??= task;
-    if (isFull() || task.part !== first.part) continue;
-    batch.add(task);
+    if (isFull || task.part !== first.part) continue;
+    (batch ??= new Set()).add(task);
     bytes += task.bytes;
-    if (isFull() && failingCount === 0) break;
+    isFull = batch.size >= batchSize || bytes >= MAX_BATCH_BYTES;
+    if (isFull && failingCount === 0) break;
   }
-  return { released: [...released], clashing, alone, batch: [...batch], isFull: isFull() };
+  return { released, clashing, alone, batch: batch ? [...batch] : [], isFull };
 }
 
 /** Whether the next task of its run must go back, because this one has not succeeded and will not be tried again here. */

@@ -263,10 +263,10 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     state = "returned";
     if (wasAbandoned) abandonedCount -= 1;
     for (const { name } of batch) inHandler.delete(name);
-    putBack([...tasks.blocked].filter(({ name }) => !inHandler.has(name)));
+    if (tasks.blocked.size > 0) putBack([...tasks.blocked].filter(({ name }) => !inHandler.has(name)));
     const verdicts = wasInterrupted ? judgeInterrupted(batch, result) : judge(batch, result, wasAbandoned);
     const pauseMs = verdicts.backOff.length > 0 ? NOT_CALLED_PAUSE_MS : sizer.record(batch, verdicts);
-    const failing = carryOut(verdicts);
+    const failing = carryOut(verdicts, batch.length);
     call.report(result, verdicts);
     // Failures are not sent in the background, so that the slots limit the number of those calls.
     if (failing) await failing;
@@ -276,11 +276,12 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     advance();
   }
 
-  /** Returns a promise if there are failures to send. */
-  function carryOut(verdicts: Verdicts): Promise<void> | undefined {
+  /** Carries out the verdicts on a call with `count` tasks. Returns a promise if there are failures to send. */
+  function carryOut(verdicts: Verdicts, count: number): Promise<void> | undefined {
     const { ack, fail, retry, expire } = verdicts;
     for (const task of ack) if (task.lease.endReason === undefined) task.hasSucceeded = true;
     void report(ack, () => Promise.all(ack.map((task) => task.lease.ack(!task.hasReachedHandler))));
+    if (ack.length === count) return undefined;
     void release(verdicts.release);
     void backOff(verdicts.backOff);
     move(expire, "ended");

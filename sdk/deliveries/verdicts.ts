@@ -32,11 +32,14 @@ export interface Verdicts {
   readonly expire: readonly Task[];
 }
 
+const NO_VERDICTS: Verdicts = { ack: [], fail: new Map(), release: [], backOff: [], retry: [], expire: [] };
+
 /**
  * Decides what a call's result means for each of its tasks. It changes nothing. A batch that throws is split in two, and
  * each part is a batch again. So a task fails only by name or alone, and n tasks take fewer than 2n calls.
  */
 export function judge(tasks: readonly Task[], { failed, rest }: CallResult, wasAbandoned: boolean): Verdicts {
+  if (rest.kind === "succeeded" && failed.size === 0) return { ...NO_VERDICTS, ack: tasks };
   const [fail, release, others] = [new Map<Task, unknown>(), new Set<Task>(), [] as Task[]];
   for (const task of tasks) {
     const followsFailure = task.previous && (fail.has(task.previous) || release.has(task.previous));
@@ -45,7 +48,7 @@ export function judge(tasks: readonly Task[], { failed, rest }: CallResult, wasA
     else if (failed.has(task)) fail.set(task, failed.get(task));
     else others.push(task);
   }
-  const verdicts = { ack: [], fail, release: [...release], backOff: [], retry: [], expire: [] };
+  const verdicts = { ...NO_VERDICTS, fail, release: [...release] };
   if (rest.kind === "succeeded") return { ...verdicts, ack: others };
   if (rest.kind === "notStarted") return { ...verdicts, release: others };
   if (rest.kind === "notCalled") return { ...verdicts, backOff: others };
@@ -65,14 +68,7 @@ export function judgeInterrupted(tasks: readonly Task[], result: CallResult): Ve
   // If such an event came again, it would be skipped although its work is not done.
   const fail = new Map([...result.failed].filter(([, error]) => error instanceof MarkedWithoutWork));
   const finished = new Set([...ack, ...fail.keys()]);
-  return {
-    ack,
-    fail,
-    release: tasks.filter((task) => !finished.has(task)),
-    backOff: [],
-    retry: [],
-    expire: [],
-  };
+  return { ...NO_VERDICTS, ack, fail, release: tasks.filter((task) => !finished.has(task)) };
 }
 
 /** Groups that take turns are interleaved, so halving by position would leave a failing group in every part. */
