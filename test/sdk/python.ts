@@ -34,6 +34,9 @@ export const env: Record<string, string> = {
   PIP_CONSTRAINT: join(sources, "requirements-dev.txt"),
   // Python compiles the modules that it imports, which are a small part of those installed.
   PIP_COMPILE: "false",
+  // On a machine that turns bytecode files off, every process would compile those modules again.
+  PYTHONDONTWRITEBYTECODE: "",
+  PIP_DISABLE_PIP_VERSION_CHECK: "true",
 };
 
 /** Runs a script in the project's folder, and returns its standard output. */

@@ -125,9 +125,13 @@ def until(condition: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
+def until_stored(client: weir.Client, source: str, count: int) -> None:
+    until(lambda: len(list(client.search(f'source = "{source}"'))) >= count)
+
+
 def stored(client: weir.Client, source: str, count: int) -> list[weir.Event]:
     """Waits for the events of a source, and returns them with their data, oldest first."""
-    until(lambda: len(list(client.search(f'source = "{source}"'))) >= count)
+    until_stored(client, source, count)
     return list(client.search(f'source = "{source}"', order_by="time", with_data=True))
 
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 
 import pytest
-from conftest import LIMIT, Answer, Consuming, Forward, Proxy, lose_response, respond, stored, until
+from conftest import LIMIT, Answer, Consuming, Forward, Proxy, lose_response, respond, until, until_stored
 from protobuf.wkt import Duration, FieldMask
 
 import weir
@@ -47,7 +47,7 @@ def subscribe(
     client.publish_all(
         {"source": source, "type": "t", "id": each, "subject": "key", "data": {"id": each}} for each in ids
     )
-    stored(client, source, len(ids))
+    until_stored(client, source, len(ids))
     return f"subscriptions{source}"
 
 

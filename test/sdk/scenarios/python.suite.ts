@@ -63,12 +63,16 @@ const forOrm = (scenarios: readonly Scenario[], more = RELEASE): Scenario[] =>
 const ORM_SAMPLE = SHARED.filter(({ title }) =>
   /hangInSql, one|caught SQL error|killed connection/.test(title),
 );
+/** What these rows vary is in code that both clients share, and other rows take the same path through the database library. */
+const VARIATIONS =
+  /, loop\)|oneReturningError|markAllHandled skips|returns a postponement|fail rolls back|ordered key|each type/;
+const BLOCKING_SAMPLE = BLOCKING.filter(({ title }) => !VARIATIONS.test(title));
 
 /** The two clients share their scheduler, so the slow tier repeats only the inbox's scenarios with the blocking client. */
 const SUITES = {
   slow: [
     ["asyncpg", [...ASYNCPG, ...RECOVERY_SCENARIOS, ...SCENARIOS]],
-    ["blocking", [...BLOCKING, ...SHARING_SCENARIOS]],
+    ["blocking", [...BLOCKING_SAMPLE, ...SHARING_SCENARIOS]],
     ["django-pool", ORM_SAMPLE],
     ["sqlalchemy-psycopg2", ORM_SAMPLE],
     ["sqlalchemy-asyncpg", ORM_SAMPLE],

@@ -46,7 +46,8 @@ export async function installPython(requirements: string): Promise<Readonly<Reco
   const limits = ["--retries", "1", "--timeout", "20"];
   const what = ["--target", packages, "--requirement", requirements];
   await need("python3", [...install, ...limits, ...what], `the packages in ${requirements}`);
-  return { PYTHONPATH: packages, PYTHONUTF8: "1" };
+  // Each module is compiled only once, even on a machine that turns bytecode files off.
+  return { PYTHONPATH: packages, PYTHONUTF8: "1", PYTHONDONTWRITEBYTECODE: "" };
 }
 
 interface Options {
