@@ -4,6 +4,7 @@ import { delimiter, join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 
 import { createServiceFolder } from "../support/local-services.ts";
+import { bundleEnvironment } from "../support/programs/bundle-environment.ts";
 import { environment, startedProcesses } from "../support/programs/launcher.ts";
 import { START_MS, startLocalWeir } from "./local-weir.ts";
 import { ROOT } from "../support/programs/package.ts";
@@ -28,7 +29,7 @@ test(
       printed: launcherOutput,
       weir,
       stop,
-    } = await startLocalWeir(data, { PATH: withoutJavaOrDocker() }, "--demo");
+    } = await startLocalWeir(data, { ...bundleEnvironment(), PATH: withoutJavaOrDocker() }, "--demo");
     expect(
       output
         .split("\n")
@@ -40,7 +41,7 @@ test(
 
     const shop = spawn(process.execPath, ["--import", "./examples/local.ts", "examples/shop/main.ts"], {
       cwd: ROOT,
-      env: { ...environment(), WEIR_DEV_DATA_DIR: data, PORT: "0" },
+      env: { ...environment(), ...bundleEnvironment(), WEIR_DEV_DATA_DIR: data, PORT: "0" },
     });
     onTestFinished(() => void shop.kill("SIGKILL"));
     let printed = "";

@@ -6,15 +6,16 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectFirstWebhook } from "../support/deliveries/first-webhook.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { START_MS, WEIR } from "../support/programs/installed.ts";
-import { installTarball, shell } from "../support/programs/package.ts";
+import { shell } from "../support/programs/package.ts";
+import { pack, unpack } from "./tarball.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const project = join(folder, "tarball");
 
-beforeAll(() => installTarball(join(folder, "repository"), project), INSTALL_MS);
+beforeAll(async () => unpack(await pack(join(folder, "repository")), project), INSTALL_MS);
 afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
 
-describe("the package, installed from a tarball without install scripts", () => {
+describe("the package, unpacked beside only the dependencies that it declares", () => {
   it("takes `weir serve` from an empty database to a webhook", { timeout: START_MS * 2 }, async () => {
     await expectFirstWebhook({ cwd: project, weir: WEIR, serve: `${WEIR} serve` });
   });

@@ -8,6 +8,7 @@ import { isAlive } from "../../dev/process/identity.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
+import { bundleEnvironment } from "../support/programs/bundle-environment.ts";
 import { environment, type Launcher, startedProcesses, startLauncher } from "../support/programs/launcher.ts";
 import {
   expectEventually,
@@ -32,7 +33,8 @@ describe("a local Weir", () => {
   let launcher: Launcher;
   let output: string;
   let eventId: string;
-  const start = (): Launcher => startLauncher(data, { ...RELAXED_LIMITS, WEIR_PORT: String(port) });
+  const start = (env = {}): Launcher =>
+    startLauncher(data, { ...RELAXED_LIMITS, WEIR_PORT: String(port), ...env });
 
   afterAll(() => killAll(launcher, data));
 
@@ -100,7 +102,7 @@ describe("a local Weir", () => {
         expect(log(name).trimEnd().split("\n").at(-1)).toContain("Stopped");
       expect(log("postgres")).toContain("database system is shut down");
 
-      launcher = start();
+      launcher = start(bundleEnvironment());
       output = await launcher.running;
       expect(output).not.toContain("from an earlier start");
       await expectEventually(lineOf(output, "WEIR_URL="), eventId);

@@ -6,6 +6,8 @@ import { timestampMs } from "@bufbuild/protobuf/wkt";
 import pg from "pg";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+
 import {
   type ConsumeHandler,
   createWeirClient,
@@ -35,7 +37,7 @@ let fixture: DeliveryFixture;
 let shop: Application;
 let token: string;
 beforeAll(async () => {
-  fixture = stack.use(await startDeliveryFixture());
+  fixture = stack.use(await startDeliveryFixture({ serve: true }));
   shop = stack.use(await createApplication());
   token = await fixture.weir.token();
   await shop.owner.query(`grant execute on function weir.mark_handled to ${shop.appRole};
@@ -47,8 +49,8 @@ afterAll(() => stack.disposeAsync());
 const rowsOf = async (sql: string): Promise<unknown[]> => (await shop.superuser.query(sql)).rows;
 
 /** Runs a program until the test ends. */
-function start(program: string, subscription = "invoicing"): ChildProcess {
-  const flags = ["--import", "./examples/resolve-sdk.ts", "--input-type=module-typescript"];
+function start(program: string, subscription = "invoicing", inputType = "module-typescript"): ChildProcess {
+  const flags = ["--import", "./examples/resolve-sdk.ts", `--input-type=${inputType}`];
   const child = spawn(process.execPath, [...flags, "-e", program.replace("invoicing", subscription)], {
     cwd: ROOT,
     env: { ...process.env, WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token, DATABASE_URL: shop.appUrl },
@@ -308,21 +310,26 @@ test.each([false, true])(
       )) as { id: string; version: string }[];
     const backlog = Array.from({ length: 40 }, (_, index) => `${100 + index}`);
     const ids = [...backlog, "last"];
-    async function untilDelivered(some: readonly string[]): Promise<void> {
-      for (const id of some) await queue.until(id, "DELIVERED");
-    }
+    const untilDelivered = (all: readonly string[]) =>
+      expect
+        .poll(async () => (await queue.deliveries()).map(({ state }) => state), {
+          timeout: 60_000,
+          interval: 500,
+        })
+        .toEqual(all.map(() => DeliveryState.DELIVERED));
+    const deploy = (version: string, lastId?: string) =>
+      start(ledgerProgram(version, lastId), queue.name, "module");
     const deployedAt = new Date().toISOString();
     await queue.publish(...backlog.map((id) => ({ id, partitionkey: "customer" })));
-    await once(start(ledgerProgram("3f2a9c1", "130"), queue.name), "exit");
-    const fixed = start(ledgerProgram("good"), queue.name);
-    await untilDelivered(backlog);
-    fixed.kill("SIGKILL");
-    await once(fixed, "exit");
+    await once(deploy("3f2a9c1", "130"), "exit");
     // The good version is killed before an acknowledgement too, and that work must not be repeated.
+    const killed = once(deploy("good", "last"), "exit");
+    await untilDelivered(backlog);
     await queue.publish("last");
-    await once(start(ledgerProgram("good", "last"), queue.name), "exit");
-    start(ledgerProgram("good"), queue.name);
-    expect((await queue.until("last", "DELIVERED")).lastAttempt).toMatchObject({ skipped: true });
+    await killed;
+    deploy("good");
+    await untilDelivered(ids);
+    expect((await queue.delivery("last")).lastAttempt).toMatchObject({ skipped: true });
     const wrong = (await ledger()).filter(({ version }) => version !== "good");
     expect((await queue.delivery("130")).lastAttempt).toMatchObject({
       skipped: true,
@@ -338,4 +345,5 @@ test.each([false, true])(
     await untilDelivered(ids);
     expect(await ledger()).toEqual(ids.map((id) => ({ id, version: "good" })));
   },
+  180_000,
 );

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
+import { bundleEnvironment } from "../support/programs/bundle-environment.ts";
 import { findProgram } from "../support/programs/find.ts";
 import { environment, startLauncher } from "../support/programs/launcher.ts";
 import { publish } from "../support/server/poison.ts";
@@ -106,7 +107,11 @@ function declareTests(pages: readonly string[]): void {
 
     const [data, port] = [join(cwd, ".weir"), await freePort()];
     const args = defaultEventLog() === "kafka" ? [] : ["--no-kafka"];
-    const launcher = startLauncher(data, { ...RELAXED_LIMITS, WEIR_PORT: String(port) }, args);
+    const launcher = startLauncher(
+      data,
+      { ...bundleEnvironment(), ...RELAXED_LIMITS, WEIR_PORT: String(port) },
+      args,
+    );
     stack.defer(async () => {
       launcher.kill("SIGTERM");
       await launcher.ended;

@@ -8,6 +8,7 @@ import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 import { blocksOf, ROOT } from "../support/markdown.ts";
+import { bundleEnvironment } from "../support/programs/bundle-environment.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
@@ -41,7 +42,7 @@ let weir: Weir;
 beforeAll(async () => {
   project = stack.use(await installPackedSdk(["zod@4.6.7", nodePackage("20.20.2"), JEST]));
   for (const name of ["schemas.ts", "weir.ts"]) project.write(name, snippetWith(`// ${name}`));
-  weir = stack.use(await startWeir({ workers: true }));
+  weir = stack.use(await startWeir({ serve: true }));
 }, INSTALL_MS);
 afterAll(() => stack.disposeAsync());
 
@@ -216,8 +217,9 @@ test("the testing guide's tests pass, and its script leaves nothing behind and k
   project.write("with-weir.sh", guideBlocks("sh")[0]!);
   for (const [index, text] of guideBlocks("ts").entries()) project.write(`guide-${String(index)}.ts`, text);
   const command = 'echo "$WEIR_DEV_DATA_DIR"; node --test guide-*.ts && exit 7';
+  const env = { ...bundleEnvironment(), WEIR_DATABASE_URL: "must not be used" };
   const ended = await project
-    .run("bash", ["with-weir.sh", "sh", "-c", command], { WEIR_DATABASE_URL: "must not be used" })
+    .run("bash", ["with-weir.sh", "sh", "-c", command], env)
     .catch((error: unknown) => error);
   const { code, stdout, stderr } = ended as { code: number; stdout: string; stderr: string };
   expect(stdout + stderr).toContain("pass 5");

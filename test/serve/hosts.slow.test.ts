@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { type Running, startCommand } from "../support/cli/command.ts";
+import { bundleEnvironment } from "../support/programs/bundle-environment.ts";
 import { startLauncher } from "../support/programs/launcher.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { createClients, rejectionOf } from "../support/server/clients.ts";
@@ -155,7 +156,7 @@ test(
     const { folder, remove } = createServiceFolder("weir-production-");
     stack.defer(remove);
     const env = { NODE_ENV: "production", WEIR_DATABASE_URL: database.url, WEIR_PORT: "0" };
-    const launcher = startLauncher(`${folder}/data`, env, ["--no-kafka"]);
+    const launcher = startLauncher(`${folder}/data`, { ...bundleEnvironment(), ...env }, ["--no-kafka"]);
     await launcher.running;
     launcher.kill("SIGTERM");
     const { stdout, stderr } = await launcher.ended;

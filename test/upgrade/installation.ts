@@ -17,6 +17,8 @@ export interface Installation extends AsyncDisposable {
   readonly topic: string;
   /** The settings that all its processes share, whatever their version. */
   readonly env: Readonly<Record<"WEIR_PERSIST_GROUP", string>>;
+  /** Runs the release's `weir migrate` again. */
+  readonly migrate: () => Promise<string>;
 }
 
 /** Runs a release's `weir migrate` on an empty database, with the calling file's event log. Releases before 0.4.0 need Kafka. */
@@ -47,8 +49,19 @@ export async function install(
     ...settings,
   };
   if (hasKafka) stack.defer(() => deleteTopics(brokers, Object.values(topics)));
-  await released.run("workers/setup.ts", [], env);
+  // The release's server and workers share most of its modules, and find them compiled in this cache.
+  const NODE_COMPILE_CACHE = process.env["NODE_COMPILE_CACHE"] ?? "";
+  const migrate = () => released.run("workers/setup.ts", [], { ...env, NODE_COMPILE_CACHE });
+  await migrate();
   const owned = stack.move();
   const topic = hasKafka ? topics.WEIR_TOPIC_EVENTS : POSTGRES_TOPICS.events;
-  return { released, databaseUrl, brokers, topic, env, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+  return {
+    released,
+    databaseUrl,
+    brokers,
+    topic,
+    env,
+    migrate,
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  };
 }

@@ -288,9 +288,7 @@ function declareTests(version: Release): void {
   );
 
   test("the release's `weir migrate` fails only if the schema is newer", { timeout: SLOW }, async () => {
-    const outcome = await installation.released
-      .run("workers/setup.ts", [], installation.env)
-      .then(() => "succeeded", String);
+    const outcome = await installation.migrate().then(() => "succeeded", String);
     expect(outcome).toMatch(migrations.length > 0 ? "The database is ahead of this code" : /^succeeded$/);
   });
 }

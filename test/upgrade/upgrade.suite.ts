@@ -14,7 +14,7 @@ import { silentLogger } from "../support/logger.ts";
 import { hasHistory } from "../support/repository.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { install } from "./installation.ts";
-import { isAtLeast, type Release, type Released } from "../support/programs/released.ts";
+import { isAtLeast, LATEST_RELEASE, type Release, type Released } from "../support/programs/released.ts";
 
 // A released version writes everything, and its SDK reads it before and after the upgrade. The tests run in order.
 
@@ -93,8 +93,10 @@ async function writeAndUpgrade(version: Release, stack: AsyncDisposableStack): P
   );
   sdk = Object.assign({}, ...modules) as Sdk;
 
-  weir = stack.use(await startWeir({ root: released.root, databaseUrl, env }));
-  const oldWorker = await weir.startWorker();
+  // rolling.suite.ts runs the latest release as separate processes.
+  const serve = version === LATEST_RELEASE;
+  weir = stack.use(await startWeir({ root: released.root, databaseUrl, env, serve }));
+  const oldWorker = serve ? undefined : await weir.startWorker();
   client = await connect(weir);
   for (const [id, payload] of Object.entries(PAYLOADS))
     await client.ingest.createEvent(
@@ -136,9 +138,9 @@ async function writeAndUpgrade(version: Release, stack: AsyncDisposableStack): P
     publisherToken = (await apiKeys.createApiKey({ apiKeyId: "publisher", apiKey: { scopes } })).secret;
   } else publisherToken = await weir.token({ scope: "events.write" });
 
-  await Promise.all([weir.server.stop(), oldWorker.stop()]);
+  await Promise.all([weir.server.stop(), oldWorker?.stop()]);
   await migrate({ url: databaseUrl, logger: silentLogger });
-  weir = stack.use(await startWeir({ databaseUrl, env, workers: true }));
+  weir = stack.use(await startWeir({ databaseUrl, env, serve, workers: !serve }));
   client = await connect(weir);
 }
 
