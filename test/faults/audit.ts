@@ -3,7 +3,7 @@ import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { openLogOf } from "../support/event-log.ts";
 import { poll } from "../support/kills.ts";
 import { type Platform } from "./platform.ts";
-import { queryOnce } from "../support/postgres/query.ts";
+import { openPool } from "../support/postgres/query.ts";
 
 const AUDIT_COUNTS = [
   "stored",
@@ -38,12 +38,12 @@ async function auditOnce({ baseUrl, token }: Platform): Promise<Audit> {
 /** Waits until every partition's checkpoint has reached its log end offset. Returns the number of records in the log. */
 export async function untilStored({ databaseUrl, brokers }: Platform): Promise<number> {
   await using eventLog = await openLogOf({ databaseUrl, brokers });
+  await using pool = openPool(databaseUrl, 1);
   const [{ name: topic }] = eventLog.topics;
   return await poll("the workers to store the whole log", async () => {
     // A broker that was just restarted may not respond yet.
     const log = await eventLog.admin.logRanges(topic).catch(() => undefined);
-    const rows = await queryOnce<{ partition: number; next_offset: string | null }>(
-      databaseUrl,
+    const { rows } = await pool.query<{ partition: number; next_offset: string | null }>(
       `select partition, next_offset from consumer.checkpoint where topic = '${topic}'`,
     );
     const next = new Map(rows.map((row) => [row.partition, BigInt(row.next_offset ?? 0)]));

@@ -47,6 +47,8 @@ export interface ClusterOptions
   extends KillOptions<Part>, Pick<PlatformOptions, "eventLog" | "postgresSettings" | "serve"> {
   /** How many events are sent. */
   readonly events: number;
+  /** The events topic's partition count. Default 12, like Weir's. */
+  readonly partitions?: number;
   /** How many poison records are written among them. */
   readonly poison: number;
   /** How many tails follow the events from the start. */
@@ -74,6 +76,7 @@ const SETTINGS = {
   WEIR_DELIVERY_LEASE: "5s",
   WEIR_TOPIC_DELIVERY_RESULTS: "off",
 };
+const PARTITIONS = 12;
 /** Frequent checkpoints keep the recovery after a kill short. */
 const POSTGRES_SETTINGS = { shared_buffers: "512MB", checkpoint_timeout: "30s" };
 /** The faults wait while delivery is this many of their shares behind, or the later ones would find only ingest at work. */
@@ -89,7 +92,7 @@ export async function tortureCluster(options: ClusterOptions): Promise<ClusterRe
     replicated: true,
     serve: options.serve === true,
     proxied: options.parts.some(isConnectionFault),
-    env: SETTINGS,
+    env: { ...SETTINGS, WEIR_TOPIC_EVENTS_PARTITIONS: String(options.partitions ?? PARTITIONS) },
     postgresSettings: { ...POSTGRES_SETTINGS, ...options.postgresSettings },
   });
   options.say("the platform is running");
@@ -112,7 +115,7 @@ async function run(
   const { signal } = failed;
   const ledger = createLedger(events);
   const senders = createSenders(platform, options);
-  const poison = createPoison(options.poison, platform);
+  const poison = createPoison(options.poison, options.partitions ?? PARTITIONS, platform);
   const all = await startPullReceiver(platform, events, senders, failed);
   await using ordered = await startCheckingReceiver(
     {

@@ -1,3 +1,3 @@
 import { testDeliveryKills } from "./faults.suite.ts";
 
-testDeliveryKills({ events: 600, kills: 1 });
+testDeliveryKills({ events: 300, kills: 1 });

@@ -26,7 +26,9 @@ export async function runCluster(
 }
 
 /** Declares the test that every acknowledged event is stored and delivered, although parts of a cluster fail. */
-export function testClusterFaults(options: Pick<ClusterOptions, "eventLog" | "events" | "parts">): void {
+export function testClusterFaults(
+  options: Pick<ClusterOptions, "eventLog" | "events" | "partitions" | "parts">,
+): void {
   const { events, parts } = options;
   test(`${events} events are stored once, tailed and delivered in order, and every offset is accounted for, after these faults: ${parts.join(", ")}`, async () => {
     const result = await runCluster(options);

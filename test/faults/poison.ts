@@ -33,11 +33,10 @@ export interface Poison {
 }
 
 const GROUP = "weir.persist.v1";
-const PARTITIONS = 12;
 const MAX_LISTED = 20;
 
-/** Prepares this many poison records for the events topic. */
-export function createPoison(records: number, address: LogAddress): Poison {
+/** Prepares this many poison records for the events topic, which has this many partitions. */
+export function createPoison(records: number, partitions: number, address: LogAddress): Poison {
   const [{ name: topic }, { name: letterTopic }] = topicsOf(
     loadConfig(["kafka", "topics"], { WEIR_KAFKA_BROKERS: address.brokers }),
   );
@@ -51,7 +50,7 @@ export function createPoison(records: number, address: LogAddress): Poison {
         telemetry: createTelemetry(silentLogger),
       });
       for (let index = 0; index < records; index++) {
-        const record = poisonRecord(topic, index);
+        const record = poisonRecord(topic, index % partitions, index);
         for (;;) {
           if (isDue(index)) {
             const result = await producer.publish(record);
@@ -85,7 +84,7 @@ export function createPoison(records: number, address: LogAddress): Poison {
 const MARK = "poison ";
 
 /** Half of the records are not events. The others are events that PostgreSQL cannot index. */
-function poisonRecord(topic: string, index: number): OutgoingRecord {
+function poisonRecord(topic: string, partition: number, index: number): OutgoingRecord {
   const text = (value: string): Uint8Array => new TextEncoder().encode(value);
   const wide: RecordHeader[] = [
     ["ce_specversion", text("1.0")],
@@ -97,7 +96,7 @@ function poisonRecord(topic: string, index: number): OutgoingRecord {
   ];
   return {
     topic,
-    partition: index % PARTITIONS,
+    partition,
     key: null,
     value: text(`${MARK}${index}`),
     headers: index % 2 === 0 ? [] : wide,

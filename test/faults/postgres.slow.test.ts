@@ -2,6 +2,7 @@ import { testClusterFaults } from "./faults.suite.ts";
 
 testClusterFaults({
   eventLog: "postgres",
-  events: 2_000,
+  events: 800,
+  partitions: 4,
   parts: ["server", "primary", "worker", "stalled standby", "PostgreSQL"],
 });

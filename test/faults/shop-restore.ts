@@ -9,7 +9,7 @@ import { blocksOf } from "../support/markdown.ts";
 import { untilStored } from "./audit.ts";
 import { poll } from "../support/kills.ts";
 import { type Platform } from "./platform.ts";
-import { queryOnce } from "../support/postgres/query.ts";
+import { openPool, queryOnce } from "../support/postgres/query.ts";
 
 /** Runs a script in an operator's shell, and returns its output. Rejects if a command fails. */
 export async function runAsOperator(
@@ -29,14 +29,15 @@ export async function runAsOperator(
 export async function backUpAndRestore(platform: Platform, orders: number): Promise<number> {
   const { applicationUrl, databaseUrl } = platform;
   using folder = mkdtempDisposableSync(join(tmpdir(), "weir-backup-"));
+  await using application = openPool(applicationUrl, 1);
   const sh = (script: string) => runAsOperator(platform, script, folder.path);
   const blocks = ["docs/operating/backup.md", "docs/operating/restore.md"].flatMap(blocksOf);
   const follow = (has: string) =>
     sh(blocks.find(({ language, text }) => language === "sh" && text.includes(has))!.text);
   const until = (condition: string) =>
-    poll(condition, async () => (await queryOnce(applicationUrl, `select from run where ${condition}`))[0]);
+    poll(condition, async () => (await application.query(`select from run where ${condition}`)).rows[0]);
   const share = Math.floor(orders / 6);
-  const admit = (count = share) => queryOnce(applicationUrl, `update run set admitted = admitted + ${count}`);
+  const admit = (count = share) => application.query(`update run set admitted = admitted + ${count}`);
   const countLogged = async () =>
     (
       await queryOnce<{ sum: number }>(
@@ -63,7 +64,7 @@ export async function backUpAndRestore(platform: Platform, orders: number): Prom
     await follow("pg_restore");
     await follow("weir migrate");
     // Instead of waiting a minute for the reports of the workers that were killed earlier in the run.
-    await queryOnce(applicationUrl, "update weir.relays set seen_at = seen_at - interval '1 minute'");
+    await application.query("update weir.relays set seen_at = seen_at - interval '1 minute'");
     await sh("touch erased.jsonl");
     await admit();
     await follow("--erased");

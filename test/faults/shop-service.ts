@@ -52,9 +52,11 @@ async function placeAdmitted(): Promise<void> {
     "select (select count(*)::int from shop.orders) as placed, admitted, total from run",
   );
   const { placed, admitted, total } = rows[0]!;
+  // A short run also needs several, because a kill can take an order's first attempt.
+  const hangsEvery = total < 300 ? 10 : 20;
   for (let count = placed; count < admitted; count += 1)
     await placeOrder(pool, "tea-room", {
-      item: count % 20 === 5 && count < total / 2 ? HANGING_ITEM : "teapot",
+      item: count % hangsEvery === 5 && count < total / 2 ? HANGING_ITEM : "teapot",
       quantity: 1,
       ...(count === 0 && { email: UNKNOWN_ADDRESS }),
     });

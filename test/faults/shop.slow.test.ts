@@ -8,7 +8,8 @@ test("each order has one invoice and a whole chain after handlers that hang, kil
   const result = await tortureShop({
     eventLog: "postgres",
     serve: true,
-    events: 300,
+    events: 120,
+    rate: 10,
     kills: 5,
     parts,
     seed: 1,

@@ -164,7 +164,8 @@ async function startServices({ baseUrl, token, applicationUrl }: Platform) {
 
 async function untilRelayed(platform: Platform): Promise<void> {
   const isEmpty = "select where not exists (select from weir.outbox)";
-  await poll("an empty outbox", async () => (await queryOnce(platform.applicationUrl, isEmpty))[0]);
+  await using pool = openPool(platform.applicationUrl, 1);
+  await poll("an empty outbox", async () => (await pool.query(isEmpty)).rows[0]);
   await untilStored(platform);
 }
 

@@ -45,7 +45,7 @@ export async function openTails(
     };
     while (reader.count < events && !signal.aborted) {
       const tail = client.tail({ cursor, filter: `source = "${SOURCE}"`, signal, onOpen });
-      let left = 1 + random.below(MAX_EVENTS_PER_STREAM);
+      let left = 1 + random.below(Math.min(events, MAX_EVENTS_PER_STREAM));
       for await (const { cloudEvent, position } of tail) {
         ({ cursor } = tail);
         const { partition, offset } = position!;

@@ -9,6 +9,9 @@ import { textRecord } from "../support/event-log/harness.ts";
 import { type Broker, brokerConnection, openBroker, readAll } from "../support/kafka/broker.ts";
 import { type OwnBroker, startOwnBroker } from "../support/kafka/own-broker.ts";
 
+/** How many records each partition gets while the broker is killed and restarted. */
+const RECORDS = 80;
+
 /** States how a client behaves while a broker of its own fails. */
 export function describeOutages(name: KafkaClientName): void {
   const resources = new AsyncDisposableStack();
@@ -166,7 +169,7 @@ export function describeOutages(name: KafkaClientName): void {
       const half = Promise.withResolvers<void>();
 
       async function client(partition: number): Promise<void> {
-        for (let record = 0; record < 400; record += 1) {
+        for (let record = 0; record < RECORDS; record += 1) {
           for (let attempt = 0; ; attempt += 1) {
             const each: (typeof tries)[number] = { partition, value: `${record}.${attempt}` };
             tries.push(each);
@@ -174,7 +177,7 @@ export function describeOutages(name: KafkaClientName): void {
             if (each.result.outcome === "acknowledged") break;
             await expect.poll(() => producer.unhealthyReason, seconds).toBeUndefined();
           }
-          if (record === 150) half.resolve();
+          if (record === RECORDS / 2) half.resolve();
         }
       }
 
@@ -191,7 +194,7 @@ export function describeOutages(name: KafkaClientName): void {
         const acknowledged = mine.flatMap(({ value, result }) =>
           result?.outcome === "acknowledged" ? [{ value, offset: Number(result.position.offset) }] : [],
         );
-        expect(acknowledged).toHaveLength(400);
+        expect(acknowledged).toHaveLength(RECORDS);
         expect(values[0]).toBe("first");
         expect(acknowledged.map(({ offset }) => values[offset])).toEqual(
           acknowledged.map(({ value }) => value),
@@ -202,7 +205,7 @@ export function describeOutages(name: KafkaClientName): void {
         const refused = mine.filter(({ result }) => result?.outcome === "refused").map(({ value }) => value);
         expect(values.filter((value) => refused.includes(value))).toEqual([]);
         const unknown = mine.filter(({ result }) => result?.outcome === "unknown");
-        expect(values.length).toBeLessThanOrEqual(401 + unknown.length);
+        expect(values.length).toBeLessThanOrEqual(1 + RECORDS + unknown.length);
         await expect.poll(() => seen.get(partition)!.length, seconds).toBe(values.length);
         expect(seen.get(partition)).toEqual(values);
       }

@@ -1,37 +1,52 @@
 import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Code } from "@connectrpc/connect";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { diagnoseEventLog } from "#event-log/open.ts";
+import { migrate } from "#event-store/setup.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { CommitUnknownError, transaction } from "#postgres/db/tx.ts";
 
+import { POSTGRES_DATABASE } from "../../dev/database/postgres.ts";
 import { holdRestored } from "../../server/restores/restore.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
 import { auditClean } from "../support/server/cluster.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
 import { openTail } from "../support/server/tailing.ts";
-import { createTestDatabase } from "../support/database.ts";
+import { runOnce, type TestDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
+import { silentLogger } from "../support/logger.ts";
 import { startWeir } from "../support/weir.ts";
 import { eventRecords, openWorkerFixture } from "../support/workers/fixture.ts";
 import { openOneProcess } from "./one-process.ts";
 
 const { folder, remove } = createServiceFolder("weir-log-outages-");
 const postgres = await startLocalPostgres(folder);
+beforeAll(async () => void (await migrate({ url: postgres.urlOf(POSTGRES_DATABASE), logger: silentLogger })));
 afterAll(async () => {
   await postgres.stop();
   remove();
 });
 
+/** Copying a migrated database is much faster than running the migrations. */
+async function copyDatabase(): Promise<TestDatabase> {
+  const [admin, name] = [postgres.urlOf("postgres"), `copy_${randomBytes(8).toString("hex")}`];
+  await runOnce(admin, `create database ${name} template ${POSTGRES_DATABASE}`);
+  return {
+    url: postgres.urlOf(name),
+    [Symbol.asyncDispose]: () => runOnce(admin, `drop database ${name} with (force)`),
+  };
+}
+
 const send = ({ ingest }: Clients, waitFor: Stage = Stage.ACCEPTED) =>
   ingest.createEvent({ event: toMessage(sketch()), waitFor }, { timeoutMs: 45_000 });
 
 test("a server starts while the database is down, and what it acknowledges afterwards survives a crash", async () => {
-  await using database = await createTestDatabase(postgres.urlOf("postgres"));
+  await using database = await copyDatabase();
   await postgres.stop();
   await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, until: "listening" });
   const clients = createClients(weir.baseUrl, await weir.token());
@@ -63,7 +78,7 @@ test("a server starts while the database is down, and what it acknowledges after
 }, 120_000);
 
 test("an append is not handed to a reader that last fetched before the database restarted", async () => {
-  await using database = await createTestDatabase(postgres.urlOf("postgres"));
+  await using database = await copyDatabase();
   await using own = await openOneProcess(database.url);
   await own.publish("a");
   await postgres.stop();
@@ -120,7 +135,7 @@ test("after a failover to a copy that was behind, a record that was read before 
 }, 120_000);
 
 test("a commit whose wait for the synchronous standby is cancelled does not count as durable", async () => {
-  await using database = await createTestDatabase(postgres.urlOf("postgres"));
+  await using database = await copyDatabase();
   const env = { WEIR_PUBLISH_TIMEOUT: "3s" };
   await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env });
   const clients = createClients(weir.baseUrl, await weir.token());
