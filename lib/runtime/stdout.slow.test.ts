@@ -1,5 +1,6 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { getCompileCacheDir } from "node:module";
 import { type Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { describe, test, type TestContext } from "vitest";
@@ -25,7 +26,7 @@ function start({ onTestFinished }: TestContext, output: keyof typeof OUTPUTS, bo
     const report = (value) => writeSync(3, JSON.stringify(value));
     await runProcess({ name: "test", needs: [], async start({ log, telemetry }) { ${body} } });`;
   const child = spawn("sh", ["-c", OUTPUTS[output]], {
-    env: { PATH: "/usr/bin:/bin", NODE: process.execPath, PROGRAM },
+    env: { PATH: "/usr/bin:/bin", NODE: process.execPath, NODE_COMPILE_CACHE: getCompileCacheDir(), PROGRAM },
     stdio: ["pipe", "pipe", "inherit", "pipe"],
   });
   const stdout = child.stdout!;

@@ -1,4 +1,4 @@
 import { testPostgresStore } from "./postgres/conformance.suite.ts";
 
-// The slow and release tiers try more of the random cases.
+// The release tier tries more of the random cases.
 testPostgresStore(0.05);

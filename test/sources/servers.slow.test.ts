@@ -3,7 +3,7 @@ import { createHmac, randomBytes } from "node:crypto";
 import { request as httpRequest } from "node:http";
 import { tmpdir } from "node:os";
 import hooks from "@octokit/webhooks-examples" with { type: "json" };
-import { expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { startCommand } from "../support/cli/command.ts";
@@ -36,10 +36,17 @@ const start = (options: WeirOptions) => startWeir({ eventLog: "postgres", ...opt
 const clientsOf = async (weir: Weir) => createClients(weir.baseUrl, await weir.token());
 const at = ({ baseUrl }: Weir, id: string) => ({ url: `${baseUrl}/v1/inbound/${id}` });
 
-test("each of GitHub's examples, sent twice, is stored once with its type", async () => {
-  await using weir = await start({ workers: true, env: { ...WITH_KEY, WEIR_WORKER_ROLES: "persist" } });
-  const operator = await clientsOf(weir);
-  const source = await createSource(operator, "code");
+let main: Weir;
+beforeAll(async () => {
+  const env = { ...WITH_KEY, WEIR_PUBLIC_URL: "https://hooks.example.com/", WEIR_WORKER_ROLES: "persist" };
+  main = await start({ serve: true, env });
+});
+afterAll(() => main[Symbol.asyncDispose]());
+
+test("each of GitHub's examples is stored once with its type, although one of each event is sent twice", async () => {
+  const operator = await clientsOf(main);
+  await createSource(operator, "examples");
+  const source = at(main, "examples");
   const examples = (hooks as unknown as readonly Hook[]).flatMap(({ name, examples: payloads }) =>
     payloads.map((payload, n) => ({
       id: `${name}-${n}`,
@@ -49,7 +56,8 @@ test("each of GitHub's examples, sent twice, is stored once with its type", asyn
   );
   expect(examples.length).toBeGreaterThan(300);
 
-  const unsent = [...examples, ...examples].values();
+  const repeated = examples.filter(({ id }) => id.endsWith("-0"));
+  const unsent = [...examples, ...repeated].values();
   const send = async (): Promise<void> => {
     for (const { payload, ...options } of unsent)
       expect(await statusOf(source, await fromGitHub(JSON.stringify(payload), options))).toBe(200);
@@ -58,13 +66,15 @@ test("each of GitHub's examples, sent twice, is stored once with its type", asyn
 
   await vi.waitFor(async () => {
     const duplicates = await sql(
-      weir,
+      main,
       "select differs, count(*)::int from events.duplicate group by differs",
     );
-    expect(duplicates).toEqual([{ differs: false, count: examples.length }]);
+    expect(duplicates).toEqual([{ differs: false, count: repeated.length }]);
+    const stored = "select count(*)::int from events.event where principal = 'sources/examples'";
+    expect(await sql(main, stored)).toEqual([{ count: examples.length }]);
   }, PATIENT);
   const { events } = await operator.search.searchEvents({
-    filter: 'principal = "sources/code"',
+    filter: 'principal = "sources/examples"',
     pageSize: 500,
   });
   expect(events.map(({ cloudEvent }) => `${cloudEvent!.id} ${cloudEvent!.type}`).toSorted()).toEqual(
@@ -75,7 +85,6 @@ test("each of GitHub's examples, sent twice, is stored once with its type", asyn
 });
 
 test("the public server accepts a new source and a new secret at once, and saves its rejections when it stops", async () => {
-  await using main = await start({ env: { ...WITH_KEY, WEIR_PUBLIC_URL: "https://hooks.example.com/" } });
   const env = { ...WITH_KEY, ...WITHOUT_JWT, WEIR_TENANTS_ONLY: "true" };
   await using open = await start({ databaseUrl: main.databaseUrl, env });
   const operator = await clientsOf(main);
@@ -91,7 +100,7 @@ test("the public server accepts a new source and a new secret at once, and saves
   const square = await createSource(operator, "pay", { scheme: { provider: Provider.SQUARE } });
   const signature = createHmac("sha256", SECRET).update(`${square.url}?a=1{}`).digest("base64");
   const request = { headers: { "x-square-hmacsha256-signature": signature }, body: "{}" };
-  const statusAt = (weir: typeof main) => statusOf({ url: `${at(weir, "pay").url}?a=1` }, request);
+  const statusAt = (weir: Weir) => statusOf({ url: `${at(weir, "pay").url}?a=1` }, request);
   expect([await statusAt(main), await statusAt(open)]).toEqual([200, 503]);
 
   await open.server.stop();
@@ -194,22 +203,21 @@ test.concurrent("unfinished requests cannot keep a signed one out, and get 504 w
 test.concurrent("workers re-encrypt a source's secret, and a server without its key answers 503 until it is rotated", async ({
   expect,
 }) => {
-  const [next, unrelated] = [randomBytes(32).toString("base64"), randomBytes(32).toString("base64")];
+  const next = randomBytes(32).toString("base64");
   await using old = await start({ env: WITH_KEY });
-  const { databaseUrl } = old;
-  const scheme = { provider: Provider.GITHUB };
-  const { name } = await createSource(await clientsOf(old), "code", { scheme });
-  await using rotated = await start({ databaseUrl, env: { WEIR_SECRET_KEYS: next } });
-  const status = async (weir: Weir) => statusOf(at(weir, "code"), await fromGitHub("{}"));
-  expect(await status(rotated)).toBe(503);
+  const operator = await clientsOf(old);
+  await createSource(operator, "code");
+  const { name } = await createSource(operator, "lost");
+  await using rotated = await start({ databaseUrl: old.databaseUrl, env: { WEIR_SECRET_KEYS: next } });
+  const status = async (id: string) => statusOf(at(rotated, id), await fromGitHub("{}"));
+  expect([await status("code"), await status("lost")]).toEqual([503, 503]);
+
+  await (await clientsOf(rotated)).sources.rotateSourceSecret({ name, secret: SECRET });
+  expect([await status("code"), await status("lost")]).toEqual([503, 200]);
 
   await old.startWorker({
     WEIR_WORKER_ROLES: "deliver",
     WEIR_SECRET_KEYS: `${next},${WITH_KEY.WEIR_SECRET_KEYS}`,
   });
-  await vi.waitFor(async () => expect(await status(rotated)).toBe(200), { timeout: 120_000, interval: 250 });
-
-  await using lost = await start({ databaseUrl, env: { WEIR_SECRET_KEYS: unrelated } });
-  await (await clientsOf(lost)).sources.rotateSourceSecret({ name, secret: SECRET });
-  expect(await status(lost)).toBe(200);
+  await vi.waitFor(async () => expect(await status("code")).toBe(200), { timeout: 120_000, interval: 250 });
 });

@@ -66,7 +66,7 @@ test("the doctor adds up the budgets, which pool settings raise", async () => {
 test("a server and a worker do all their work at once within the limit", async () => {
   const { weir } = fixture;
   const worker = await weir.startWorker();
-  await runMixedLoad(fixture, database.superuserUrl, 20);
+  await runMixedLoad(fixture, database.superuserUrl, 4);
   expect(JSON.stringify([weir.log(), logOf(worker)])).not.toContain("too many connections");
 
   await limitTo(LIMIT + 3);

@@ -4,6 +4,7 @@ import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { migrate } from "#event-store/setup.ts";
 
 import { readStatus } from "../../support/cli/status.ts";
+import { createTestDatabase } from "../../support/database.ts";
 import { SECRET_KEY } from "../../support/deliveries/customers.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { createServiceFolder, startLocalPostgres } from "../../support/local-services.ts";
@@ -15,19 +16,29 @@ import { isSkipped, startPgBouncer } from "../../support/postgres/pgbouncer.ts";
 
 const POOLER = { pool_mode: "session", max_client_conn: 15 };
 
-/** A migrated database with an outbox, on a PostgreSQL of its own. */
-async function startHost(stack: AsyncDisposableStack, maxConnections: number): Promise<OwnedDatabase> {
+type Host = Pick<OwnedDatabase, "url" | "superuserUrl">;
+
+/** A migrated database with an outbox, on a PostgreSQL of its own that allows 20 connections. */
+async function startHost(stack: AsyncDisposableStack): Promise<Host> {
   const { folder, remove } = createServiceFolder("weir-small-host-");
   stack.defer(remove);
   const postgres = await startLocalPostgres(folder, {
     fsync: "off",
-    max_connections: String(maxConnections),
+    max_connections: "20",
   });
   stack.defer(postgres.stop);
   const database = await createOwnedDatabase({}, postgres.urlOf("postgres"));
   await migrate({ url: database.url, logger: silentLogger });
   await queryOnce(database.url, OUTBOX_INSTALL_SQL);
   return database;
+}
+
+/** A migrated database with an outbox on the run's PostgreSQL, behind a pooler that sets the limit. */
+async function startPooledHost(stack: AsyncDisposableStack): Promise<Host> {
+  const database = stack.use(await createTestDatabase());
+  await queryOnce(database.url, OUTBOX_INSTALL_SQL);
+  const { url } = stack.use(await startPgBouncer(database.url, POOLER));
+  return { url, superuserUrl: database.url };
 }
 
 function start(databaseUrl: string, serve: boolean): Promise<DeliveryFixture> {
@@ -40,13 +51,13 @@ function start(databaseUrl: string, serve: boolean): Promise<DeliveryFixture> {
 }
 
 /** Starts a second `weir serve` while the first is busy, and stops the first while the second is. Returns their logs. */
-async function deploy(url: string, { superuserUrl }: OwnedDatabase): Promise<string> {
+async function deploy({ url, superuserUrl }: Host): Promise<string> {
   await using old = await start(url, true);
-  await runMixedLoad(old, superuserUrl, 3);
+  await runMixedLoad(old, superuserUrl, 1);
   const starting = start(url, true);
   await using _stopping = { [Symbol.asyncDispose]: async () => (await starting)[Symbol.asyncDispose]() };
   const [next] = await Promise.all([starting, runMixedLoad(old, superuserUrl, 3)]);
-  await Promise.all([runMixedLoad(next, superuserUrl, 3), old.weir.server.stop()]);
+  await Promise.all([runMixedLoad(next, superuserUrl, 1), old.weir.server.stop()]);
   return JSON.stringify([old.weir.log(), next.weir.log()]);
 }
 
@@ -57,23 +68,19 @@ test(
   { timeout: 120_000 },
   async () => {
     await using stack = new AsyncDisposableStack();
-    const database = await startHost(stack, 20);
-    expect(await deploy(database.url, database)).not.toMatch(SHORTAGE);
+    expect(await deploy(await startHost(stack))).not.toMatch(SHORTAGE);
   },
 );
 
 describe.skipIf(isSkipped)("behind a pooler for 15 clients", { timeout: 120_000 }, () => {
   test("no call fails while one `weir serve` replaces another", async () => {
     await using stack = new AsyncDisposableStack();
-    const database = await startHost(stack, 60);
-    const pooler = stack.use(await startPgBouncer(database.url, POOLER));
-    expect(await deploy(pooler.url, database)).not.toMatch(SHORTAGE);
+    expect(await deploy(await startPooledHost(stack))).not.toMatch(SHORTAGE);
   });
 
   test("a server and a worker name the cause and the setting, and so does the doctor", async () => {
     await using stack = new AsyncDisposableStack();
-    const database = await startHost(stack, 60);
-    const pooler = stack.use(await startPgBouncer(database.url, POOLER));
+    const pooler = await startPooledHost(stack);
     const remedy = expect.stringContaining("WEIR_DATABASE_CONNECTIONS");
     expect((await diagnose(pooler.url))["PostgreSQL connection limit"]).toMatchObject({
       status: "note",

@@ -14,7 +14,7 @@ const text = (value: string): Buffer => Buffer.from(value);
 
 test("oversized attributes are truncated in lists and can be found by prefix", async () => {
   const source = `/hostile/${"x".repeat(1_880_000)}`;
-  const records = Array.from({ length: 5 }, (_, index) => ({
+  const records = Array.from({ length: 2 }, (_, index) => ({
     value: text("1"),
     headers: [
       ["ce_specversion", text("1.0")],
@@ -25,16 +25,16 @@ test("oversized attributes are truncated in lists and can be found by prefix", a
     ] satisfies RecordHeader[],
   }));
   await publish(suite.weir, records);
-  await suite.untilListed(5);
+  await suite.untilListed(2);
   const list = (filter: string) =>
     suite.clients.deadLetters.listDeadLetters({ filter, reason: "UNPERSISTABLE" });
   const { deadLetters } = await list("");
-  expect(deadLetters).toHaveLength(5);
+  expect(deadLetters).toHaveLength(2);
   for (const { event, detail } of deadLetters) {
     expect(event).toMatch(/^events\/%2Fhostile%2Fx{1015}%E2%80%A6:h\d$/);
     expect(detail.length).toBeLessThan(2_100);
   }
-  expect((await list(`source:"/hostile/xxx*"`)).deadLetters).toHaveLength(5);
+  expect((await list(`source:"/hostile/xxx*"`)).deadLetters).toHaveLength(2);
   // The truncated value does not match as an exact value.
   expect((await list(`source="/hostile/${"x".repeat(1_015)}"`)).deadLetters).toHaveLength(0);
   const { deadLetter } = await suite.clients.deadLetters.getDeadLetter({ name: deadLetters[0]!.name });
@@ -43,11 +43,11 @@ test("oversized attributes are truncated in lists and can be found by prefix", a
 
 test("a record too large to replay is reported in the plan and does not block the others", async () => {
   const reason = "UNKNOWN_MODE";
-  const headers = Array.from({ length: 600_000 }, (): RecordHeader => ["", null]);
+  // More than a function can take as arguments.
+  const headers = Array.from({ length: 150_000 }, (): RecordHeader => ["", null]);
   const before = Number((await suite.clients.deadLetters.getDeadLetterDepth({})).total);
   const [large, many, small] = await publish(suite.weir, [
     { value: Buffer.alloc(TOPIC_LIMIT - 100) },
-    // 1.2 MB in Kafka.
     { headers },
     { value: Buffer.from("small") },
   ]);

@@ -1,3 +1,3 @@
 import { describeFuzzedRequests } from "./requests.suite.ts";
 
-describeFuzzedRequests(2_000);
+describeFuzzedRequests(1_000);

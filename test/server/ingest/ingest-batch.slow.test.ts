@@ -12,12 +12,18 @@ import { createClients, PROTOCOLS, rejectionOf, statusRejectionOf } from "../../
 import { sketch, type Sketch, toMessage } from "../../support/server/events.ts";
 
 let weir: Weir;
+/** Its producer's queue is smaller than a batch can be. */
+let small: Weir;
 let token: string;
+const resources = new AsyncDisposableStack();
 beforeAll(async () => {
-  weir = await startWeir();
+  weir = resources.use(await startWeir());
+  small = resources.use(
+    await startWeir({ env: { WEIR_PRODUCER_QUEUE: "48", WEIR_PRODUCER_QUEUE_SIZE: "2MiB" } }),
+  );
   token = await weir.token({ scope: "events.write", sub: "shop@example.com" });
 });
-afterAll(() => weir[Symbol.asyncDispose]());
+afterAll(() => resources.disposeAsync());
 
 /** The ids in the topic, in order for each key, and how often each id occurs. */
 async function logOf(server: Weir): Promise<{ byKey: Map<string, string[]>; counts: Map<string, number> }> {
@@ -26,7 +32,8 @@ async function logOf(server: Weir): Promise<{ byKey: Map<string, string[]>; coun
   for (const { key, headers } of await readTopic(server.brokers, server.topic)) {
     const id = headers.find(([name]) => name === "ce_id")?.[1]?.toString() ?? "";
     const ids = byKey.get(String(key)) ?? [];
-    byKey.set(String(key), [...ids, id]);
+    ids.push(id);
+    byKey.set(String(key), ids);
     counts.set(id, (counts.get(id) ?? 0) + 1);
   }
   return { byKey, counts };
@@ -141,7 +148,6 @@ test("a batch at the limits is accepted: 256 events and 8 MiB", async () => {
 });
 
 test("an event that does not fit in the producer's queue holds back later events with its key, and no others", async () => {
-  await using small = await startWeir({ env: { WEIR_PRODUCER_QUEUE_SIZE: "2MiB" } });
   const { ingest } = createClients(small.baseUrl, await small.token());
   const large = "x".repeat(900_000);
   const events = [
@@ -161,16 +167,16 @@ test("an event that does not fit in the producer's queue holds back later events
   expect(rejectionAt(response, 3)).toMatchObject({ reason: "INVALID_ATTRIBUTES" });
   const { byKey } = await logOf(small);
   const ids = (...indexes: number[]): string[] => indexes.map((index) => events[index]!.id);
-  expect(Object.fromEntries(byKey)).toEqual({ "/a": ids(0), "/b": ids(1, 5) });
+  expect([byKey.get("/a"), byKey.get("/b")]).toEqual([ids(0), ids(1, 5)]);
 });
 
 test.each([
-  ["overflowing the queue and retrying", "1024", true],
-  ["fitting in the queue", "8192", false],
-])("concurrent batches keep the order of each key: %s", async (_, queue, isRejected) => {
-  await using busy = await startWeir({ env: { WEIR_PRODUCER_QUEUE: queue } });
+  ["overflowing the queue and retrying", 64, true],
+  ["fitting in the queue", 256, false],
+])("concurrent batches keep the order of each key: %s", async (_, size, isRejected) => {
+  const busy = isRejected ? small : weir;
   const busyToken = await busy.token();
-  const [senders, batches, size] = [12, 4, 256];
+  const [senders, batches] = [4, 3];
   let rejections = 0;
   const send = async (sender: number): Promise<string[]> => {
     const { ingest } = createClients(busy.baseUrl, busyToken, "gRPC");
@@ -196,9 +202,10 @@ test.each([
   expect(rejections > 0).toBe(isRejected);
   const { byKey, counts } = await logOf(busy);
   expect(sent.filter((id) => counts.get(id) !== 1)).toEqual([]);
-  expect(counts.size).toBe(sent.length);
+  const stored = [...byKey].filter(([key]) => key.startsWith("/sender-")).map(([, ids]) => ids);
+  expect(stored.flat()).toHaveLength(sent.length);
   const indexOf = new Map(sent.map((id, index) => [id, index]));
-  for (const ids of byKey.values()) {
+  for (const ids of stored) {
     const indexes = ids.map((id) => indexOf.get(id)!);
     expect(indexes).toEqual(indexes.toSorted((a, b) => a - b));
   }

@@ -26,17 +26,29 @@ async function readyServices(weir: Weir): Promise<Record<string, boolean>> {
   return Object.fromEntries(Object.entries(services).map(([name, { ready }]) => [name, ready]));
 }
 
-test.concurrent("while PostgreSQL is unavailable events are accepted and reads are rejected, and reads recover afterwards", async ({
+test.concurrent("while PostgreSQL is unavailable receipts report ACCEPTED and reads are rejected, and both recover afterwards", async ({
   expect,
 }) => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
-  await using weir = await startWeir({ databaseUrl: proxy.url });
+  await using weir = await startWeir({
+    databaseUrl: proxy.url,
+    workers: true,
+    env: { WEIR_WORKER_ROLES: "persist" },
+  });
   const token = await weir.token();
   const { ingest, search } = createClients(weir.baseUrl, token);
+  const stageWithin = async (timeoutMs: number): Promise<Stage | undefined> => {
+    const request = { event: toMessage(sketch()), waitFor: Stage.STORED };
+    // Only the server has the deadline, so a slow machine cannot make the client give up first.
+    const headers = { "connect-timeout-ms": String(timeoutMs) };
+    return (await ingest.createEvent(request, { headers })).receipt?.stage;
+  };
   expect((await search.searchEvents({})).events).toEqual([]);
+  expect(await stageWithin(60_000)).toBe(Stage.STORED);
 
   await proxy.cut();
+  expect(await stageWithin(5_000)).toBe(Stage.ACCEPTED);
   await untilReady(weir.server, async () => !(await readyServices(weir))["weir.v1.SearchService"], {
     timeoutMs: 30_000,
   });
@@ -53,34 +65,13 @@ test.concurrent("while PostgreSQL is unavailable events are accepted and reads a
     expect(rejection.retryAfterMs).toBeGreaterThan(0);
   }
 
-  await proxy.restore();
-  await untilReady(weir.server, async () => (await readyServices(weir))["weir.v1.SearchService"] === true, {
-    timeoutMs: 30_000,
-  });
-  expect((await search.searchEvents({})).events).toEqual([]);
-});
-
-test.concurrent("a receipt reports ACCEPTED while PostgreSQL is unavailable, and STORED once it is back", async ({
-  expect,
-}) => {
-  await using database = await createTestDatabase();
-  await using proxy = await createProxy(database.url);
-  await using weir = await startWeir({ databaseUrl: proxy.url, workers: true });
-  const { ingest } = createClients(weir.baseUrl, await weir.token());
-  const stageWithin = async (timeoutMs: number): Promise<Stage | undefined> => {
-    const request = { event: toMessage(sketch()), waitFor: Stage.STORED };
-    // Only the server has the deadline, so a slow machine cannot make the client give up first.
-    const headers = { "connect-timeout-ms": String(timeoutMs) };
-    return (await ingest.createEvent(request, { headers })).receipt?.stage;
-  };
-  expect(await stageWithin(60_000)).toBe(Stage.STORED);
-
-  await proxy.cut();
-  expect(await stageWithin(5_000)).toBe(Stage.ACCEPTED);
-
   const waiting = stageWithin(60_000);
   await proxy.restore();
   expect(await waiting).toBe(Stage.STORED);
+  await untilReady(weir.server, async () => (await readyServices(weir))["weir.v1.SearchService"] === true, {
+    timeoutMs: 30_000,
+  });
+  await expect.poll(async () => (await search.searchEvents({})).events).toHaveLength(5);
 });
 
 test.concurrent("startup does not wait for PostgreSQL, and events are accepted without it", async ({

@@ -24,7 +24,7 @@ describe("a stream", () => {
     "over %s opens with credit, responds to every event by sequence, and ends with OK",
     async (protocol) => {
       const stream = await open(weir, protocol);
-      const ids = Array.from({ length: 1_000 }, (_, index) => `${protocol}-${index}`);
+      const ids = Array.from({ length: 2 * WINDOW + 1 }, (_, index) => `${protocol}-${index}`);
       const results = await sendAll(stream, ids, `/stream/${protocol}`);
       expect(sequences(results)).toEqual(ids.map((_, index) => index + 1));
       for (const { sequence, outcome, credit } of results) {

@@ -38,6 +38,7 @@ const TYPE = `eventTypes/${EVENT.type}`;
 
 let weir: Weir;
 let token: string;
+let reference: Reference;
 let receiver: Receiver;
 let outbox: Awaited<ReturnType<typeof poisonedOutbox>>;
 /** The ids of two redrives. */
@@ -58,19 +59,21 @@ beforeAll(async () => {
   });
   token = await weir.token({ isLongest: true });
   receiver = await startReceiver();
-  for (const [method, message] of deliverySetup(EVENT.source, receiver.url))
-    await curl(["--reflect"], method, message);
-  await curl(["--reflect"], "weir.v1.IngestService/CreateEvent", { event: EVENT });
-  await vi.waitFor(() => curl(["--reflect"], "weir.v1.SearchService/GetEvent", { name: NAME }), {
+  reference = await loadReference(weir.baseUrl);
+  const call = async (method: string, message: object): Promise<void> =>
+    expect(await reference.post(`/${method}`, token, message)).toMatchObject({ status: 200 });
+  for (const [method, message] of deliverySetup(EVENT.source, receiver.url)) await call(method, message);
+  await call("weir.v1.IngestService/CreateEvent", { event: EVENT });
+  await vi.waitFor(() => call("weir.v1.SearchService/GetEvent", { name: NAME }), {
     timeout: 20_000,
     interval: 200,
   });
   const [offset] = await publish(weir, [{ partition: 1, value: Buffer.from("no event") }]);
   deadLetter = `deadLetters/${weir.group}:${weir.topic}:1:${offset}`;
-  await vi.waitFor(
-    () => curl(["--reflect"], "weir.admin.v1.DeadLetterAdminService/GetDeadLetter", { name: deadLetter }),
-    { timeout: 20_000, interval: 200 },
-  );
+  await vi.waitFor(() => call("weir.admin.v1.DeadLetterAdminService/GetDeadLetter", { name: deadLetter }), {
+    timeout: 20_000,
+    interval: 200,
+  });
   await sql(weir, CANCELLED_ERASURE);
   await sql(
     weir,
@@ -270,9 +273,6 @@ const STREAMS = [
 const CURRENT_TENANT = "weir.v1.TenantService/GetCurrentTenant";
 
 describe("plain JSON, as /openapi.json describes it", () => {
-  let reference: Reference;
-  beforeAll(async () => void (reference = await loadReference(weir.baseUrl)));
-
   const own = Object.entries(METHODS).filter(([method]) => method.startsWith("weir."));
   it.each(own)("calls %s", async (method, [message, expected]) => {
     const request = typeof message === "function" ? (message as () => object)() : message;
@@ -289,9 +289,11 @@ describe("buf curl", () => {
     );
   });
 
-  // Each call costs half a second, so only buf-curl.release.test.ts calls every method.
+  // Each call costs half a second, so only buf-curl.release.test.ts calls every method, and has every variant.
   const isRelease = tierOf(expect.getState().testPath!) === "release";
-  const called = Object.entries(METHODS).filter(([method]) => isRelease || /Search|Health/.test(method));
+  const called = Object.entries(METHODS).filter(
+    ([method]) => isRelease || /SearchEvents|Check$/.test(method),
+  );
   it.each(called)("calls %s through reflection", async (method, [message, expected]) => {
     const request = typeof message === "function" ? (message as () => object)() : message;
     expect(await curl(["--reflect"], method, request)).toMatchObject(expected);
@@ -309,8 +311,7 @@ describe("buf curl", () => {
     "--reflect --protocol grpc",
     "--reflect --protocol grpcweb",
     "--schema proto",
-    "--schema .",
-    "--schema proto --http2-prior-knowledge",
+    ...(isRelease ? ["--schema .", "--schema proto --http2-prior-knowledge"] : []),
   ])("calls with %s", async (flags) => {
     const [message, expected] = METHODS["weir.v1.SearchService/GetEvent"]!;
     expect(await curl(flags.split(" "), "weir.v1.SearchService/GetEvent", message)).toMatchObject(expected);

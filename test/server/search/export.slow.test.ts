@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { once } from "node:events";
 import { Agent, request } from "node:http";
 import { Code, ConnectError } from "@connectrpc/connect";
@@ -50,13 +50,13 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-/** Three events share each timestamp, across two partitions. Payloads are up to 60 KB. */
+/** Three events share each timestamp, across two partitions. Payloads are up to 28 KB. */
 const SMALL: readonly StoredEvent[] = Array.from({ length: COUNT }, (_, index) =>
   sketchEvent({
     id: `e${index}`,
     source: "/small",
     time: new Date(Date.UTC(2026, 10, 21, 0, 0, Math.floor(index / 3))).toISOString(),
-    data: new TextEncoder().encode(`${index}`.repeat(index % 10 === 0 ? 15_000 : index % 7)),
+    data: new TextEncoder().encode(`${index}`.repeat(index % 10 === 0 ? 7_000 : index % 7)),
     partition: index % 2,
     offset: BigInt(index),
   }),
@@ -210,14 +210,14 @@ describe("ExportEvents", () => {
   });
 
   test("uses constant memory for a large export", async () => {
-    const hash = (bytes: Uint8Array): string => createHash("md5").update(bytes).digest("hex");
     // The first third warms the process up. Memory must not grow much after that.
     let [seen, early, peak] = [0, 0, 0];
     for await (const { events } of clients.search.exportEvents({ filter: "type = big", orderBy: "time" })) {
       for (const event of events) {
         seen += 1;
-        const block = createHash("md5").update(event.cloudEvent!.id).digest("hex");
-        expect(hash(bytesOf(event))).toBe(hash(Buffer.from(block.repeat(BIG_BYTES / 32 + 1))));
+        const { id, data } = event.cloudEvent!;
+        // A failed comparison of the texts themselves would print them.
+        expect(data.value === hash("md5", id).repeat(BIG_BYTES / 32 + 1), `the data of ${id}`).toBe(true);
       }
       const memory = seen % 20 === 0 ? await metric("process_memory_usage") : 0;
       if (seen <= BIG / 3) early = Math.max(early, memory);

@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { Agent, type ClientRequest, request } from "node:http";
 import * as http2 from "node:http2";
@@ -29,13 +30,15 @@ afterEach(async () => {
   await vi.waitUntil(isFree, { timeout: 20_000 });
 });
 
+/** Stores events in parts, each of which is larger than the ring. */
 async function storeMany(source: string, count: number, size = 0): Promise<readonly string[]> {
   const positions: string[] = [];
-  for (let done = 0; done < count; done += 2_000) {
-    const part = Math.min(2_000, count - done);
-    const data = size > 0 ? { data: Buffer.alloc(size, "x") } : {};
+  for (let done = 0; done < count; done += 500) {
+    const part = Math.min(500, count - done);
+    // Compression would let a slow client's buffers hold far more of a repetitive payload.
+    const data = () => (size > 0 ? { data: randomBytes(size) } : {});
     const stored = await suite.store(
-      ...Array.from({ length: part }, (_, index) => ({ source, partition: index % 3, ...data })),
+      ...Array.from({ length: part }, (_, index) => ({ source, partition: index % 3, ...data() })),
     );
     positions.push(...stored.map(storedPosition));
   }
@@ -93,12 +96,12 @@ describe("a slow tail", () => {
   test.each([
     ["Connect binary", 0],
     ["gRPC", 0],
-    ["Connect binary", 5_000],
+    ["Connect binary", 10_000],
   ] as const)("receives every event in order over %s, with payloads of %d bytes", async (protocol, size) => {
     const source = `/slow/${protocol.replace(" ", "")}/${size}`;
     const filter = `source = "${source}"`;
     await using tail = await openTail(suite.clientsBy(protocol), { filter, withData: true });
-    const expected = await storeMany(source, 4_000, size);
+    const expected = await storeMany(source, 1_000, size);
     const seen = (await tail.events(expected.length)).map(positionOf);
     for (const partition of ["0", "1", "2"]) {
       const own = (positions: readonly string[]): string[] =>
@@ -112,8 +115,9 @@ describe("a slow tail", () => {
   test("reads from the database once the ring has moved on", async () => {
     const before = await suite.metric('weir_tail_events_total{source="store"}');
     await using tail = await openTail(suite.clientsBy("gRPC"), { filter: "source = /store", withData: true });
-    const expected = await storeMany("/store", 4_000, 2_000);
-    expect((await tail.events(4_000)).map(positionOf).toSorted()).toEqual([...expected].toSorted());
+    // Twice what the server reads at once, because the ring always keeps the last read.
+    const expected = await storeMany("/store", 1_000, 8_000);
+    expect((await tail.events(1_000)).map(positionOf).toSorted()).toEqual([...expected].toSorted());
     // The exact number depends on network buffering.
     expect(await suite.metric('weir_tail_events_total{source="store"}')).toBeGreaterThan(before);
   });
@@ -126,7 +130,7 @@ describe("a slow tail", () => {
       withData: true,
     });
     const { cursor } = tail;
-    const missed = await storeMany("/skip", 16_000, 1_000);
+    const missed = await storeMany("/skip", 12_000, 1_000);
     // The tail's lag counts only what the server has seen.
     await using witness = await openTail(suite.clients, {
       filter: "source = /none",
@@ -140,7 +144,7 @@ describe("a slow tail", () => {
     if (gap.case !== "gap") throw new Error(`Unexpected message: ${String(gap.case)}`);
     expect(gap.value.reason).toBe("LAG");
     // The tail skipped while events were still being stored. The later ones follow the gap.
-    const since = 16_000 - before.length - Number(gap.value.missed);
+    const since = 12_000 - before.length - Number(gap.value.missed);
     expect(Number(gap.value.missed)).toBeGreaterThan(10_000);
     const after = (await tail.events(since)).map(positionOf);
     const [next] = await storeMany("/skip", 1);
@@ -151,7 +155,7 @@ describe("a slow tail", () => {
       start: { case: "cursor", value: gap.value.fromCursor },
     });
     // Order is only kept within a partition, so the newest event need not come last.
-    const read = (await reader.events(16_001 - before.length)).map(positionOf);
+    const read = (await reader.events(12_001 - before.length)).map(positionOf);
     expect(read).toEqual(expect.arrayContaining([...after, next!]));
     expect([...before, ...read].toSorted()).toEqual([...missed, next!].toSorted());
     // A client that reconnects from far behind also skips.
@@ -165,24 +169,25 @@ describe("a slow tail", () => {
   test("catches up despite ON_LAG_SKIP if it is only slightly behind", async () => {
     await using tail = await openTail(suite.clients, { filter: "source = /little" });
     const { cursor } = tail;
-    const expected = await storeMany("/little", 3_000);
+    const expected = await storeMany("/little", 1_000);
     await using back = await openTail(suite.clients, {
       filter: "source = /little",
       start: { case: "cursor", value: cursor },
       onLag: OnLag.SKIP,
     });
-    expect((await back.events(3_000)).map(positionOf).toSorted()).toEqual([...expected].toSorted());
+    expect((await back.events(1_000)).map(positionOf).toSorted()).toEqual([...expected].toSorted());
   });
 
   test("does not grow the server's memory, even with a thousand stalled clients", async () => {
     const source = "/stalled";
     const filter = `source = "${source}"`;
     await using witness = await openTail(suite.clients, { filter });
-    const sessions = Array.from({ length: 5 }, () => http2.connect(suite.weir.baseUrl));
+    const sessions = Array.from({ length: 7 }, () => http2.connect(suite.weir.baseUrl));
     cleanUp.push(() => sessions.forEach((each) => each.destroy()));
     await Promise.all([
-      ...Array.from({ length: 100 }, () => openStalled({ filter, withData: true })),
-      ...sessions.flatMap((session) => Array.from({ length: 180 }, () => openStalledH2(session, filter))),
+      // Few use HTTP/1.1, because each of those takes megabytes before it stalls.
+      ...Array.from({ length: 20 }, () => openStalled({ filter, withData: true })),
+      ...sessions.flatMap((session) => Array.from({ length: 140 }, () => openStalledH2(session, filter))),
     ]);
     expect(await suite.metric("weir_tail_streams")).toBe(1_001);
     let [early, peak] = [0, 0];

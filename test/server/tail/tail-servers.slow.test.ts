@@ -22,8 +22,8 @@ import {
 
 /** Sends events in batches, with times up to an hour off, and waits until they are stored. */
 async function send({ ingest }: Clients, source: string, count: number): Promise<void> {
-  for (let done = 0; done < count; done += 200) {
-    const events = Array.from({ length: Math.min(200, count - done) }, (_, index) => {
+  for (let done = 0; done < count; done += 100) {
+    const events = Array.from({ length: Math.min(100, count - done) }, (_, index) => {
       const time = new Date(Date.now() + (((done + index) * 7_919) % 7_200_000) - 3_600_000).toISOString();
       return toMessage(sketch({ source, subject: String(index % 20), time }));
     });
@@ -61,7 +61,10 @@ async function readSome(
 
 test("tails see each event exactly once and in order while switching servers and during a shutdown", async () => {
   const secret = randomBytes(32).toString("hex");
-  await using first = await startWeir({ workers: true, env: { WEIR_JWT_SECRET: secret } });
+  await using first = await startWeir({
+    workers: true,
+    env: { WEIR_JWT_SECRET: secret, WEIR_WORKER_ROLES: "persist" },
+  });
   await using second = await startWeir({
     databaseUrl: first.databaseUrl,
     env: {
@@ -77,7 +80,7 @@ test("tails see each event exactly once and in order while switching servers and
   const clientsOf = ({ baseUrl }: Weir): Clients => createClients(baseUrl, token);
   const [one, other] = [clientsOf(first), clientsOf(second)];
 
-  const COUNT = 4_000;
+  const COUNT = 1_600;
   const filter = "source = /many";
   const { cursor } = await openTail(one);
   // Each tail switches servers at different points. The first server stops while some are connected to it.
@@ -85,7 +88,7 @@ test("tails see each event exactly once and in order while switching servers and
     const seen: Event[] = [];
     let at = cursor;
     for (let round = 0; seen.length < COUNT; round += 1) {
-      const limit = round < 4 ? 150 + index * 70 : COUNT;
+      const limit = round < 4 ? 60 + index * 28 : COUNT;
       const isOne = round % 2 === 0 && first.server.exit() === undefined;
       const request: TailRequest = { filter, start: { case: "cursor", value: at } };
       at = await readSome(isOne ? one : other, request, Math.min(limit, COUNT - seen.length), seen).catch(

@@ -1,3 +1,0 @@
-import { testPostgresStore } from "./postgres/conformance.suite.ts";
-
-testPostgresStore(0.2);
