@@ -32,7 +32,7 @@ type Recover = Omit<MessageInitShape<typeof RecoverDeliveriesRequestSchema>, "$t
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ serve: true });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 

@@ -22,7 +22,7 @@ const [PUBLIC, PRIVATE] = ["com.example.public", "com.example.private"];
 let fixture: DeliveryFixture;
 let operator: Clients;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ serve: true });
   operator = fixture.clients;
   await operator.eventTypes.updateEventType({ eventType: { name: `eventTypes/${PUBLIC}`, public: true } });
   await operator.eventTypes.updateEventType({

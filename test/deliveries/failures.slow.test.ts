@@ -17,13 +17,14 @@ import { type Respond, startReceiver } from "../support/deliveries/receiver.ts";
 let fixture: DeliveryFixture;
 beforeAll(async () => {
   fixture = await startDeliveryFixture({
+    serve: true,
     env: { WEIR_CIRCUIT_PROBE_DELAY: "100ms", WEIR_CIRCUIT_MAX_PROBE_DELAY: "2s" },
   });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 
 const HOUR_MS = 3_600_000;
-const SLOWLY = { timeout: 25_000 };
+const SLOWLY = { timeout: 25_000, interval: 400 };
 const named = (prefix: string, count: number) =>
   Array.from({ length: count }, (_, index) => `${prefix}-${index}`);
 const retry = (...delays: number[]) => ({ retry: { delays: delays.map(millis) } });

@@ -19,7 +19,12 @@ let shop: Application;
 let fixture: DeliveryFixture;
 beforeAll(async () => {
   shop = stack.use(await createApplication());
-  fixture = stack.use(await startDeliveryFixture({ env: { WEIR_OUTBOXES: `shop=${shop.relayUrl}` } }));
+  fixture = stack.use(
+    await startDeliveryFixture({
+      serve: true,
+      env: { WEIR_OUTBOXES: `shop=${shop.relayUrl}` },
+    }),
+  );
 });
 afterAll(() => stack.disposeAsync());
 

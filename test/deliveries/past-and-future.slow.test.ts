@@ -30,7 +30,7 @@ const PULL = { case: "pull", value: {} } as const;
 let fixture: DeliveryFixture;
 let weir: WeirClient;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture({ env: { WEIR_RETENTION: "7d" } });
+  fixture = await startDeliveryFixture({ serve: true, env: { WEIR_RETENTION: "7d" } });
   weir = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());

@@ -13,7 +13,7 @@ import { startReceiver } from "../support/deliveries/receiver.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ serve: true });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 

@@ -34,7 +34,7 @@ afterAll(async () => {
   await deleteTopics(fixture.weir.brokers, [RESULTS, DEAD_LETTERS, STATE]);
 });
 
-const SLOWLY = { timeout: 25_000, interval: 200 };
+const SLOWLY = { timeout: 25_000, interval: 500 };
 const get = (path: string) => fetch(`${fixture.weir.baseUrl}${path}`);
 const waitingNotices = async () => (await sql(fixture.weir, "select from delivery.notice")).length;
 const notes = async () => ((await (await get("/readyz")).json()) as { notes?: string[] }).notes;
@@ -99,14 +99,20 @@ it("delivers without Kafka, and publishes the changes in order once it is back",
   await expect.poll(() => receiver.requests.length, SLOWLY).toBe(3);
   const [flaky, rejected] = [await hook.until("flaky", "DELIVERED"), await hook.until("rejected", "FAILED")];
   expect(await waitingNotices()).toBeGreaterThan(0);
+  // It leases the notice of the failure, which it cannot publish.
+  await expect
+    .poll(() => sql(fixture.weir, "select from delivery.publisher where lease_until > now()"), SLOWLY)
+    .not.toEqual([]);
   cutOff.kill();
   await cutOff.exited;
 
   // Saves waiting for the leases of the killed worker.
   await sql(fixture.weir, "update delivery.queue set owner = null, lease_until = null");
   await sql(fixture.weir, "update delivery.worker set alive_until = now()");
+  await sql(fixture.weir, "update delivery.publisher set owner = null, lease_until = null");
   await Promise.all([1, 2].map(() => fixture.weir.startWorker({ WEIR_WORKER_ROLES: "deliver" })));
-  await expect.poll(waitingNotices, SLOWLY).toBe(0);
+  // A claim that the killed worker had already sent can still commit, and then lasts for 25 seconds.
+  await expect.poll(waitingNotices, { ...SLOWLY, timeout: 60_000 }).toBe(0);
   const [results, deadLetters, state] = await Promise.all([
     eventsOf(RESULTS, flaky.name),
     eventsOf(DEAD_LETTERS, rejected.name),
@@ -125,7 +131,7 @@ it("delivers without Kafka, and publishes the changes in order once it is back",
   expect(deadLetters).toMatchObject([{ type: "weir.delivery.failed", data: { failureReason: "REJECTED" } }]);
   expect(state).toMatchObject([{ data: { state: "RETRYING", nextAttemptTime: expect.any(String) } }, null]);
   await expect.poll(notes, SLOWLY).toBeUndefined();
-}, 90_000);
+}, 150_000);
 
 it("publishes a disabled subscription as an event that others can subscribe to, and tell from a forged one", async () => {
   await using receiver = await startReceiver(() => 410);

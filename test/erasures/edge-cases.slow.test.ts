@@ -4,26 +4,33 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { announceJob } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
+import { type Child } from "../../dev/process/child.ts";
 import { runInProcess } from "../support/cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { PAYLOADS } from "../support/event-store/payload-cases.ts";
-import { openDatabase } from "../support/postgres/fixture.ts";
-import { type Clients } from "../support/server/clients.ts";
+import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
+import { type Clients, createClients, rejectionOf } from "../support/server/clients.ts";
+import { sketch, toMessage } from "../support/server/events.ts";
 import { publish, sql } from "../support/server/poison.ts";
-import { erase, textOf, until, untilCompleted } from "../support/erasures/fixture.ts";
+import { consumerName, erase, textOf, until, untilCompleted } from "../support/erasures/fixture.ts";
 
 const TIME = new Date().toISOString();
 const JSON_TYPE = { datacontenttype: "application/json" };
 
 let fixture: DeliveryFixture;
 let clients: Clients;
+let worker: Child;
 let db: Database;
 
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ workers: false });
+  worker = await fixture.weir.startWorker();
   ({ clients } = fixture);
   db = openDatabase(fixture.weir.databaseUrl);
 });
@@ -35,6 +42,48 @@ const getEvent = async (source: string, id: string) =>
   (await clients.search.getEvent({ name: formatEventName(source, id) })).event!;
 const weir = async (...args: readonly string[]) =>
   runInProcess([...args, "--url", fixture.weir.baseUrl, "--token", await fixture.weir.token()]);
+
+test("it waits for storing, survives a crash, and spares later events", async () => {
+  const send = (id: string) =>
+    clients.ingest.createEvent({ event: toMessage(sketch({ source: "/late", id, subject: "dave" })) });
+  const start = async (filter: string) =>
+    (await clients.erasures.startErasure({ filter, dryRun: false })).erasure!.name;
+  const get = async (name: string) => (await clients.erasures.getErasure({ name })).erasure!;
+  await send("stored");
+  await expect.poll(() => getEvent("/late", "stored")).toBeDefined();
+  const consumer = { name: await consumerName(clients), wait: { seconds: 25n } };
+  await clients.consumers.pauseConsumer(consumer);
+  await send("accepted");
+
+  await worker.stop();
+  const [name, cancelled] = [await start("subject = dave"), await start("source = /late")];
+  await clients.erasures.cancelErasure({ name: cancelled });
+  await send("later");
+  await db.pool.query("update admin.erasure set started_at = now() - interval '1 min'");
+  worker = await fixture.weir.startWorker();
+
+  await expect
+    .poll(() => get(name))
+    .toMatchObject({
+      state: ErasureState.RUNNING,
+      waitingFor: expect.stringContaining("not stored yet") as string,
+      counts: { events: 1n, unstoredRecords: 1n },
+    });
+  expect((await getEvent("/late", "stored")).eraseTime).toBeDefined();
+  worker.kill();
+  await worker.exited;
+  worker = await fixture.weir.startWorker();
+  await clients.consumers.resumeConsumer(consumer);
+
+  expect(await untilCompleted(clients, name)).toMatchObject({ counts: { events: 2n, unstoredRecords: 0n } });
+  expect((await getEvent("/late", "accepted")).eraseTime).toBeDefined();
+  await expect.poll(async () => textOf(await getEvent("/late", "later"))).toContain("dave");
+  expect(await get(cancelled)).toMatchObject({ state: ErasureState.CANCELLED, counts: { events: 0n } });
+  expect(await rejectionOf(clients.erasures.cancelErasure({ name }))).toMatchObject({
+    reason: "ERASURE_ENDED",
+  });
+  expect((await db.pool.query("select from admin.erasure where filter is not null")).rows).toEqual([]);
+});
 
 test("a word erases no event that only has a word with the same hash", async () => {
   const pull = await fixture.pull();
@@ -130,3 +179,32 @@ test("the list is honoured when events are stored anew, and can be exported and 
   writeFileSync(file, `${exported}{"name":"events/a:b"}\n`);
   expect(await weir("erasures", "apply", file, "--yes")).toMatchObject({ code: 2 });
 });
+
+test("it needs its scope and a filter, and a confirmed count above 10,000 events", async () => {
+  const reasonOf = async (request: Parameters<Clients["erasures"]["startErasure"]>[0], by = clients) =>
+    (await rejectionOf(by.erasures.startErasure({ ...request, dryRun: false }))).reason;
+  const admin = createClients(
+    fixture.weir.baseUrl,
+    await fixture.weir.token({ scope: "admin.write events.read" }),
+  );
+  expect(await reasonOf({ filter: "id = 1" }, admin)).toBe("SCOPE_MISSING");
+  expect(await reasonOf({ filter: " " })).toBe("INVALID_FILTER");
+  expect(await reasonOf({ filter: "id = 1", expectedCount: 1n })).toBe("ERASURE_COUNT_MISMATCH");
+  expect(await rejectionOf(clients.erasures.getErasure({ name: "erasures/999" }))).toMatchObject({
+    reason: "ERASURE_NOT_FOUND",
+  });
+
+  const events = Array.from({ length: 10_001 }, (_, offset) =>
+    sketchEvent({ topic: "old", offset: BigInt(offset), source: "/many" }),
+  );
+  await transaction(db, await createEventStore(db).write([{ events, logSince: "-infinity" }]));
+  const filter = "source = /many";
+  expect(await reasonOf({ filter })).toBe("ERASURE_COUNT_MISMATCH");
+  expect(await reasonOf({ filter, expectedCount: 10_000n })).toBe("ERASURE_COUNT_MISMATCH");
+  const { erasure } = await clients.erasures.startErasure({ filter, expectedCount: 10_001n, dryRun: false });
+  const progress = async () => (await clients.erasures.getErasure({ name: erasure!.name })).erasure!;
+  await expect
+    .poll(progress, { timeout: 150_000, interval: 500 })
+    .toMatchObject({ state: ErasureState.COMPLETED, counts: { events: 10_001n } });
+  expect((await clients.erasures.startErasure({ filter })).erasure!.counts!.events).toBe(0n);
+}, 180_000);

@@ -26,9 +26,9 @@ import {
 import { checkSubscriptions } from "../../server/status/subscriptions.ts";
 import { checkExpectations } from "../../workers/expectations/check.ts";
 import { WRITE_MARGIN_MS } from "../../workers/expectations/stored-until.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../support/deliveries/clock.ts";
-import { openDatabase, sketchEvent } from "../support/postgres/fixture.ts";
-import { createTestDatabase } from "../support/database.ts";
+import { type Clock } from "../support/deliveries/clock.ts";
+import { openModelDatabase } from "../support/deliveries/model-database.ts";
+import { sketchEvent } from "../support/postgres/fixture.ts";
 import { SEED } from "../support/seed.ts";
 import { type Entry, type Ledger, owed, storedUntil } from "./ledger.ts";
 
@@ -76,12 +76,10 @@ let db: Database;
 let clock: Clock;
 
 beforeAll(async () => {
-  const resources = new AsyncDisposableStack();
-  const { url } = resources.use(await createTestDatabase());
-  db = resources.use(openDatabase(url, { settings: CLOCK_SETTINGS }));
-  clock = await installClock(db);
+  const database = await openModelDatabase();
+  ({ db, clock } = database);
   await clock.stop();
-  return () => resources.disposeAsync();
+  return () => database[Symbol.asyncDispose]();
 });
 
 const release = () =>

@@ -18,12 +18,14 @@ import { untilCompleted } from "../support/deliveries/recovery.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 
 const HOUR = millis(3_600_000);
+/** These polls wait for Weir's timers, and reading a subscription's health is expensive. */
+const SLOWLY = { timeout: 90_000, interval: 1_000 };
 
 let fixture: DeliveryFixture;
 let sdk: WeirClient;
 let admin: ReturnType<typeof createWeirAdminClient>;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ serve: true });
   const connection = { baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() };
   [sdk, admin] = [createWeirClient(connection), createWeirAdminClient(connection)];
 });
@@ -83,7 +85,7 @@ test("a missing follow-up is a warning that names its likely cause, until it com
   });
   await fetch(`${fixture.weir.baseUrl}/v1/inbound/payments`, { method: "POST", body: "{}" });
   await setDeadlines(invoices, 60);
-  await expect.poll(codeOf(invoices), { timeout: 90_000 }).toBe("OVERDUE");
+  await expect.poll(codeOf(invoices), SLOWLY).toBe("OVERDUE");
   expect(await invoices.delivery("created-a")).toMatchObject({
     state: DeliveryState.DELIVERED,
     attempts: [],
@@ -94,7 +96,10 @@ test("a missing follow-up is a warning that names its likely cause, until it com
   const { health } = await get(invoices);
   expect(health).toMatchObject({ overdue: 3n, late: 0n });
   await expect
-    .poll(async () => (await findingsOf(invoices)).map(({ code, detail }) => `${code} ${detail}`).join("\n"))
+    .poll(
+      async () => (await findingsOf(invoices)).map(({ code, detail }) => `${code} ${detail}`).join("\n"),
+      SLOWLY,
+    )
     .toMatch(
       new RegExp(
         `^SUBSCRIPTION_OVERDUE 3 events .* ${health!.oldestOverdueDelivery},.* A likely cause: sources/payments rejects requests.*$`,
@@ -102,7 +107,7 @@ test("a missing follow-up is a warning that names its likely cause, until it com
     );
   expect((await fetch(`${fixture.weir.baseUrl}/statusz`)).status).toBe(200);
   await expect
-    .poll(async () => (await fetch(`${fixture.weir.baseUrl}/metrics`)).text())
+    .poll(async () => (await fetch(`${fixture.weir.baseUrl}/metrics`)).text(), SLOWLY)
     .toMatch(new RegExp(`^weir_subscription_overdue.*${invoices.source.slice(1)}.* 3$`, "m"));
 
   const paused = await fixture.clients.subscriptions.pauseSubscription({ name: invoices.name });
@@ -111,7 +116,10 @@ test("a missing follow-up is a warning that names its likely cause, until it com
 
   await invoices.publish(event("paid", "b"));
   await expect
-    .poll(async () => (await deliveries.retryWaitingDeliveries({ subscription: invoices.name })).count)
+    .poll(
+      async () => (await deliveries.retryWaitingDeliveries({ subscription: invoices.name })).count,
+      SLOWLY,
+    )
     .toBeGreaterThan(0);
   await invoices.until("created-b", "DELIVERED");
   const listed = await deliveries.listDeliveries({ parent: invoices.name, overdue: true });
@@ -140,10 +148,10 @@ test("nothing is missing until storing has passed the deadline", async () => {
   // Those events came just in time. The pass that judges the earlier deadlines has then also met the later ones.
   await setDeadlines(waiting, 0);
   const isDue = `select from delivery.delivery where subscription = ${keyOf(waiting)} and not_before < now() - interval '7 s'`;
-  await expect.poll(() => queryOnce(fixture.weir.databaseUrl, isDue)).toHaveLength(1);
+  await expect.poll(() => queryOnce(fixture.weir.databaseUrl, isDue), SLOWLY).toHaveLength(1);
   await setDeadlines(earlier, 600);
   await expect
-    .poll(async () => (await get(earlier)).health, { timeout: 90_000 })
+    .poll(async () => (await get(earlier)).health, SLOWLY)
     .toMatchObject({ silent: true, overdue: 1n });
   expect(await findingsOf(waiting)).toEqual([]);
 
@@ -185,7 +193,7 @@ test("silence says when the last event came, and only a new event or a pause end
     expect((await get(each)).health!.lastMatchTime).toBeDefined();
     await setDeadlines(each, 60);
   }
-  for (const each of [watcher, pull]) await expect.poll(codeOf(each), { timeout: 90_000 }).toBe("SILENT");
+  for (const each of [watcher, pull]) await expect.poll(codeOf(each), SLOWLY).toBe("SILENT");
   expect(await watcher.deliveries()).toEqual([]);
   expect(await findingsOf(watcher)).toMatchObject([
     {
@@ -200,7 +208,7 @@ test("silence says when the last event came, and only a new event or a pause end
     "update admin.ingest_heartbeat set beat_at = now() - interval '10 min'",
   );
   await expect
-    .poll(async () => (await findingsOf(watcher))[0]!.detail, { timeout: 60_000, interval: 500 })
+    .poll(async () => (await findingsOf(watcher))[0]!.detail, SLOWLY)
     .toContain("Weir itself was unavailable");
 
   const { deliveries, subscriptions } = fixture.clients;
@@ -238,5 +246,5 @@ test("starting in the past checks history", async () => {
           `${event.at(-1)} ${overdue ? "overdue" : Object.keys(DeliveryState)[state]}`,
       )
       .toSorted();
-  await expect.poll(states, { timeout: 90_000 }).toEqual(["i overdue", "j DELIVERED"]);
+  await expect.poll(states, SLOWLY).toEqual(["i overdue", "j DELIVERED"]);
 }, 180_000);

@@ -13,7 +13,7 @@ import { openTail } from "../support/server/tenant-installation.ts";
 import { createSubscriber, type Subscriber } from "../support/deliveries/subscriber.ts";
 
 const TYPE = "com.example.public";
-const SLOWLY = { timeout: 60_000 };
+const SLOWLY = { timeout: 60_000, interval: 400 };
 /** Each could be taken for another, by a parser of names, a pattern, a collation or a query. */
 const IDS = [
   "a",
@@ -38,7 +38,10 @@ let operator: Clients;
 let tenants: readonly (Subscriber & { readonly event: string })[];
 
 beforeAll(async () => {
-  fixture = await startDeliveryFixture({ env: { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.1/32" } });
+  fixture = await startDeliveryFixture({
+    serve: true,
+    env: { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.1/32" },
+  });
   operator = fixture.clients;
   await operator.eventTypes.updateEventType({ eventType: { name: `eventTypes/${TYPE}`, public: true } });
   const subscribers = [];

@@ -18,7 +18,7 @@ beforeAll(async () => {
     WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
     WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8",
   };
-  weir = await startWeir({ workers: true, env });
+  weir = await startWeir({ serve: true, env });
   operator = createClients(weir.baseUrl, await weir.token());
   for (const type of ["placed", "paid", "secret"])
     await operator.eventTypes.updateEventType({ eventType: { name: `eventTypes/${type}`, public: true } });

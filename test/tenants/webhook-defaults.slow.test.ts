@@ -30,7 +30,7 @@ let fixture: DeliveryFixture;
 let token: string;
 beforeAll(async () => {
   const env = { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8", WEIR_TENANT_WEBHOOK_DEFAULTS: DEFAULTS };
-  fixture = await startDeliveryFixture({ env });
+  fixture = await startDeliveryFixture({ serve: true, env });
   token = await fixture.weir.token();
   const eventType = { name: `eventTypes/${TYPE}`, public: true, example: '{"total":120}' };
   await fixture.clients.eventTypes.updateEventType({ eventType });

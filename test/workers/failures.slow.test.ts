@@ -47,15 +47,12 @@ async function rowsOf(fixture: WorkerFixture, partition: number): Promise<number
 const failed = (worker: Worker): Promise<number> =>
   worker.metric('weir_persist_batches_total{outcome="failed"}');
 
-/** SQLSTATEs (appendix A of the PostgreSQL manual) that count as data errors. */
+// lib/postgres/db/errors.test.ts has the class of each SQLSTATE (appendix A of the PostgreSQL manual).
+
+/** SQLSTATEs that count as data errors. */
 const DATA: readonly (readonly [sqlstate: string, what: string])[] = [
   ["22000", "data exception"],
-  ["22003", "numeric value out of range"],
-  ["22021", "character not in repertoire"],
-  ["22P02", "invalid text representation"],
-  ["22P05", "untranslatable character"],
   ["54000", "program limit exceeded"],
-  ["54001", "statement too complex"],
 ];
 
 test.concurrent.for(DATA)(
@@ -76,31 +73,13 @@ test.concurrent.for(DATA)(
   },
 );
 
+/** An outage, errors that the write path treats specially, and errors that need an operator. */
 const OTHER: readonly (readonly [sqlstate: string, what: string])[] = [
   ["08006", "connection failure"],
-  ["22004", "null value not allowed"],
-  ["22P03", "invalid binary representation"],
-  ["23000", "integrity constraint violation"],
-  ["23502", "not null violation, as from a newer schema"],
-  ["23503", "foreign key violation"],
   ["23505", "unique violation"],
   ["23514", "check violation, as from a missing table partition"],
-  ["23P01", "exclusion violation"],
   ["25006", "read-only transaction"],
-  ["40001", "serialization failure"],
-  ["40P01", "deadlock"],
-  ["42501", "insufficient privilege"],
-  ["42703", "undefined column"],
-  ["53100", "disk full"],
-  ["53200", "out of memory"],
-  ["54011", "too many columns"],
-  ["55P03", "lock not available"],
-  ["57014", "query canceled"],
-  ["57P03", "cannot connect now"],
-  ["58030", "I/O error"],
   ["P0001", "raised by a program"],
-  ["XX000", "internal error"],
-  ["XX001", "data corrupted"],
 ];
 
 test.concurrent.for(OTHER)(
@@ -153,7 +132,7 @@ test.concurrent("a thousand rejected records do not need one transaction each", 
   );
   await fixture.publish(...many, ...eventRecords(fixture, 1));
   await using worker = fixture.work();
-  await expect.poll(() => fixture.checkpoint(0), { timeout: 60_000, interval: 50 }).toBe(1_001n);
+  await expect.poll(() => fixture.checkpoint(0), { timeout: 60_000 }).toBe(1_001n);
   expect(await worker.metric('weir_persist_batches_total{outcome="stored"}')).toBeLessThan(10);
   expect(await rowsOf(fixture, 0)).toEqual([1_000]);
   expect(await letters(fixture)).toHaveLength(1_000);

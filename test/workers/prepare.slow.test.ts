@@ -1,5 +1,6 @@
 /** @module-tag kafka */
 import { execFile } from "node:child_process";
+import { getCompileCacheDir } from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
@@ -62,7 +63,7 @@ test("prepares a new database and new topics, and changes nothing the second tim
 });
 
 test("waits for services that are still starting", async () => {
-  await using database = await createEmptyDatabase();
+  await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
   const topics = topicSettings();
   await using _topics = broker.owning(topics.events, topics.deadLetters);
@@ -110,7 +111,7 @@ test("creates no topic if the log is in PostgreSQL, or the database cannot say",
 });
 
 test("says that topics are missing, and not that Kafka is unavailable, if it may not create them", async () => {
-  await using database = await createEmptyDatabase();
+  await using database = await createTestDatabase();
   const topics = { ...topicSettings(), management: "verify" as const };
   const options = { databaseUrl: database.url, eventLog: await broker.openLog({ topics }) };
   const log = createRecordingLogger();
@@ -153,6 +154,7 @@ test("npm run migrate reports topics with too few replicas, and how to fix them"
     cwd: join(import.meta.dirname, "../.."),
     env: {
       PATH: process.env["PATH"],
+      NODE_COMPILE_CACHE: getCompileCacheDir(),
       WEIR_LOG_FORMAT: "json",
       WEIR_DATABASE_URL: fixture.databaseUrl,
       WEIR_KAFKA_BROKERS: fixture.broker.connection.brokers.join(","),

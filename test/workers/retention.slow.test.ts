@@ -1,4 +1,5 @@
 import { execFile } from "node:child_process";
+import { getCompileCacheDir } from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
@@ -7,7 +8,11 @@ import { describe, expect, test } from "vitest";
 
 import { subtractAge } from "#core/store/age.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
-import { ensureMonthlyPartition, ensurePartitions } from "#event-store/postgres/partitions/partitions.ts";
+import {
+  ensureMonthlyPartition,
+  ensurePartitions,
+  listDefaultPartitionMonths,
+} from "#event-store/postgres/partitions/partitions.ts";
 import { createFaultReporter } from "#postgres/consumers/fault-reporter.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
@@ -26,7 +31,7 @@ import { createTestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
 import { expire, storeMaintenance } from "../support/persist.ts";
 
-const soon = { timeout: 30_000, interval: 25 };
+const soon = { timeout: 30_000 };
 const NOW = new Date("2021-06-15T12:00:00Z");
 const KEEP: Retention = {
   age: { months: 5, days: 0 },
@@ -53,7 +58,7 @@ function maintain(db: Database, retention?: Retention, now: () => Date = () => N
     log,
     retention,
     now,
-    intervalMs: 25,
+    intervalMs: 250,
   });
   const stopping = new AbortController();
   const running = role.run(stopping.signal);
@@ -316,19 +321,22 @@ test("npm run partition lists the months in the default partition, and moves a m
       ["lib/event-store/postgres/maintenance/partition-command.ts", ...args],
       {
         cwd: join(import.meta.dirname, "../.."),
-        env: { PATH: process.env["PATH"], WEIR_DATABASE_URL: database.url },
+        env: {
+          PATH: process.env["PATH"],
+          NODE_COMPILE_CACHE: getCompileCacheDir(),
+          WEIR_DATABASE_URL: database.url,
+        },
       },
     );
     notes = stderr;
     return stdout;
   };
   expect(await run()).toBe("2001-02 2\n2003-01 1\n");
+  expect(notes).toContain("run: weir partition MONTH");
   expect(await run("2001-02", "2001-03")).toBe("2001-02 made\n2001-03 made\n");
   expect(notes).toContain("Created the table partition for 2001-03");
-  expect(await run("2001-02")).toBe("2001-02 is there already\n");
-  expect(await run()).toBe("2003-01 1\n");
-  expect(notes).toContain("run: weir partition MONTH");
-  await run("2003-01");
+  expect(await listDefaultPartitionMonths(db)).toMatchObject([{ month: "2003-01" }]);
+  expect(await run("2001-02", "2003-01")).toBe("2001-02 is there already\n2003-01 made\n");
   expect(await run()).toBe("");
   expect(notes).toContain("nothing to move");
   expect((await db.pool.query("select from events.event_2001_02")).rowCount).toBe(2);

@@ -11,10 +11,9 @@ import { getSubscription } from "#postgres/subscriptions/read.ts";
 
 import { createAlertWatch } from "../../../server/alerts/watch.ts";
 import { checkSubscriptions } from "../../../server/status/subscriptions.ts";
-import { openDatabase } from "../../support/postgres/fixture.ts";
-import { createTestDatabase } from "../../support/database.ts";
 import { SEED } from "../../support/seed.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
+import { type Clock } from "../../support/deliveries/clock.ts";
+import { openModelDatabase } from "../../support/deliveries/model-database.ts";
 import { anyHistory, anySettings, publish, type Settings, type Step, wait, work } from "./history.ts";
 import { type Simulation, startSimulation } from "./simulation.ts";
 
@@ -29,11 +28,9 @@ let db: Database;
 let clock: Clock;
 
 beforeAll(async () => {
-  const resources = new AsyncDisposableStack();
-  const { url } = resources.use(await createTestDatabase());
-  db = resources.use(openDatabase(url, { settings: CLOCK_SETTINGS }));
-  clock = await installClock(db);
-  return () => resources.disposeAsync();
+  const database = await openModelDatabase();
+  ({ db, clock } = database);
+  return () => database[Symbol.asyncDispose]();
 });
 
 const needsAttention = ({ severity }: { severity: string }) =>

@@ -4,9 +4,8 @@ import { beforeAll, it } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
 
-import { openDatabase } from "../../support/postgres/fixture.ts";
-import { createTestDatabase } from "../../support/database.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
+import { type Clock } from "../../support/deliveries/clock.ts";
+import { openModelDatabase } from "../../support/deliveries/model-database.ts";
 import {
   anyCommands,
   anySettings,
@@ -51,14 +50,9 @@ export function testAgainstModel(seed: number, defaultRuns: number): Compare {
   let clock: Clock;
 
   beforeAll(async () => {
-    const resources = new AsyncDisposableStack();
-    const { url } = resources.use(await createTestDatabase());
-    // As in a server, because planning a pull takes longer than running it.
-    db = resources.use(
-      openDatabase(url, { settings: { ...CLOCK_SETTINGS, plan_cache_mode: "force_generic_plan" } }),
-    );
-    clock = await installClock(db);
-    return () => resources.disposeAsync();
+    const database = await openModelDatabase();
+    ({ db, clock } = database);
+    return () => database[Symbol.asyncDispose]();
   });
 
   const compare: Compare = (settings, commands) => run(db, clock, settings, commands);

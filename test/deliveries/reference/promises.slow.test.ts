@@ -4,10 +4,9 @@ import { beforeAll, describe, expect, it } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
 
-import { openDatabase } from "../../support/postgres/fixture.ts";
-import { createTestDatabase } from "../../support/database.ts";
 import { SEED } from "../../support/seed.ts";
-import { type Clock, CLOCK_SETTINGS, installClock } from "../../support/deliveries/clock.ts";
+import { type Clock } from "../../support/deliveries/clock.ts";
+import { openModelDatabase } from "../../support/deliveries/model-database.ts";
 import { type Event, type Job } from "./commands.ts";
 import { createRealSubscription, HOUR, type RealSubscription } from "./real.ts";
 import { User } from "./user.ts";
@@ -22,11 +21,9 @@ const DELAYS = Array.from({ length: 20 }, () => 0.5);
 let db: Database;
 let clock: Clock;
 beforeAll(async () => {
-  const resources = new AsyncDisposableStack();
-  const { url } = resources.use(await createTestDatabase());
-  db = resources.use(openDatabase(url, { settings: CLOCK_SETTINGS }));
-  clock = await installClock(db);
-  return () => resources.disposeAsync();
+  const database = await openModelDatabase();
+  ({ db, clock } = database);
+  return () => database[Symbol.asyncDispose]();
 });
 
 type Steps = Readonly<Record<string, (user: User, real: RealSubscription) => Promise<unknown>>>;

@@ -51,7 +51,7 @@ export async function startDeliveryFixture(options: WeirOptions = {}): Promise<D
     WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
     ...options.env,
   };
-  const weir = await startWeir({ workers: true, ...options, env });
+  const weir = await startWeir({ workers: options.serve !== true, ...options, env });
   const clients = createClients(weir.baseUrl, await weir.token());
 
   async function subscribe(destination: Destination, rest: SubscriptionInit = {}): Promise<TestSubscription> {
@@ -103,11 +103,14 @@ export async function startDeliveryFixture(options: WeirOptions = {}): Promise<D
           ({ event }) => JSON.parse(String(Buffer.from(event!.cloudEvent!.data.value as string))) as unknown,
         );
       },
-      async until(eventId, state) {
+      until(eventId, state) {
         // The global `expect.poll` throws in a concurrent test once another has ended.
-        const hasState = async () => expect((await delivery(eventId)).state).toBe(DeliveryState[state]);
-        await vi.waitFor(hasState, { timeout: 30_000 });
-        return delivery(eventId);
+        const read = async (): Promise<Delivery> => {
+          const found = await delivery(eventId);
+          expect(found.state).toBe(DeliveryState[state]);
+          return found;
+        };
+        return vi.waitFor(read, { timeout: 30_000, interval: 100 });
       },
     };
   }

@@ -15,5 +15,5 @@ export function untilCompleted(
       throw new Error(`${name} has not completed. ${recovery.error}`);
     return recovery;
   };
-  return vi.waitFor(read, { timeout: 25_000 });
+  return vi.waitFor(read, { timeout: 25_000, interval: 150 });
 }

@@ -4,9 +4,11 @@ import { type Erasure, ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 
 import { type Clients } from "../server/clients.ts";
 
+const SOON = { timeout: 30_000, interval: 200 };
+
 /** Waits until `check` returns something truthy. Unlike `expect.poll`, it works outside a test. */
 export async function until(check: () => unknown): Promise<void> {
-  await vi.waitFor(async () => expect(await check()).toBeTruthy(), { timeout: 30_000 });
+  await vi.waitFor(async () => expect(await check()).toBeTruthy(), SOON);
 }
 
 /** Waits until an erasure has completed, and returns it. */
@@ -14,7 +16,7 @@ export async function untilCompleted({ erasures }: Clients, name: string): Promi
   const get = async (): Promise<Erasure> => (await erasures.getErasure({ name })).erasure!;
   await vi.waitFor(
     async () => expect(await get()).toMatchObject({ error: "", state: ErasureState.COMPLETED }),
-    { timeout: 30_000 },
+    SOON,
   );
   return get();
 }
