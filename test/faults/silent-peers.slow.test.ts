@@ -60,7 +60,8 @@ test.concurrent("the client of OpenSearch, which still waits for a slow response
   expect(await cluster.request({ method: "GET", path: "/slow" })).toEqual({ keys });
 });
 
-test.concurrent("the identity provider's keys, which need no retry", async ({ expect }) => {
+// The other tests load their clients first, which on a busy machine can block the process for longer than this request may take.
+test("the identity provider's keys, which need no retry", async ({ expect }) => {
   using proxy = await startTlsProxy(upstream, certificate);
   const get = () => fetchKeySet(proxy.baseUrl, "EdDSA");
   await fourTimes(get);
