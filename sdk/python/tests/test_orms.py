@@ -223,12 +223,20 @@ def test_run_handler_shares_the_transaction_of_a_test_case() -> None:
     assert invoices() == []
 
 
-@pytest.mark.parametrize("options", [{"CONN_MAX_AGE": None}, {"pool": {"min_size": 1, "timeout": 5}}], ids=str)
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"CONN_MAX_AGE": None},
+        {"pool": {"min_size": 1, "timeout": 5}},
+        {"pool": {"min_size": 8, "timeout": 5}, "CONN_HEALTH_CHECKS": True},
+    ],
+    ids=str,
+)
 def test_a_consumer_without_an_inbox_treats_django_connections_like_a_request(
     client: weir.Client, source: str, consuming: Consuming, options: dict[str, Any]
 ) -> None:
     def handle(event: weir.Event, delivery: object) -> None:
-        # Each handler has a thread of its own, and the pool has fewer connections than that.
+        # Each handler has a thread of its own, and the small pool has fewer connections than that.
         if event.id != "late":
             together.wait(LIMIT)
         Invoice.objects.using(alias).count()
@@ -237,7 +245,7 @@ def test_a_consumer_without_an_inbox_treats_django_connections_like_a_request(
                 Invoice.objects.using(alias).create(id=each.id)
 
     name, together = subscribe(client, source, "abc"), threading.Barrier(3)
-    with django_database(CONN_HEALTH_CHECKS="pool" in options, **options) as alias, consuming(name, handle):
+    with django_database(**options) as alias, consuming(name, handle):
         assert attempts(client, name) == [1] * 3
         drop_sessions(alias)
         client.publish({"source": source, "type": "t", "id": "late"})

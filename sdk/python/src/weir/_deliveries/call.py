@@ -3,7 +3,6 @@
 import asyncio
 import inspect
 import math
-import operator
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -16,6 +15,7 @@ from .._inbox.base_transaction import BaseTransaction
 from .._inbox.errors import INVALID_DATA, InboxError, MarkedWithoutWork, follows_failure, sqlstate_of
 from .._inbox.own_marks import OwnMarks
 from .callbacks import Callbacks
+from .django_connections import with_working_pools
 from .handler import (
     OUTCOMES,
     AsyncDelivery,
@@ -140,7 +140,7 @@ class Call:
             arguments = [[*events], [*deliveries], *([self.transaction.tx] if self.transaction else [])]
         returned = Returned(self.callbacks.threads, is_async=self.callbacks.is_async)
         marks, error = OwnMarks(events, self.transaction.name if self.transaction else None), None
-        self.own_marks, call = marks, self.transaction.call_handler if self.transaction else operator.call
+        self.own_marks, call = marks, self.transaction.call_handler if self.transaction else with_working_pools
         try:
             with marks.watching():
                 if inspect.iscoroutinefunction(handler):
