@@ -31,7 +31,8 @@ def record(event: NewEvent, using: str = DEFAULT_DB_ALIAS, *, limits: Limits | N
     """
     entry, connection = to_entry(event, limits), connections[using]
     if connection.get_autocommit():
-        raise TypeError(NO_TRANSACTION % f"Record it inside `transaction.atomic(using={using!r})`.")
+        advice = f"Make your change and record its event inside one `transaction.atomic(using={using!r})`."
+        raise TypeError(NO_TRANSACTION % advice)
     with connection.cursor() as cursor:
         cursor.execute(*for_dbapi(entry.statement))
     return entry.name
