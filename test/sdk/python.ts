@@ -1,11 +1,12 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { onTestFinished } from "vitest";
 
+import { bundledWeir } from "../support/cli/bundled-weir.ts";
 import { copyRepository } from "../support/programs/package.ts";
-import { blocksOf, ROOT } from "../support/markdown.ts";
+import { blocksOf } from "../support/markdown.ts";
 import { need, type Offer, offer, run } from "../support/programs/toolchains.ts";
 
 // Installs sdk/python as its README says, in a new virtual environment.
@@ -13,6 +14,8 @@ import { need, type Offer, offer, run } from "../support/programs/toolchains.ts"
 export const TIMEOUT_MS = 600_000;
 /** Releases that are about a year old. sdk/python/README.md lists them. */
 export const OLDER_DRIVERS = "asyncpg==0.30.0 psycopg==3.2.13 psycopg-binary==3.2.13 psycopg-pool==3.2.8";
+/** The files that the build and the tests read from the clone. The build leaves out what .gitignore lists. */
+const CLONED = /^(\.gitignore$|proto\/|sdk\/python\/|test\/sdk\/python-examples\.txt$)/;
 const BLOCKS = blocksOf("sdk/python/README.md");
 
 const folder: string = mkdtempSync(join(tmpdir(), "weir-python-"));
@@ -81,16 +84,18 @@ export const programs: readonly Readonly<Record<"name" | "text", string>>[] = BL
 /** Installs the package and the README's programs. Returns what removes them. */
 export async function installPackage(): Promise<() => void> {
   for (const name of ["project", "bin", "no-node"]) mkdirSync(join(folder, name));
-  symlinkSync(join(ROOT, "cli/weir.mjs"), join(folder, "bin/weir"));
+  writeFileSync(join(folder, "bin/weir"), `#!/bin/sh\nexec ${bundledWeir()}\n`, { mode: 0o755 });
   for (const name of ["node", "npm", "npx"])
     writeFileSync(join(folder, "no-node", name), "#!/bin/sh\nexit 127\n", { mode: 0o755 });
   for (const { name, text } of programs) writeFileSync(join(project, name), text);
-  await copyRepository(clone);
+  await copyRepository(clone, CLONED);
   await withoutNode(SCRIPTS[0]!);
   return () => rmSync(folder, { recursive: true, force: true });
 }
 
-/** Installs pytest, ruff, mypy and the build backend. */
+let installingTools: Promise<string> | undefined;
+
+/** Installs pytest, ruff, mypy and the build backend, unless an earlier call has. */
 export async function installTools(): Promise<void> {
-  await bash(`pip install -r "$PIP_CONSTRAINT"`);
+  await (installingTools ??= bash(`pip install -r "$PIP_CONSTRAINT"`));
 }

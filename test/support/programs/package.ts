@@ -24,9 +24,12 @@ export async function shell(cwd: string, line: string, env: NodeJS.ProcessEnv = 
   return stdout.trim();
 }
 
-/** Commits a copy of the working tree to a new repository, so that uncommitted changes are tested too. */
-export async function copyRepository(folder: string): Promise<void> {
-  for (const file of listFiles()) cpSync(join(ROOT, file), join(folder, file));
+/**
+ * Commits a copy of the working tree to a new repository, so that uncommitted changes are tested too. With `only`, the copy
+ * has just the files whose paths match.
+ */
+export async function copyRepository(folder: string, only?: RegExp): Promise<void> {
+  for (const file of listFiles()) if (only?.test(file) ?? true) cpSync(join(ROOT, file), join(folder, file));
   const author = "-c user.name=Test -c user.email=test@example.com -c commit.gpgsign=false";
   await shell(folder, `git init -q && git add . && git ${author} commit -qm copy`);
 }
