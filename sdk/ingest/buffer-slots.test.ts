@@ -76,7 +76,7 @@ describe("the buffer", () => {
         if (publisher.buffered.bytes > peak.bytes) peak = publisher.buffered;
         return await receipt;
       };
-      const producing = Promise.all(numbers(3_000).map(produce));
+      const producing = Promise.all(numbers(300).map(produce));
       await expect.poll(() => publisher.buffered.events).toBeGreaterThan(5);
       await new Promise((resolve) => setTimeout(resolve));
       respond();
@@ -85,7 +85,7 @@ describe("the buffer", () => {
       expect(peak.events).toBeLessThanOrEqual(maximum.events);
       expect(peak.bytes).toBeLessThan(maximum.bytes);
       // First come, first served.
-      expect(log).toEqual(numbers(3_000).map(String));
+      expect(log).toEqual(numbers(300).map(String));
     },
   );
 

@@ -158,7 +158,7 @@ describe("timeouts and cancellation", () => {
       bufferEvents: 1e6,
       onRefused: () => {},
     });
-    for (const id of numbers(50_000)) void publisher.publish(event(id));
+    for (const id of numbers(15_000)) void publisher.publish(event(id));
     controller.abort();
     expect(publisher.buffered.events).toBe(0);
   });

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { expect } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { type Run, startCommand } from "../support/cli/command.ts";
+import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { type Application, poisonedOutbox } from "../support/outbox/application.ts";
 import { publish } from "../support/server/poison.ts";
@@ -17,6 +17,8 @@ export interface Demo extends AsyncDisposable {
   readonly shop: Application;
   /** Runs a line of sh in which `weir` and the runbook's variables are defined. */
   shell(line: string): Promise<Run>;
+  /** Runs a `weir` command in the test's process. */
+  cli(...args: string[]): Promise<Run>;
 }
 
 /**
@@ -53,15 +55,16 @@ export async function startDemo(settings: Readonly<Record<string, string>> = {})
       env,
       shell: `node=$1 cli=$2; weir() { "$node" "$cli" "$@"; }; ${line}`,
     }).ended;
+  const cli = (...args: string[]): Promise<Run> => runWithEnv(env, args);
 
   await expect.poll(async () => (await fetch(`${workersUrl}/readyz`)).ok, { timeout: 60_000 }).toBe(true);
   await publish(weir, [{ partition: 1, value: Buffer.from("not an event") }]);
-  for (const line of [
-    `weir subscriptions create orders --filter 'source = "/shop"' --webhook ${receiver.url}`,
-    "weir publish --source /shop --type order.placed --id order-1 --wait",
+  for (const args of [
+    ["subscriptions", "create", "orders", "--filter", 'source = "/shop"', "--webhook", receiver.url],
+    "publish --source /shop --type order.placed --id order-1 --wait".split(" "),
   ]) {
-    expect(await shell(line)).toMatchObject({ code: 0 });
+    expect(await cli(...args)).toMatchObject({ code: 0 });
   }
   const owned = stack.move();
-  return { weir, workersUrl, shop, shell, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+  return { weir, workersUrl, shop, shell, cli, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }

@@ -1,3 +1,4 @@
+import { globSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
@@ -9,7 +10,9 @@ import { startDemo } from "./demo.ts";
 import { read } from "./files.ts";
 
 const [DEFINITION, ...CALLS] = read("../docs/operating/buf-curl.md").match(/^call\b.*/gm)!;
-const BIN = join(import.meta.dirname, "../../node_modules/.bin");
+const MODULES = join(import.meta.dirname, "../../node_modules");
+/** npm's wrapper of buf would start Node.js for every call. */
+const [BIN = join(MODULES, ".bin")] = globSync(join(MODULES, `@bufbuild/buf-${process.platform}-*/bin`));
 
 test("the page on buf curl shows every method for consumer groups and dead letters", () => {
   const methods = [...ConsumerAdminService.methods, ...DeadLetterAdminService.methods];
@@ -26,9 +29,9 @@ test("the buf curl calls run in order, and get a dead letter's event stored", as
     `create function reject() returns trigger language plpgsql as 'begin raise data_exception; end';
      create trigger reject before insert on events.event for each row execute function reject()`,
   );
-  await demo.shell("weir publish --source /shop --type order.placed --id rejected --wait");
-  const listed = async (command: string): Promise<string> => (await demo.shell(command)).stdout;
-  await expect.poll(() => listed("weir dead-letters list"), { timeout: 30_000 }).toContain("UNPERSISTABLE");
+  await demo.cli(..."publish --source /shop --type order.placed --id rejected --wait".split(" "));
+  const listed = async (...args: string[]): Promise<string> => (await demo.cli(...args)).stdout;
+  await expect.poll(() => listed("dead-letters", "list"), { timeout: 30_000 }).toContain("UNPERSISTABLE");
   await sql(weir, "drop trigger reject on events.event");
 
   const call = (line: string) =>
@@ -85,7 +88,5 @@ test("the buf curl calls run in order, and get a dead letter's event stored", as
     `call admin.v1.ConsumerAdmin RestartConsumer '{"name": "consumers/weir.persist.v1"}'`,
   );
   expect(JSON.parse(stderr)).toMatchObject({ message: expect.stringContaining('"earliest": {}') as string });
-  await expect
-    .poll(() => listed("weir search 'id = rejected'"), { timeout: 30_000 })
-    .toContain("order.placed");
+  await expect.poll(() => listed("search", "id = rejected"), { timeout: 30_000 }).toContain("order.placed");
 }, 120_000);

@@ -57,7 +57,7 @@ const STORE_TIMEOUT_MS = 45_000;
 /** Starts Weir and publishes the sample events. */
 export async function openPlatform(): Promise<Platform> {
   await using stack = new AsyncDisposableStack();
-  const weir = stack.use(await startWeir({ workers: true }));
+  const weir = stack.use(await startWeir({ serve: true }));
   const token = await weir.token({ isLongest: true });
   const destination = { baseUrl: weir.baseUrl, token };
   const client = createWeirClient(destination);

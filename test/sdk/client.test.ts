@@ -34,7 +34,7 @@ const soon = { timeout: 30_000, interval: 50 };
 let weir: Weir;
 let client: WeirClient;
 beforeAll(async () => {
-  weir = await startWeir({ workers: true });
+  weir = await startWeir({ serve: true });
   client = createWeirClient({ baseUrl: weir.baseUrl, token: () => weir.token() });
 });
 afterAll(() => weir[Symbol.asyncDispose]());
