@@ -56,7 +56,7 @@ test.each(["ndjson", "csv"] as const)(
   { tags: "slow" },
   async (format) => {
     const [before, after] = format === "ndjson" ? [line("a"), line("b")] : ["id,source,type\na,/,t", "b,/,t"];
-    const giant = Buffer.alloc(40 * 1024 * 1024, "x");
+    const giant = Buffer.alloc(18 * 1024 * 1024, "x");
     const records = await read(
       Buffer.concat([Buffer.from(`${before}\n`), giant, Buffer.from(`\n${after}`)]),
       format,

@@ -13,7 +13,7 @@ import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
 let fixture: DeliveryFixture;
 let env: Record<string, string>;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture({ env: { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8" } });
+  fixture = await startDeliveryFixture({ serve: true, env: { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8" } });
   env = {
     WEIR_URL: fixture.weir.baseUrl,
     WEIR_TOKEN: await fixture.weir.token(),

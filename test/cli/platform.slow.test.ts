@@ -26,9 +26,11 @@ test("a script receives the command's arguments, and its exit code comes back", 
 
 test("weir server becomes the server, with the same process id and the launcher's Node.js flags", () => {
   const report = "console.log(JSON.stringify([process.pid,process.execArgv]))";
+  // Loading the server's sources would take seconds.
+  const exitInServer = "if(process.argv[1].endsWith('server/main.ts'))process.exit()";
   const env = {
     NODE_COMPILE_CACHE: getCompileCacheDir(),
-    NODE_OPTIONS: `--import=data:text/javascript,${report}`,
+    NODE_OPTIONS: `--import=data:text/javascript,${report};${exitInServer}`,
   };
   const { pid, stdout } = spawnSync(process.execPath, [WEIR, "server"], { env, encoding: "utf8" });
   expect(JSON.parse(stdout.trim().split("\n").at(-1)!)).toEqual([pid, nodeFlags("server")]);

@@ -22,7 +22,7 @@ let token: string;
 let client: WeirClient;
 let admin: WeirAdminClient;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ serve: true });
   token = await fixture.weir.token();
   client = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
   admin = await client.admin();

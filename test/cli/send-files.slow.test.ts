@@ -1,4 +1,4 @@
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,14 +8,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { startFaultProxy } from "../support/sdk/fault-proxy.ts";
 import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import {
-  enterNewFolder,
-  OUTAGE_NOTICE,
-  type Run,
-  type Running,
-  runWithEnv,
-  startCommand,
-} from "../support/cli/command.ts";
+import { enterNewFolder, type Run, type Running, runWithEnv, startCommand } from "../support/cli/command.ts";
 
 // How `weir send` treats existing files, inputs that are not regular files, and interruptions.
 
@@ -205,16 +198,13 @@ test("only one of several concurrent runs sends the file at a time, and all of i
 
 test("keeps its exit code if nothing reads its output", async () => {
   write("orders.ndjson", `nonsense\n${lines(1, "/files")}`);
-  const command = `"${process.execPath}" "${join(import.meta.dirname, "../../cli/weir.mjs")}"`;
-  const stderrOf = (args: string): string =>
-    spawnSync("bash", ["--norc", "-c", `{ ${command} ${args}; echo "code $?" >&2; } | head -c 0`], {
-      cwd: folder,
-      env: { ...process.env, ...env },
-      encoding: "utf8",
-    }).stderr.replaceAll(OUTAGE_NOTICE, "");
-  expect(stderrOf("send orders.ndjson")).toMatch(/^orders\.ndjson:1: refused: .*\ncode 1\n$/);
-  expect(stderrOf("--help")).toBe("code 0\n");
-  expect(stderrOf("nothing 2>&1")).toBe("code 2\n");
+  async function stderrOf(args: string): Promise<string> {
+    const shell = `{ "$@" ${args}; echo "code $?" >&2; } | head -c 0`;
+    return (await startCommand([], { cwd: folder, env, shell }).ended).stderr;
+  }
+  expect(await stderrOf("send orders.ndjson")).toMatch(/^orders\.ndjson:1: refused: .*\ncode 1\n$/);
+  expect(await stderrOf("--help")).toBe("code 0\n");
+  expect(await stderrOf("nothing 2>&1")).toBe("code 2\n");
 });
 
 test("generate stops after a signal, and cancels events that get no response", async () => {

@@ -29,7 +29,7 @@ let fixture: DeliveryFixture;
 let token: string;
 let client: WeirDeliveryClient;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture({ env: { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8" } });
+  fixture = await startDeliveryFixture({ serve: true, env: { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8" } });
   token = await fixture.weir.token();
   client = createWeirDeliveryClient({ baseUrl: fixture.weir.baseUrl, token });
 }, 60_000);

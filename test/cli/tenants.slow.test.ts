@@ -13,11 +13,13 @@ let weir: Weir;
 let token: string;
 let operator: WeirClient;
 beforeAll(async () => {
-  weir = await startWeir({ env: { WEIR_PUBLIC_URL: "https://events.example.com/" } });
+  weir = await startWeir({
+    serve: true,
+    env: { WEIR_PUBLIC_URL: "https://events.example.com/", WEIR_WORKER_ROLES: "persist" },
+  });
   token = await weir.token();
   operator = createWeirClient({ baseUrl: weir.baseUrl, token });
   await operator.eventTypes.updateEventType({ eventType: { name: `eventTypes/${TYPE}`, public: true } });
-  await weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 

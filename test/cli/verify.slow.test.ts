@@ -42,7 +42,7 @@ beforeAll(async () => {
     WEIR_OUTBOX_POLL: "20ms",
     WEIR_OUTBOX_RETRY_DELAY: "10ms",
   };
-  fixture = stack.use(await startDeliveryFixture({ env }));
+  fixture = stack.use(await startDeliveryFixture({ serve: true, env }));
   token = await fixture.weir.token();
   client = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
   admin = await client.admin();

@@ -21,7 +21,7 @@ const HOSTILE = "\u001b[2J\u009b\u202e";
 let fixture: DeliveryFixture;
 let env: Record<string, string>;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  fixture = await startDeliveryFixture({ serve: true });
   env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
 }, 60_000);
 afterAll(() => fixture[Symbol.asyncDispose]());

@@ -12,7 +12,7 @@ import { COMMANDS } from "../../../cli/main.ts";
 const ROOT = join(import.meta.dirname, "../../..");
 
 /** Printed whenever the server is slow, so it depends on the load of the machine. */
-export const OUTAGE_NOTICE: RegExp = /^\S+ has acknowledged nothing for .*\n/gm;
+const OUTAGE_NOTICE = /^\S+ has acknowledged nothing for .*\n/gm;
 
 /** A finished run of the `weir` command. */
 export interface Run {
