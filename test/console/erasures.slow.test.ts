@@ -3,15 +3,14 @@ import { expect, it } from "vitest";
 import { createWeirClient } from "../../sdk/index.ts";
 import { store } from "../support/event-types/fixture.ts";
 import { button, confirm, expectText, goTo, review, rows } from "../support/console/admin.ts";
-import { useConsole } from "../support/console/fixture.ts";
+import { screenshot, useConsole } from "../support/console/fixture.ts";
 
-const suite = useConsole();
+const suite = useConsole({ serve: true });
 
 it("erases an event after showing the plan, and then shows it as erased", async () => {
   const weir = createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token() });
   await store(weir, "com.acme.signed-up", [{ email: "ann@example.com" }, { email: "bob@example.com" }]);
-  const page = await suite.open("");
-  await goTo(page, "Erasures");
+  const page = await suite.open("erasures");
   await expectText(page, "No erasures yet");
   await button(page, "Erase events…").click();
   await page.getByLabel("Filter").fill('id:* data.email = "ann@example.com" OR id = none');
@@ -24,7 +23,7 @@ it("erases an event after showing the plan, and then shows it as erased", async 
   await review(page, "erasure-plan");
   await confirm(page, "erase", "Erase");
   await expectText(page, "Completed");
-  await review(page, "erasure");
+  await screenshot(page, "erasure");
   await goTo(page, "Erasures");
   await expect
     .poll(() => rows(page, "Erasures").allInnerTexts())
@@ -46,8 +45,7 @@ it("erases by a text, after a dry run that it follows", async () => {
     "com.acme.wrote",
     emails.map((email) => ({ email })),
   );
-  const page = await suite.open("");
-  await goTo(page, "Erasures");
+  const page = await suite.open("erasures");
   await button(page, "Erase events…").click();
   await page.getByLabel("Containing").fill("lou");
   await button(page, "Review plan").click();

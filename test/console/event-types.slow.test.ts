@@ -9,7 +9,7 @@ import { HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture
 
 const ORDER = "com.acme.order.placed";
 
-const suite = useConsole();
+const suite = useConsole({ serve: true, env: { WEIR_WORKER_ROLES: "persist,index,maintain" } });
 let weir: WeirClient;
 beforeAll(async () => {
   if (suite.weir === undefined) return;

@@ -9,7 +9,7 @@ import { store } from "./events-traffic.ts";
 import { useConsole } from "../support/console/fixture.ts";
 
 // The deliver role would report the failed delivery with an event, which would change the counts.
-const suite = useConsole({ env: { WEIR_WORKER_ROLES: "persist,maintain" } });
+const suite = useConsole({ serve: true, env: { WEIR_WORKER_ROLES: "persist,maintain" } });
 const node = (page: Page, name: string): Locator =>
   page.getByRole("region", { name: "Flow" }).getByRole("link", { name });
 
@@ -36,7 +36,7 @@ beforeAll(async () => {
 }, 60_000);
 
 it("draws 501 sources with 16 searches, one at a time, and marks what needs a person", async () => {
-  const page = await suite.open("api");
+  const page = await suite.open("erasures");
   const searches: string[] = [];
   page.on("request", (each) => void (each.url().includes("/SearchEvents") && searches.push("sent")));
   page.on("response", (each) => void (each.url().includes("/SearchEvents") && searches.push("answered")));
@@ -46,6 +46,8 @@ it("draws 501 sources with 16 searches, one at a time, and marks what needs a pe
   await expectText(page.locator("[data-alarm=danger]"), "1 failed · Backlog 29");
   await expectText(node(page, "Tenants"), "1 subscription");
   await page.getByRole("link", { name: "Delivery backlog 29" }).waitFor();
+  // A source has more types than a search lists.
+  expect(await page.locator(".flow-legend").textContent()).toContain("lines may be missing");
   await review(page, "overview-flow");
 
   await node(page, "order.placed").hover();
@@ -85,8 +87,12 @@ it("leads from an empty list of dead letters to the failed deliveries", async ()
   await expect.poll(() => rows(page, "Deliveries").count()).toBe(1);
 });
 
-it("shows every page's link and each backlog on a phone, without scrolling", async () => {
+it("fits the flow on a tablet and a phone, and shows every page's link and each backlog without scrolling", async () => {
   const page = await suite.open("");
+  await page.setViewportSize({ width: 800, height: 1000 });
+  await node(page, "Other sources").waitFor();
+  expect((await page.locator(".flow-lines").first().boundingBox())!.width).toBeGreaterThan(50);
+
   await page.setViewportSize({ width: 360, height: 640 });
   async function expectOnScreen(element: Locator): Promise<void> {
     await element.waitFor();
@@ -95,6 +101,10 @@ it("shows every page's link and each backlog on a phone, without scrolling", asy
     expect(y + height).toBeLessThanOrEqual(640);
   }
   await expectOnScreen(node(page, "Backlog 29"));
+  // The focus moves in the order in which a phone shows the flow.
+  await node(page, "Other types").press("Tab");
+  expect(await page.getByRole("list", { name: "Sources" }).locator(":focus").count()).toBe(1);
+
   await button(page, "Menu").click();
   for (const link of await page.locator("nav a").all()) await expectOnScreen(link);
   await review(page, "phone-menu");
@@ -104,30 +114,9 @@ it("shows every page's link and each backlog on a phone, without scrolling", asy
   await expectOnScreen(page.locator(".stat").getByText("29", { exact: true }));
 });
 
-it("says that lines may be missing if a source has more types than a search lists", async () => {
-  const page = await suite.open("");
-  await node(page, "Other sources").waitFor();
-  expect(await page.locator(".flow-legend").textContent()).toContain("lines may be missing");
-});
-
-it("leaves room for the lines on a tablet", async () => {
-  const page = await suite.open("");
-  await page.setViewportSize({ width: 800, height: 1000 });
-  await node(page, "Other sources").waitFor();
-  expect((await page.locator(".flow-lines").first().boundingBox())!.width).toBeGreaterThan(50);
-});
-
-it("moves the focus in the order in which a phone shows the flow", async () => {
-  const page = await suite.open("");
-  await page.setViewportSize({ width: 360, height: 640 });
-  await node(page, "Other sources").waitFor();
-  await node(page, "Other types").press("Tab");
-  expect(await page.getByRole("list", { name: "Sources" }).locator(":focus").count()).toBe(1);
-});
-
 it("says what to do if a page's code cannot be loaded", async () => {
-  const page = await suite.open("");
-  await node(page, "Other sources").waitFor();
+  const page = await suite.open("erasures");
+  await expectText(page, "No erasures yet");
   await page.route("**/assets/*", (route) => route.abort());
   await page.getByRole("link", { name: "Keys" }).click();
   expect(await page.getByRole("alert").textContent()).toContain("Check your connection");

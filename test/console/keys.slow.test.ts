@@ -92,16 +92,12 @@ test("a sign-in reaches other tabs only if it is to be remembered, and until sig
   await signInPage(await newTab()).waitFor();
 });
 
-test("the key in WEIR_ADMIN_KEY signs in, with every scope", async () => {
+test("the key in WEIR_ADMIN_KEY signs in with every scope, and is warned of a new key that only looks narrow", async () => {
   const page = await suite.open("keys", { token: WEIR_ADMIN_KEY });
   await button(page, "New key").click();
   const scopes = page.getByRole("group", { name: "Scopes" }).locator(".checkbox");
   await expect.poll(() => scopes.allInnerTexts()).toContain("events.erase");
-});
 
-test("warns of a key that only looks narrow, and marks it in the list", async () => {
-  const page = await suite.open("keys", { token: WEIR_ADMIN_KEY });
-  await button(page, "New key").click();
   await page.getByLabel("ID", { exact: true }).fill("wide");
   await page.getByLabel("Publishes as").fill("/*");
   await expectText(page, 'every source that begins with "/"');

@@ -4,7 +4,7 @@ import { expectText, goTo } from "../support/console/admin.ts";
 import { store } from "./events-traffic.ts";
 import { useConsole } from "../support/console/fixture.ts";
 
-const suite = useConsole({ env: { WEIR_WORKER_ROLES: "persist" } });
+const suite = useConsole({ serve: true, env: { WEIR_WORKER_ROLES: "persist" } });
 
 test("a user finds a published event, and sees its payload and its journey", async () => {
   const order = { source: "/shop", type: "com.acme.order.placed" };

@@ -27,10 +27,11 @@ afterAll(() => application?.[Symbol.asyncDispose]());
 const suite = useConsole(async () => {
   application = await createApplication();
   return {
+    serve: true,
     env: {
       WEIR_OUTBOXES: `shop=${application.relayUrl}`,
       WEIR_OUTBOX_RETRY_DELAY: "10ms",
-      WEIR_OUTBOX_POLL: "50ms",
+      WEIR_OUTBOX_POLL: "500ms",
     },
   };
 });

@@ -63,31 +63,28 @@ test("a pasted token signs in, and what its scopes do not allow is disabled with
   await page.getByRole("dialog").waitFor({ state: "detached" });
 });
 
-test("single sign-on returns to the page that was asked for", async () => {
-  const page = await suite.open("events?filter=x1", { token: null, allowOrigin: provider!.issuer });
-  await page.getByRole("button", { name: "Continue with single sign-on" }).click();
-  await page.getByRole("button", { name: "Account and settings: olivia" }).waitFor();
-  expect(page.url()).toBe(`${suite.weir.baseUrl}/console/events?filter=x1`);
-});
-
 test.each([
   ["offered", { refreshTokens: 0, sessions: 0, warnings: 0 }],
   ["absent", { refreshTokens: 1, sessions: 1, warnings: 0 }],
   ["failing", { refreshTokens: 1, sessions: 0, warnings: 1 }],
-] as const)("signing out where the provider's sign-out is %s leaves %j", async (signOut, left) => {
-  const { issuer, refreshTokens, sessions } = Object.assign(provider!, { signOut });
-  refreshTokens.clear();
-  sessions.clear();
-  const page = await suite.open("events", { token: null, allowOrigin: issuer });
-  await page.getByRole("button", { name: "Continue with single sign-on" }).click();
-  await page.getByRole("button", { name: "Account and settings: olivia" }).click();
-  await page.getByRole("button", { name: "Sign out" }).click();
-  await page.getByRole("button", { name: "Continue with single sign-on" }).waitFor();
-  await screenshot(page, `signed-out-${signOut}`);
-  const warnings = await page.getByText("your identity provider did not confirm it").count();
-  expect({ refreshTokens: refreshTokens.size, sessions: sessions.size, warnings }).toEqual(left);
-  expect(await page.evaluate("Object.keys(sessionStorage)")).toEqual([]);
-});
+] as const)(
+  "single sign-on returns to the page that was asked for, and signing out where the provider's sign-out is %s leaves %j",
+  async (signOut, left) => {
+    const { issuer, refreshTokens, sessions } = Object.assign(provider!, { signOut });
+    refreshTokens.clear();
+    sessions.clear();
+    const page = await suite.open("events?filter=x1", { token: null, allowOrigin: issuer });
+    await page.getByRole("button", { name: "Continue with single sign-on" }).click();
+    await page.getByRole("button", { name: "Account and settings: olivia" }).click();
+    expect(page.url()).toBe(`${suite.weir.baseUrl}/console/events?filter=x1`);
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await page.getByRole("button", { name: "Continue with single sign-on" }).waitFor();
+    await screenshot(page, `signed-out-${signOut}`);
+    const warnings = await page.getByText("your identity provider did not confirm it").count();
+    expect({ refreshTokens: refreshTokens.size, sessions: sessions.size, warnings }).toEqual(left);
+    expect(await page.evaluate("Object.keys(sessionStorage)")).toEqual([]);
+  },
+);
 
 test("an expired token asks to sign in again and loses nothing that was typed", async () => {
   const page = await suite.open("events", { allowOrigin: provider!.issuer });
@@ -125,8 +122,7 @@ test("the console works behind a proxy with a path prefix", async () => {
   onTestFinished(() => proxy.close().closeAllConnections());
   const origin = `http://127.0.0.1:${String((proxy.address() as AddressInfo).port)}`;
 
-  const page = await suite.open("", { token: null, allowOrigin: origin });
-  await page.goto(`${origin}/tools/weir/#token=${await suite.weir.token()}`);
+  const page = await suite.visit(`${origin}/tools/weir/#token=${await suite.weir.token()}`, origin);
   await page.getByRole("link", { name: "Events", exact: true }).click();
   await page.reload();
   await page.getByText(`curl ${origin}/tools/weir/v1/events`).waitFor();

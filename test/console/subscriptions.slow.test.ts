@@ -26,6 +26,7 @@ const PATH = `subscriptions?name=${NAME}`;
 const HOSTILE_RESPONSE = `${HOSTILE_HTML}<a href="javascript:alert(3)">Details</a>`;
 
 const suite = useConsole({
+  serve: true,
   env: { WEIR_SECRET_KEYS: randomBytes(32).toString("base64"), WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8" },
 });
 let clients: Clients;
@@ -52,7 +53,7 @@ const countOf = (state: DeliveryState) =>
   );
 
 describe("subscriptions", () => {
-  it("creates one with a preview of matching events, and shows its secret once", async () => {
+  it("creates one with a preview of matching events, shows its secret once, and keeps its header values in an edit", async () => {
     await send("/billing", "old-1", "old-2", "old-3");
     await send("/shop", "other");
     const page = await suite.open("outboxes");
@@ -85,10 +86,7 @@ describe("subscriptions", () => {
     await expectText(page, HOSTILE_HTML);
     await screenshot(page, "subscription-settings");
     expect(await page.content()).not.toMatch(/whsec_|open sesame/);
-  });
 
-  it("edits one without losing its stored header values, and sends a test", async () => {
-    const page = await suite.open(PATH);
     await button(page, "Edit").click();
     await page.getByLabel("Retry delays").fill("soon");
     await button(page, "Save changes").click();
@@ -315,21 +313,16 @@ describe("a subscription that misses events", () => {
     await expectText(page, "Failed to deliver to by-type");
   });
 
-  it("gets a warning in its form about a type that is unknown", async () => {
-    const page = await suite.open("subscriptions");
-    await button(page, "New subscription").click();
-    await page.getByRole("textbox", { name: "Filter" }).fill('type = "com.acme.invoice.payed"');
-    await expectText(page, 'No known event type matches "com.acme.invoice.payed".');
-    await review(page, "subscription-unknown-type");
-  });
-
-  it("gets a warning in its form about a number that recent events have as text", async () => {
+  it("gets a warning in its form about an unknown type, and about a number that recent events have as text", async () => {
     const event = toMessage(
       sketch({ source: "/go", datacontenttype: "application/json" }, '{"cents":"250"}'),
     );
     await clients.ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
-    const page = await suite.open("subscriptions");
-    await button(page, "New subscription").click();
+    const page = await suite.open("subscriptions?new=1");
+    await page.getByRole("textbox", { name: "Filter" }).fill('type = "com.acme.invoice.payed"');
+    await expectText(page, 'No known event type matches "com.acme.invoice.payed".');
+    await review(page, "subscription-unknown-type");
+    await page.getByRole("textbox", { name: "Filter" }).clear();
     await page.getByRole("textbox", { name: "Filter" }).fill("data.cents > 100");
     await expectText(page, "This filter reads them: number(data.cents) > 100");
     await page.getByRole("textbox", { name: "Filter" }).clear();
@@ -351,8 +344,7 @@ describe("a subscription that misses events", () => {
 
 it("starts one in the past with a delay, late_after and limits, which an edit keeps, and counts what is scheduled", async () => {
   await send("/reminders", "past");
-  const page = await suite.open("subscriptions");
-  await button(page, "New subscription").click();
+  const page = await suite.open("subscriptions?new=1");
   await page.getByLabel("ID", { exact: true }).fill("reminders");
   await page.getByRole("textbox", { name: "Filter" }).fill('source = "/reminders"');
   await page.getByLabel("Start time").fill("2020-01-01T00:00");

@@ -48,9 +48,9 @@ export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) =
     if (!HAS_CHROMIUM) return;
     await buildConsole();
     browser = await launchChromium();
-    const own = { workers: true, ...(typeof options === "function" ? await options() : options) };
-    weir = await startWeir(own);
-    if (own.workers) await untilConsuming(weir);
+    const own = typeof options === "function" ? await options() : options;
+    weir = await startWeir({ workers: own.serve !== true, ...own });
+    if (own.workers !== false) await untilConsuming(weir);
   }, 180_000);
   beforeEach(({ skip }) =>
     skip(
