@@ -20,7 +20,7 @@ const RUN_ALONE = filesOf("release").filter((file) =>
 
 /** These slow files replace global state, or kill servers whose clients may go on reconnecting, so each gets a new process. */
 const ISOLATED = filesOf("slow").filter((file) =>
-  /^test\/(faults|sdk|telemetry|upgrade)\/|outage|failover|frozen|network-cut|silent-loss/.test(file),
+  /^test\/(faults|sdk|telemetry|upgrade)\/|outage|failover|frozen|network-cut/.test(file),
 );
 
 const noKafka = whyNoKafka();

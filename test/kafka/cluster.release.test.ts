@@ -74,7 +74,7 @@ test.each(CLIENTS)("%s raises min.insync.replicas to 2 once two replicas are in 
   expect((await ensureTopics(whileCopying, settings))[0]!.corrected).toEqual([]);
 });
 
-// Like silent-loss.slow.test.ts, but on a cluster whose leaders move.
+// Like silent-loss.suite.ts, but on a cluster whose leaders move.
 describe("when a leader is killed under load", () => {
   let verdicts: ReadonlyMap<PublisherName, Verdict>;
   beforeAll(async () => {

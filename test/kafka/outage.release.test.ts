@@ -1,4 +1,4 @@
 /** @module-tag kafka */
-import { describeOutages } from "./outages.suite.ts";
+import { describeOutages, useOwnBroker } from "./outages.suite.ts";
 
-describeOutages("kafkajs");
+describeOutages("kafkajs", useOwnBroker());

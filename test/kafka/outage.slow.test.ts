@@ -1,4 +1,10 @@
 /** @module-tag kafka */
-import { describeOutages } from "./outages.suite.ts";
+import { describe } from "vitest";
 
-describeOutages("platformatic");
+import { describeOutages, useOwnBroker } from "./outages.suite.ts";
+import { describeSilentLoss } from "./silent-loss.suite.ts";
+
+const ownBroker = useOwnBroker();
+
+describe("silent losses", () => describeSilentLoss(ownBroker));
+describe("platformatic", () => describeOutages("platformatic", ownBroker));

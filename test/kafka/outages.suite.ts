@@ -12,19 +12,28 @@ import { type OwnBroker, startOwnBroker } from "../support/kafka/own-broker.ts";
 /** How many records each partition gets while the broker is killed and restarted. */
 const RECORDS = 80;
 
-/** States how a client behaves while a broker of its own fails. */
-export function describeOutages(name: KafkaClientName): void {
-  const resources = new AsyncDisposableStack();
+/** Starts a broker before the file's tests, repairs its proxy after each, and stops it after the last. */
+export function useOwnBroker(): () => OwnBroker {
   let own: OwnBroker;
-  let broker: Broker;
   beforeAll(async () => {
-    own = resources.use(await startOwnBroker());
-    broker = resources.use(await openBroker(brokerConnection(own.address), name));
+    own = await startOwnBroker();
   });
-  afterAll(() => resources.disposeAsync());
+  afterAll(() => own[Symbol.asyncDispose]());
   afterEach(() => {
     own.proxy.mode = "pass";
   });
+  return () => own;
+}
+
+/** States how a client behaves while its broker fails. */
+export function describeOutages(name: KafkaClientName, ownBroker: () => OwnBroker): void {
+  let own: OwnBroker;
+  let broker: Broker;
+  beforeAll(async () => {
+    own = ownBroker();
+    broker = await openBroker(brokerConnection(own.address), name);
+  });
+  afterAll(() => broker[Symbol.asyncDispose]());
 
   /** Opens a producer and publishes once to each partition, so that its next request is a Produce request. */
   async function open(topic: string, options: Partial<KafkaProducerOptions> = {}): Promise<Producer> {

@@ -8,7 +8,7 @@ import { GREEN } from "../../support/cli/faults.ts";
 import { readStatus } from "../../support/cli/status.ts";
 import { startOwnBroker } from "../../support/kafka/own-broker.ts";
 import { startWeir } from "../../support/weir.ts";
-import { covers, operate, patiently } from "./fixture.ts";
+import { covers, operate, slowly } from "./fixture.ts";
 
 /** Tests what Weir does after its broker was restored from an earlier copy of its disk. */
 export function testRestore(client: KafkaClientName): void {
@@ -28,7 +28,7 @@ export function testRestore(client: KafkaClientName): void {
     const refill = [...(await publish(1, 0, Stage.STORED)), ...(await publish(7))];
     expect(refill[0]).toMatchObject({ offset: 5, stage: Stage.ACCEPTED });
     wake[Symbol.dispose]();
-    await expect.poll(async () => (await show()).observedState, patiently).toBe(ConsumerState.FAILED);
+    await expect.poll(async () => (await show()).observedState, slowly).toBe(ConsumerState.FAILED);
     expect((await readStatus(weir)).problems["events topic"]).toContain("--to earliest");
     expect(await cli("audit")).toMatchObject({ code: 1 });
     expect((await cli("where", "/test/server", refill[0]!.id)).stderr).not.toContain("All records");
@@ -37,7 +37,7 @@ export function testRestore(client: KafkaClientName): void {
     await untilStored(refill);
     expect(await publish(1, 0, Stage.STORED)).toMatchObject([{ stage: Stage.STORED }]);
     expect(await cli("audit", "--acknowledge-loss")).toMatchObject({ code: 0 });
-    await expect.poll(() => readStatus(weir), patiently).toEqual(GREEN);
+    await expect.poll(() => readStatus(weir), slowly).toEqual(GREEN);
 
     await group("pause");
     const restoreAgain = await broker.copyDisk();
@@ -47,7 +47,7 @@ export function testRestore(client: KafkaClientName): void {
     const unacknowledged = async () =>
       (await losses()).find(({ acknowledgeTime }) => acknowledgeTime === null);
     await expect
-      .poll(unacknowledged, patiently)
+      .poll(unacknowledged, slowly)
       .toMatchObject({ lostOffsets: [{ partition: 1, from: 0, to: 5, count: 5 }] });
     const loss = await unacknowledged();
     expect(backlog.filter((event) => !covers(loss!, event))).toEqual([]);

@@ -153,9 +153,13 @@ async function compilePolicy(folder: string): Promise<void> {
   const jars = await fetchKafkaJars(cacheFolder(), { say: (line) => process.stderr.write(`${line}\n`) });
   const classPath = readdirSync(jars).find((name) => name.startsWith("kafka-clients"))!;
   const source = join(import.meta.dirname, "ManagedPolicy.java");
-  await runTool(
-    "java",
-    ["-m", "jdk.compiler/com.sun.tools.javac.Main", "-cp", join(jars, classPath), "-d", folder, source],
-    { failure: "The topic policy could not be compiled. Install a JDK" },
-  );
+  const javac = [
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-m",
+    "jdk.compiler/com.sun.tools.javac.Main",
+  ];
+  await runTool("java", [...javac, "-cp", join(jars, classPath), "-d", folder, source], {
+    failure: "The topic policy could not be compiled. Install a JDK",
+  });
 }
