@@ -32,11 +32,13 @@ beforeAll(async () => {
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 
+const SLOWLY = { timeout: 25_000, interval: 400 };
+
 const ids = (count: number) => Array.from({ length: count }, (_, index) => `e${index}`);
 const read = async ({ name }: TestSubscription) =>
   (await fixture.clients.subscriptions.getSubscription({ name })).subscription!;
 const drained = (hook: TestSubscription) =>
-  expect.poll(async () => (await read(hook)).health!.backlog, { timeout: 25_000 }).toBe(0n);
+  expect.poll(async () => (await read(hook)).health!.backlog, SLOWLY).toBe(0n);
 const liveWorkers = async () =>
   (await queryOnce(fixture.weir.databaseUrl, "select from delivery.worker where alive_until > now()")).length;
 
@@ -50,7 +52,7 @@ it("a worker killed during 300 requests loses none: another repeats them under t
   const hook = await fixture.webhook({ url: receiver.url, maxInFlight: 300, timeout: millis(60_000) });
   await hook.publish(...ids(300));
   const first = await startWorker();
-  await expect.poll(() => receiver.requests.length, { timeout: 25_000 }).toBe(300);
+  await expect.poll(() => receiver.requests.length, SLOWLY).toBe(300);
 
   first.child.kill();
   await first.child.exited;
@@ -105,9 +107,7 @@ it("an endpoint that only fails, or only sends Retry-After, is disabled and its 
   for (const hook of hooks) await hook.publish(...ids(20));
 
   for (const hook of hooks) {
-    await expect
-      .poll(async () => (await read(hook)).state, { timeout: 25_000 })
-      .toBe(SubscriptionState.DISABLED);
+    await expect.poll(async () => (await read(hook)).state, SLOWLY).toBe(SubscriptionState.DISABLED);
     expect(await read(hook)).toMatchObject({
       disabledReason: expect.stringContaining("unavailable since"),
       health: { backlog: 20n },
@@ -130,7 +130,7 @@ it("secrets are re-encrypted with the first key, after which the old key can be 
   const before = await stored();
   {
     await using _rotating = await startWorker({ WEIR_SECRET_KEYS: `${NEW_KEY},${OLD_KEY}` });
-    await expect.poll(stored, { timeout: 25_000 }).not.toEqual(before);
+    await expect.poll(stored, SLOWLY).not.toEqual(before);
   }
   await using _rotated = await startWorker({ WEIR_SECRET_KEYS: NEW_KEY });
   await hook.publish("a");

@@ -103,16 +103,6 @@ test("it erases nothing if the expected count is wrong, and otherwise takes seve
   expect((await clients.search.searchEvents({ filter: "subject = Erin" })).events).toEqual([]);
 });
 
-test("a dry run shows that it is counting, and forgets its text when it is cancelled", async () => {
-  await worker.stop();
-  const { erasure } = await clients.erasures.startErasure({ containing: { text: "frank" } });
-  expect(erasure).toMatchObject({ state: ErasureState.RUNNING, dryRun: true, counting: true });
-  expect((await weir("erasures")).stdout).toMatch(new RegExp(`${erasure!.name} +dry run`));
-  await clients.erasures.cancelErasure({ name: erasure!.name });
-  expect(await sql(fixture.weir, "select from admin.erasure where filter is not null")).toEqual([]);
-  worker = await fixture.weir.startWorker();
-});
-
 test.each([
   [{ containing: { text: " lou " } }, "at least 4 characters"],
   [{ containing: { text: "zoe\u0308" } }, "at least 4 characters"],
@@ -144,4 +134,14 @@ test.each([
     code: 2,
     stderr: expect.stringContaining(message) as string,
   });
+});
+
+// Last, because it stops the worker.
+test("a dry run shows that it is counting, and forgets its text when it is cancelled", async () => {
+  await worker.stop();
+  const { erasure } = await clients.erasures.startErasure({ containing: { text: "frank" } });
+  expect(erasure).toMatchObject({ state: ErasureState.RUNNING, dryRun: true, counting: true });
+  expect((await weir("erasures")).stdout).toMatch(new RegExp(`${erasure!.name} +dry run`));
+  await clients.erasures.cancelErasure({ name: erasure!.name });
+  expect(await sql(fixture.weir, "select from admin.erasure where filter is not null")).toEqual([]);
 });

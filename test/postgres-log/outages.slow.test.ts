@@ -92,7 +92,7 @@ test("an append is not handed to a reader that last fetched before the database 
 
 test("after a failover to a copy that was behind, a record that was read before cannot take the offset of a new one", async () => {
   const [primary, copy] = [join(folder, "postgres"), join(folder, "copy")];
-  await using fixture = await openWorkerFixture(1, postgres.urlOf("postgres"), "postgres");
+  await using fixture = await openWorkerFixture(1, await copyDatabase(), "postgres");
   const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let isHeld = false;
   await using _worker = fixture.work({

@@ -25,7 +25,7 @@ let weir: WeirClient;
 
 beforeAll(async () => {
   sink = stack.use(await startOtlpSink());
-  fixture = stack.use(await startDeliveryFixture({ env: { WEIR_OTLP_ENDPOINT: sink.url } }));
+  fixture = stack.use(await startDeliveryFixture({ serve: true, env: { WEIR_OTLP_ENDPOINT: sink.url } }));
   stack.use(trackContext());
   const spanProcessors = [new SimpleSpanProcessor({ exporter })];
   trace.setGlobalTracerProvider(new TracerProvider({ sampler: new AlwaysOnSampler(), spanProcessors }));

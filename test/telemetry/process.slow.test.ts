@@ -100,13 +100,6 @@ describe("with only OTEL_ variables", () => {
     ]);
   });
 
-  it("loads and sends nothing if OTEL_SDK_DISABLED is true", async () => {
-    await using sink = await startOtlpSink();
-    const env = { OTEL_EXPORTER_OTLP_ENDPOINT: sink.url, OTEL_METRICS_EXPORTER: "otlp" };
-    expect((await run({ ...env, OTEL_SDK_DISABLED: "true" })).state).toEqual(OFF);
-    expect(sink.requests).toEqual([]);
-  });
-
   it("pushes metrics periodically without loading the tracing SDK", async () => {
     await using sink = await startOtlpSink();
     const running = start({

@@ -11,9 +11,9 @@ import {
   type Message,
   toJson,
 } from "@bufbuild/protobuf";
-import { createClient } from "@connectrpc/connect";
+import { createClient, type Transport } from "@connectrpc/connect";
 import { createAsyncIterable } from "@connectrpc/connect/protocol";
-import { createConnectTransport } from "@connectrpc/connect-node";
+import { createConnectTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
@@ -22,7 +22,7 @@ import { SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { type Receiver, startReceiver } from "../support/deliveries/receiver.ts";
 import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../support/server/clients.ts";
-import { sql } from "../support/server/poison.ts";
+import { openPool } from "../support/postgres/query.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
 import { createTenantClients, type TenantClients } from "../support/tenants.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
@@ -49,6 +49,8 @@ const CONFIDENTIAL = "confidential";
 
 const stack = new AsyncDisposableStack();
 let weir: Weir;
+let transport: Transport;
+let pool: ReturnType<typeof openPool>;
 let receiver: Receiver;
 let operator: Clients;
 let a: TenantClients;
@@ -66,6 +68,9 @@ beforeAll(async () => {
       },
     }),
   );
+  const sessionManager = stack.adopt(new Http2SessionManager(weir.baseUrl), (sessions) => sessions.abort());
+  transport = createConnectTransport({ baseUrl: weir.baseUrl, httpVersion: "2", sessionManager });
+  pool = stack.use(openPool(weir.databaseUrl, 1));
   receiver = stack.use(await startReceiver());
   operator = createClients(weir.baseUrl, await weir.token());
   await operator.eventTypes.updateEventType({
@@ -162,11 +167,6 @@ async function readReferencesOfB(): Promise<References> {
 
 /** Calls any method, and returns its first response or its whole error as JSON text. */
 async function answer({ token }: TenantClients, method: DescMethod, request: JsonObject): Promise<string> {
-  const transport = createConnectTransport({
-    baseUrl: weir.baseUrl,
-    httpVersion: "2",
-    idleConnectionTimeoutMs: 100,
-  });
   const client = createClient(method.parent, transport) as unknown as Record<
     string,
     (input: unknown, options: object) => Promise<Message> | AsyncIterable<Message>
@@ -270,12 +270,9 @@ describe("another tenant's names, tokens and cursors", () => {
   test.each([...OPEN.keys()])(
     "get the same answer from %s as those that do not exist, and stay as they are",
     async (name) => {
-      const stored = () =>
-        sql(
-          weir,
-          `select s::text from delivery.subscription s union all select d::text from delivery.delivery d
-        union all select r::text from delivery.recovery r order by 1`,
-        );
+      const everything = `select s::text from delivery.subscription s union all select d::text from delivery.delivery d
+        union all select r::text from delivery.recovery r order by 1`;
+      const stored = async () => (await pool.query(everything)).rows;
       const before = await stored();
 
       const answers = await answersOfA(name, ofB);

@@ -124,19 +124,20 @@ test.concurrent.for(OTHER)(
   },
 );
 
-test.concurrent("a thousand rejected records do not need one transaction each", async ({ expect }) => {
+test.concurrent("hundreds of rejected records do not need one transaction each", async ({ expect }) => {
   await using fixture = await openWorkerFixture();
   await raiseFor(fixture, POISON, "22000");
-  const many = Array.from({ length: 1_000 }, (_, index) =>
+  // A worker publishes at most 100 dead letters at a time.
+  const many = Array.from({ length: 250 }, (_, index) =>
     eventRecord(fixture, accepted({ id: POISON, source: `/${index}` })),
   );
   await fixture.publish(...many, ...eventRecords(fixture, 1));
   await using worker = fixture.work();
-  await expect.poll(() => fixture.checkpoint(0), { timeout: 60_000 }).toBe(1_001n);
+  await expect.poll(() => fixture.checkpoint(0), { timeout: 60_000 }).toBe(251n);
   expect(await worker.metric('weir_persist_batches_total{outcome="stored"}')).toBeLessThan(10);
-  expect(await rowsOf(fixture, 0)).toEqual([1_000]);
-  expect(await letters(fixture)).toHaveLength(1_000);
-  expect(await indexed(fixture)).toHaveLength(1_000);
+  expect(await rowsOf(fixture, 0)).toEqual([250]);
+  expect(await letters(fixture)).toHaveLength(250);
+  expect(await indexed(fixture)).toHaveLength(250);
 }, 90_000);
 
 test.concurrent("a batch that fails as a whole, although each record is valid, is stored in parts", async ({

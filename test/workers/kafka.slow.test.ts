@@ -93,7 +93,8 @@ test("gaps between records are recorded as skips, even if part of the batch is r
 });
 
 test.each<readonly [string, readonly RecordHeader[]]>([
-  ["half a million headers of three bytes", Array.from({ length: 500_000 }, () => ["a", null] as const)],
+  // They are more than a call can take as arguments, and as JSON they are larger than any record of the events topic.
+  ["200,000 headers of three bytes", Array.from({ length: 200_000 }, () => ["a", null] as const)],
   [
     "a header name of control characters, each six bytes in JSON",
     [["\u0001".repeat(1_900_000), Buffer.from("x")]],

@@ -176,17 +176,6 @@ test("removes nothing unless retention is set", async () => {
   expect((await months(db)).attached).toContain("2020_10");
 });
 
-test("drops detached partitions if configured to", async () => {
-  await using stack = new AsyncDisposableStack();
-  const db = await filled(stack);
-  await using running = maintain(db, { ...KEEP, drop: true });
-  await expect
-    .poll(() => running.metric('weir_store_retention_partitions_total{outcome="dropped"}'), soon)
-    .toBe(3);
-  expect(await months(db)).toMatchObject({ detached: [] });
-  expect((await months(db)).attached[0]).toBe("2021_01");
-});
-
 test("days replace the empty months, and expire one by one even if no events arrive", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
@@ -219,7 +208,7 @@ test("a worker whose clock is ahead removes nothing early", async () => {
   expect((await months(db)).attached).toEqual(expect.arrayContaining(before.attached));
 });
 
-test("removes nothing early if all clocks are ahead of the newest event", async () => {
+test("drops partitions if configured to, but none early if all clocks are ahead of the newest event", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   const ahead = new Date("2022-06-15T12:00:00Z");
@@ -228,6 +217,7 @@ test("removes nothing early if all clocks are ahead of the newest event", async 
     .poll(() => running.metric('weir_store_retention_partitions_total{outcome="dropped"}'), soon)
     .toBe(3);
   await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
+  expect(await months(db)).toMatchObject({ detached: [] });
   expect((await months(db)).attached[0]).toBe("2021_01");
   expect(running.log.lines).toContainEqual([
     "warn",

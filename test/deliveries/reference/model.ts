@@ -272,7 +272,12 @@ export class Model {
     if (this.settings.sharing === undefined) return;
     const groups = new Set<string>();
     for (const each of this.deliveries)
-      if (each.suspicion !== "isolated" && !this.isTooOld(each) && !this.reasonToWait(each))
+      if (
+        !groups.has(each.group) &&
+        each.suspicion !== "isolated" &&
+        !this.isTooOld(each) &&
+        !this.reasonToWait(each)
+      )
         groups.add(each.group);
     // A group may wait for a cancellation's next steps, as a whole subscription may.
     for (const each of this.deliveries) if (this.isWithheld(each)) groups.delete(each.group);

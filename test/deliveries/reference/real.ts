@@ -50,10 +50,14 @@ const WEBHOOK: Destination = {
   handshake: false,
 };
 
-const DELIVERIES = `
+/** Runs after every command, so it has a name, under which each connection plans it once. */
+const DELIVERIES = {
+  name: "model-deliveries",
+  text: `
 select id, event_id,
   case when finished_at is null and failure_reason = 'CANCELLED' then 'CANCELLING' else coalesce(failure_reason, state) end as status
-from delivery.delivery where subscription = $1`;
+from delivery.delivery where subscription = $1`,
+};
 
 /** A subscription in PostgreSQL, on which Weir's code runs only when it is called. */
 export interface RealSubscription extends AsyncDisposable {
@@ -118,7 +122,8 @@ export async function createRealSubscription(
     Promise.all(KEYS.map((partition) => takeOver(db, { group: GROUP, topic, partition, owner: "a" })));
   const log = KEYS.map(() => ({ records: [] as StoredEvent[], stored: 0 }));
   const rows = async () =>
-    (await db.pool.query<{ id: string; event_id: string; status: Status }>(DELIVERIES, [key])).rows;
+    (await db.pool.query<{ id: string; event_id: string; status: Status }>({ ...DELIVERIES, values: [key] }))
+      .rows;
   let claims = await claimAll();
 
   function accept({ id, key: partition, type, tenant, waited }: Event): void {

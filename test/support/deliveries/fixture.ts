@@ -60,18 +60,20 @@ export async function startDeliveryFixture(options: WeirOptions = {}): Promise<D
     const subscription = { filter: `source = "${source}"`, ...rest, destination } as never;
     const { secret } = await clients.subscriptions.createSubscription({ subscriptionId, subscription });
 
-    async function delivery(eventId: string): Promise<Delivery> {
+    async function listed(eventId: string): Promise<Delivery> {
       const event = `events/${encodeURIComponent(source)}:${encodeURIComponent(eventId)}`;
       const { deliveries } = await clients.deliveries.listDeliveries({ parent: name, event });
       expect(deliveries).toHaveLength(1);
-      return (await clients.deliveries.getDelivery({ name: deliveries[0]!.name })).delivery!;
+      return deliveries[0]!;
     }
+    const withAttempts = async (found: Delivery): Promise<Delivery> =>
+      (await clients.deliveries.getDelivery({ name: found.name })).delivery!;
 
     return {
       name,
       secret,
       source,
-      delivery,
+      delivery: async (eventId) => withAttempts(await listed(eventId)),
       async publish(...events) {
         const messages = events.map((each) => {
           const { data, ...attributes } = typeof each === "string" ? { id: each, data: undefined } : each;
@@ -106,7 +108,8 @@ export async function startDeliveryFixture(options: WeirOptions = {}): Promise<D
       until(eventId, state) {
         // The global `expect.poll` throws in a concurrent test once another has ended.
         const read = async (): Promise<Delivery> => {
-          const found = await delivery(eventId);
+          const brief = await listed(eventId);
+          const found = brief.state === DeliveryState[state] ? await withAttempts(brief) : brief;
           expect(found.state).toBe(DeliveryState[state]);
           return found;
         };

@@ -16,7 +16,7 @@ import { type Role } from "../../../workers/role.ts";
 import { uniqueName } from "../event-log/harness.ts";
 import { type Broker, createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { openDatabase } from "../postgres/fixture.ts";
-import { createTestDatabase } from "../database.ts";
+import { createTestDatabase, type TestDatabase } from "../database.ts";
 import { defaultEventLog, readLog } from "../event-log.ts";
 import { type FixtureLog, MAX_BYTES, openKafkaFixtureLog, openPostgresFixtureLog } from "./log.ts";
 
@@ -73,14 +73,17 @@ export interface Worker extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** Sets up one test on the shared services. `postgres` is the superuser URL of another server to use instead. */
+/**
+ * Sets up one test on the shared services. `postgres` is the superuser URL of another server to use instead, or a migrated
+ * database, which is dropped with the fixture.
+ */
 export async function openWorkerFixture(
   partitions = 1,
-  postgres?: string,
+  postgres?: string | TestDatabase,
   kind: EventLogKind = defaultEventLog(),
 ): Promise<WorkerFixture> {
   await using stack = new AsyncDisposableStack();
-  const database = stack.use(await createTestDatabase(postgres));
+  const database = stack.use(typeof postgres === "object" ? postgres : await createTestDatabase(postgres));
   const db = stack.use(openDatabase(database.url));
   const log = stack.use(
     await (kind === "kafka"

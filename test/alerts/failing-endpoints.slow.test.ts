@@ -8,7 +8,7 @@ import { startReceiver } from "../support/deliveries/receiver.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
 
 const { signal } = new AbortController();
-const patiently = { timeout: 60_000, interval: 200 };
+const patiently = { timeout: 60_000, interval: 500 };
 
 const PASS_A_MINUTE = `update admin.alert_state set tracked = (
   select coalesce(jsonb_agg(each || (
@@ -16,7 +16,7 @@ const PASS_A_MINUTE = `update admin.alert_state set tracked = (
   from jsonb_array_elements(tracked) each)`;
 
 test("a chat that allows one request a second is told how real endpoints fail", async ({ expect }) => {
-  await using fixture = await startDeliveryFixture();
+  await using fixture = await startDeliveryFixture({ serve: true });
   await using database = openDatabase(fixture.weir.databaseUrl);
   const messages: string[] = [];
   let acceptedAt = -Infinity;
