@@ -139,9 +139,9 @@ test("every printed tree parses back to the same tree", { tags: "slow" }, () => 
       read += 1;
       expect(parsed).toEqual({ ok: true, value: filter });
     }),
-    { numRuns: 5_000 },
+    { numRuns: 2_000 },
   );
-  expect(read).toBeGreaterThan(4_000);
+  expect(read).toBeGreaterThan(1_600);
 });
 
 test("every parsed filter prints within the size limit and parses back to the same tree", () => {

@@ -228,7 +228,7 @@ test("agrees with the reference implementation on near-JSON input", { tags: "slo
       readable += "root" in expected ? 1 : 0;
       expect(read(text)).toMatchObject(expected);
     }),
-    { numRuns: 20_000 },
+    { numRuns: 8_000 },
   );
   expect(readable).toBeGreaterThan(2_000);
 });

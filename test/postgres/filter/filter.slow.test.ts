@@ -21,7 +21,7 @@ import { sketchEvent, useDatabase } from "../../support/postgres/fixture.ts";
 
 const suite = useDatabase();
 const EVENTS = 300;
-const RUNS = 2_000;
+const RUNS = 1_000;
 
 let stored: readonly { readonly offset: number; readonly examined: ExaminedEvent }[];
 

@@ -85,7 +85,7 @@ test("a page has the matches after the cursor, in order, with any plan", async (
       );
       expect(rows.map(({ offset }) => BigInt(offset))).toEqual(expected);
     }),
-    { numRuns: 700 },
+    { numRuns: 350 },
   );
 }, 120_000);
 

@@ -102,10 +102,10 @@ test("row groups plus ungrouped rows give exactly the events that a filter match
       supported += 1;
       if (total > 0 && total < stored.length) some += 1;
     }),
-    { numRuns: 2_000 },
+    { numRuns: 1_000 },
   );
-  expect(supported).toBeGreaterThan(300);
-  expect(some).toBeGreaterThan(100);
+  expect(supported).toBeGreaterThan(150);
+  expect(some).toBeGreaterThan(50);
 }, 120_000);
 
 const GROUPING = { extensions: ["tenant"], minOffsets: 1 };

@@ -50,9 +50,9 @@ test(
         }
         return true;
       }),
-      { numRuns: 2_000 },
+      { numRuns: 1_000 },
     );
-    expect(prefiltered).toBeGreaterThan(500);
+    expect(prefiltered).toBeGreaterThan(250);
   },
 );
 

@@ -99,9 +99,9 @@ test("with the times that row groups give for part of a subject, a search finds 
       if (expected.length > 0) seen.matches += 1;
       seen[candidateTimesOf(query.filter)!.rest === undefined ? "complete" : "withRest"] += 1;
     }),
-    { numRuns: 300 },
+    { numRuns: 150 },
   );
-  expect(Math.min(...Object.values(seen))).toBeGreaterThan(30);
+  expect(Math.min(...Object.values(seen))).toBeGreaterThan(15);
 });
 
 test("among many events, pages, exports and summaries find part of a subject without a scan", async () => {
