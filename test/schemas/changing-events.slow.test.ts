@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { create, type DescMessage } from "@bufbuild/protobuf";
+import { create, type DescMessage, toBinary } from "@bufbuild/protobuf";
+import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { expect, test } from "vitest";
 
 import { PullSchema, WebhookFormat, WebhookSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
@@ -10,7 +11,7 @@ import { blocksOf } from "../support/markdown.ts";
 import { store, useFixture } from "../support/event-types/fixture.ts";
 import { folderWith } from "../support/event-types/tools.ts";
 import { compileMessages } from "./messages.ts";
-import { generateOrder, projectWith } from "../support/event-types/order.ts";
+import { compileProtos, projectWith } from "../support/event-types/order.ts";
 
 const suite = useFixture({
   WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
@@ -20,12 +21,14 @@ const TYPE = "com.acme.order.priced";
 const blocksIn = (language: string): string[] =>
   blocksOf("docs/guides/changing-events.md").flatMap((each) => (each.language === language ? each.text : []));
 
+/** Embeds the descriptor as generated code does, because protoc-gen-es would take a second for each module. */
 function moduleOf(proto: string): string {
+  const file = compileProtos({ "order.proto": `syntax = "proto3"; ${proto}` }).getFile("order.proto")!;
+  const descriptor = Buffer.from(toBinary(FileDescriptorProtoSchema, file.proto)).toString("base64");
   const project = projectWith({
-    "proto/order.proto": `syntax = "proto3"; ${proto}`,
-    "schemas.ts": `import { OrderPricedSchema } from "./gen/order_pb.js"; export const schemas = { "${TYPE}": OrderPricedSchema };`,
+    "schemas.ts": `import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
+      export const schemas = { "${TYPE}": messageDesc(fileDesc("${descriptor}"), 0) };`,
   });
-  generateOrder(project);
   return join(project, "schemas.ts");
 }
 

@@ -8,7 +8,7 @@ import { startWeir } from "../support/weir.ts";
 import { createClients, rejectionOf } from "../support/server/clients.ts";
 import { publish, sql, usePoisoned } from "../support/server/poison.ts";
 
-const suite = usePoisoned();
+const suite = usePoisoned(() => ({ serve: true }));
 const METHOD = "weir.admin.v1.DeadLetterAdminService/ReplayDeadLetters";
 
 beforeAll(async () => {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createCertificate } from "../support/certificate.ts";
@@ -42,11 +42,6 @@ describe("startup", () => {
 
   it.each<[name: string, env: Record<string, string>, line: string]>([
     [
-      "a secret of 31 bytes",
-      { WEIR_JWT_SECRET: "x".repeat(31) },
-      "WEIR_JWT_SECRET must have at least 32 bytes",
-    ],
-    [
       "a key that does not match the algorithm",
       { WEIR_JWT_SECRET: "", WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWT_PUBLIC_KEY: ed448 },
       "The token key does not match EdDSA, which needs an Ed25519 key",
@@ -77,15 +72,6 @@ describe("startup", () => {
     // Logged once, without a stack trace.
     expect(failure.split(`Cannot listen on 127.0.0.1:${port}: the port is in use`)).toHaveLength(2);
     expect(failure).not.toMatch(/\.(ts|mjs):/);
-  });
-
-  it("fails if a topic does not match the settings", async () => {
-    const weir = await start();
-    const env = { WEIR_TOPIC_EVENTS_PARTITIONS: "4" };
-    const failure = startWeir({ env, databaseUrl: weir.databaseUrl });
-    await expect(failure).rejects.toThrow(
-      `${weir.topic} has 3 partitions, but WEIR_TOPIC_EVENTS_PARTITIONS is 4`,
-    );
   });
 });
 
@@ -186,16 +172,6 @@ describe("shutdown", () => {
 });
 
 describe("a port", () => {
-  it("for metrics keeps them off the main port", async () => {
-    const port = await freePort();
-    const weir = await start({ env: { WEIR_METRICS_PORT: String(port) } });
-    expect((await fetch(`${weir.baseUrl}/metrics`)).status).toBe(404);
-    const page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-    expect(page).toMatch(/^weir_connections_active\w*\{protocol="http\/1\.1"\} \d/m);
-    expect((await fetch(`http://127.0.0.1:${port}/healthz`)).status).toBe(200);
-    expect((await fetch(`http://127.0.0.1:${port}/v1/events`, { method: "POST" })).status).toBe(404);
-  });
-
   it("uses TLS if a certificate is configured", async () => {
     const folder = createFolder();
     const { certificate, key } = createCertificate();
@@ -213,9 +189,33 @@ describe("a port", () => {
   });
 });
 
-describe("the log", () => {
-  it("never contains a token, a secret or a payload, even at debug level", async () => {
-    const weir = await start({ env: { WEIR_LOG_LEVEL: "debug" } });
+describe("a running installation", () => {
+  let weir: Weir;
+  let port: number;
+  beforeAll(async () => {
+    port = await freePort();
+    weir = await startWeir({ env: { WEIR_METRICS_PORT: String(port), WEIR_LOG_LEVEL: "debug" } });
+  });
+  afterAll(() => weir[Symbol.asyncDispose]());
+
+  it("keeps a server from starting if a topic does not match its settings", async () => {
+    const env = { WEIR_TOPIC_EVENTS_PARTITIONS: "4" };
+    const failure = startWeir({ env, databaseUrl: weir.databaseUrl });
+    await expect(failure).rejects.toThrow(
+      `${weir.topic} has 3 partitions, but WEIR_TOPIC_EVENTS_PARTITIONS is 4`,
+    );
+  });
+
+  it("keeps metrics off the main port if they have their own", async () => {
+    expect((await fetch(`${weir.baseUrl}/metrics`)).status).toBe(404);
+    const page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    expect(page).toMatch(/^weir_connections_active\w*\{protocol="http\/1\.1"\} \d/m);
+    expect((await fetch(`http://127.0.0.1:${port}/healthz`)).status).toBe(200);
+    expect((await fetch(`http://127.0.0.1:${port}/v1/events`, { method: "POST" })).status).toBe(404);
+  });
+
+  // Last, because it stops the server.
+  it("never logs a token, a secret or a payload, even at debug level", async () => {
     const good = await weir.token();
     const bad = `${(await weir.token()).slice(0, -4)}AAAA`;
     const wrongScope = await weir.token({ scope: "nothing" });

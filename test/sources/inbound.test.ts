@@ -32,7 +32,7 @@ let operator: Clients;
 beforeAll(async () => {
   // The limit on ids must not apply to sources.
   const env = { ...WITH_KEY, WEIR_WORKER_ROLES: "persist", WEIR_MAX_ID_SIZE: "4B" };
-  weir = await startWeir({ workers: true, env });
+  weir = await startWeir({ serve: true, env });
   operator = createClients(weir.baseUrl, await weir.token());
 });
 afterAll(() => weir[Symbol.asyncDispose]());

@@ -204,20 +204,19 @@ test.concurrent("workers re-encrypt a source's secret, and a server without its 
   expect,
 }) => {
   const next = randomBytes(32).toString("base64");
-  await using old = await start({ env: WITH_KEY });
-  const operator = await clientsOf(old);
-  await createSource(operator, "code");
+  const operator = await clientsOf(main);
+  await createSource(operator, "kept");
   const { name } = await createSource(operator, "lost");
-  await using rotated = await start({ databaseUrl: old.databaseUrl, env: { WEIR_SECRET_KEYS: next } });
+  await using rotated = await start({ databaseUrl: main.databaseUrl, env: { WEIR_SECRET_KEYS: next } });
   const status = async (id: string) => statusOf(at(rotated, id), await fromGitHub("{}"));
-  expect([await status("code"), await status("lost")]).toEqual([503, 503]);
+  expect([await status("kept"), await status("lost")]).toEqual([503, 503]);
 
   await (await clientsOf(rotated)).sources.rotateSourceSecret({ name, secret: SECRET });
-  expect([await status("code"), await status("lost")]).toEqual([503, 200]);
+  expect([await status("kept"), await status("lost")]).toEqual([503, 200]);
 
-  await old.startWorker({
+  await main.startWorker({
     WEIR_WORKER_ROLES: "deliver",
     WEIR_SECRET_KEYS: `${next},${WITH_KEY.WEIR_SECRET_KEYS}`,
   });
-  await vi.waitFor(async () => expect(await status("code")).toBe(200), { timeout: 120_000, interval: 250 });
+  await vi.waitFor(async () => expect(await status("kept")).toBe(200), { timeout: 120_000, interval: 250 });
 });

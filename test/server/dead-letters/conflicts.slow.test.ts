@@ -28,6 +28,7 @@ const PUBLIC_URL = "https://weir.example";
 let fixture: DeliveryFixture;
 beforeAll(async () => {
   fixture = await startDeliveryFixture({
+    serve: true,
     env: { ...WITH_KEY, WEIR_PUBLIC_URL: PUBLIC_URL, WEIR_TIME_REQUIRED: "false" },
   });
 });

@@ -10,7 +10,7 @@ import { POISON, publish, publishPoison, sql, usePoisoned } from "../../support/
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-const suite = usePoisoned();
+const suite = usePoisoned(() => ({ serve: true }));
 
 describe("dead letters", () => {
   beforeAll(() => publishPoison(suite), 90_000);

@@ -6,7 +6,7 @@ import { ReplayAction, ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.t
 
 import { publish, usePoisoned } from "../../support/server/poison.ts";
 
-const suite = usePoisoned();
+const suite = usePoisoned(() => ({ serve: true }));
 
 const TOPIC_LIMIT = 2 * 1024 * 1024;
 

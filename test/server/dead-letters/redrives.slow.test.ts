@@ -10,7 +10,7 @@ import { createClients, rejectionOf } from "../../support/server/clients.ts";
 import { publish, sql, usePoisoned } from "../../support/server/poison.ts";
 
 const soon = { timeout: 30_000 };
-const suite = usePoisoned();
+const suite = usePoisoned(() => ({ serve: true }));
 
 beforeAll(async () => {
   const poison = (key: string) => ({ key: Buffer.from(key), value: Buffer.from("no event") });

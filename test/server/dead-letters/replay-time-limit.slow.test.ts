@@ -4,7 +4,7 @@ import { ReplayAction } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
 import { sql, usePoisoned } from "../../support/server/poison.ts";
 
-const suite = usePoisoned(() => ({ env: { WEIR_DEAD_LETTER_SCAN_TIME: "10ms" } }));
+const suite = usePoisoned(() => ({ serve: true, env: { WEIR_DEAD_LETTER_SCAN_TIME: "10ms" } }));
 
 test("a plan that runs out of time is truncated, and its page tokens reach every dead letter", async () => {
   const count = 150;

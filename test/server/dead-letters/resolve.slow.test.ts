@@ -7,7 +7,7 @@ import { DeadLetterState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { createClients, rejectionOf } from "../../support/server/clients.ts";
 import { publish, publishRejected, sql, usePoisoned } from "../../support/server/poison.ts";
 
-const suite = usePoisoned();
+const suite = usePoisoned(() => ({ serve: true }));
 const soon = { timeout: 30_000 };
 const api = () => suite.clients.deadLetters;
 const list = async (filter: string, unresolved = false) =>

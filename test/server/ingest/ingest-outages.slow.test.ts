@@ -1,6 +1,6 @@
 /** @module-tag kafka */
 import { Code } from "@connectrpc/connect";
-import { expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
@@ -167,60 +167,67 @@ test.concurrent("an unmigrated database is reported with the command to run, whi
   expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
 });
 
-test("a broker's rejection is reported with its specific reason", async () => {
-  await using broker = await openBroker();
-  await using weir = await startWeir();
-  const token = await weir.token();
-  const { ingest } = createClients(weir.baseUrl, token);
-  const large = sketch({ datacontenttype: "application/json" }, JSON.stringify("x".repeat(20_000)));
-  // Kafka acknowledges a config change or a topic deletion once the controller has committed it. The broker applies it
-  // later and accepts records until then, so each step below retries until the change has taken effect.
-  const untilApplied = { timeout: 20_000 };
-
-  await broker.admin.changeTopic(weir.topic, { "max.message.bytes": "10000" });
-  const tooLarge = { code: Code.InvalidArgument, reason: "TOO_LARGE", retryAfterMs: undefined };
-  const call = await vi.waitFor(
-    () => rejectionOf(ingest.createEvent({ event: toMessage(large) })),
-    untilApplied,
-  );
-  expect(call).toMatchObject(tooLarge);
-  expect(call.violations.map(({ field }) => field)).toEqual(["event"]);
-  expect(await httpRejectionOf(await post(weir, token, large))).toMatchObject({ ...tooLarge, status: 413 });
-  await ingest.createEvent({ event: toMessage(sketch()) });
-
-  await deleteTopics(weir.brokers, [weir.topic]);
-  const missing = await vi.waitFor(async () => {
-    const rejection = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
-    expect(rejection.metadata).toEqual({ cause: "TOPIC_MISSING" });
-    return rejection;
-  }, untilApplied);
-  expect(missing).toMatchObject({
-    code: Code.Unavailable,
-    reason: "PRODUCER_UNAVAILABLE",
-    retryAfterMs: 1_000,
+describe("when the broker rejects records", () => {
+  let weir: Weir;
+  beforeAll(async () => {
+    weir = await startWeir();
   });
-});
+  afterAll(() => weir[Symbol.asyncDispose]());
 
-test("ingest is not ready while the broker rejects every record, and recovers when it accepts one", async () => {
-  await using broker = await openBroker();
-  await using weir = await startWeir();
-  const token = await weir.token();
-  const isIngestReady = async (): Promise<boolean> => {
-    await post(weir, token);
-    return (await readyServices(weir))["weir.v1.IngestService"] === true;
-  };
-  const setting = "message.timestamp.before.max.ms";
+  test("ingest is not ready while the broker rejects every record, and recovers when it accepts one", async () => {
+    await using broker = await openBroker();
+    const token = await weir.token();
+    const isIngestReady = async (): Promise<boolean> => {
+      await post(weir, token);
+      return (await readyServices(weir))["weir.v1.IngestService"] === true;
+    };
+    const setting = "message.timestamp.before.max.ms";
 
-  await broker.admin.changeTopic(weir.topic, { [setting]: "0" });
-  await untilReady(weir.server, async () => !(await isIngestReady()), { timeoutMs: 30_000 });
-  const report = await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`);
-  expect(await report.json()).toMatchObject({
-    reasons: [
-      expect.stringMatching(/^kafka: .*INVALID_TIMESTAMP: the broker's clock and this server's clock/),
-    ],
+    await broker.admin.changeTopic(weir.topic, { [setting]: "0" });
+    await untilReady(weir.server, async () => !(await isIngestReady()), { timeoutMs: 30_000 });
+    const report = await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`);
+    expect(await report.json()).toMatchObject({
+      reasons: [
+        expect.stringMatching(/^kafka: .*INVALID_TIMESTAMP: the broker's clock and this server's clock/),
+      ],
+    });
+
+    await broker.admin.changeTopic(weir.topic, { [setting]: "3600000" });
+    await untilReady(weir.server, isIngestReady, { timeoutMs: 30_000 });
+    expect((await post(weir, token)).status).toBe(200);
   });
 
-  await broker.admin.changeTopic(weir.topic, { [setting]: "3600000" });
-  await untilReady(weir.server, isIngestReady, { timeoutMs: 30_000 });
-  expect((await post(weir, token)).status).toBe(200);
+  // Last, because it deletes the topic.
+  test("a broker's rejection is reported with its specific reason", async () => {
+    await using broker = await openBroker();
+    const token = await weir.token();
+    const { ingest } = createClients(weir.baseUrl, token);
+    const large = sketch({ datacontenttype: "application/json" }, JSON.stringify("x".repeat(20_000)));
+    // Kafka acknowledges a config change or a topic deletion once the controller has committed it. The broker applies it
+    // later and accepts records until then, so each step below retries until the change has taken effect.
+    const untilApplied = { timeout: 20_000 };
+
+    await broker.admin.changeTopic(weir.topic, { "max.message.bytes": "10000" });
+    const tooLarge = { code: Code.InvalidArgument, reason: "TOO_LARGE", retryAfterMs: undefined };
+    const call = await vi.waitFor(
+      () => rejectionOf(ingest.createEvent({ event: toMessage(large) })),
+      untilApplied,
+    );
+    expect(call).toMatchObject(tooLarge);
+    expect(call.violations.map(({ field }) => field)).toEqual(["event"]);
+    expect(await httpRejectionOf(await post(weir, token, large))).toMatchObject({ ...tooLarge, status: 413 });
+    await ingest.createEvent({ event: toMessage(sketch()) });
+
+    await deleteTopics(weir.brokers, [weir.topic]);
+    const missing = await vi.waitFor(async () => {
+      const rejection = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
+      expect(rejection.metadata).toEqual({ cause: "TOPIC_MISSING" });
+      return rejection;
+    }, untilApplied);
+    expect(missing).toMatchObject({
+      code: Code.Unavailable,
+      reason: "PRODUCER_UNAVAILABLE",
+      retryAfterMs: 1_000,
+    });
+  });
 });

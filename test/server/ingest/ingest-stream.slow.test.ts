@@ -3,73 +3,25 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { toBinary, create } from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { IngestService, StreamEventsRequestSchema } from "#gen/weir/v1/ingest_pb.ts";
 
 import { startFaultProxy } from "../../support/sdk/fault-proxy.ts";
-import { startWeir } from "../../support/weir.ts";
+import { startWeir, type Weir } from "../../support/weir.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { idsOnLog, measure, open, sendAll, WINDOW } from "./event-stream.ts";
 import { sketch, toMessage } from "../../support/server/events.ts";
 
-test("a client that disconnects during the responses causes no server error", async () => {
-  await using weir = await startWeir();
-  await using proxy = await startFaultProxy(weir.baseUrl);
-  for (let round = 0; round < 10; round += 1) {
-    const stream = await open({ ...weir, baseUrl: proxy.baseUrl });
-    await stream.next();
-    for (let number = 1; number <= WINDOW; number += 1) {
-      const event = toMessage(
-        sketch({ id: `vanished-${round}-${number}`, source: `/vanished/${number % 9}` }),
-      );
-      stream.send({ sequence: BigInt(number), event });
-    }
-    await stream.results(1 + round);
-    proxy.cut();
-    await expect(stream.results(WINDOW)).rejects.toBeInstanceOf(ConnectError);
-  }
-  await expect.poll(async () => (await measure(weir)).queued).toBe(0);
-  expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
-}, 60_000);
-
-test("a stream waits for a full queue: no event is rejected, and the order is kept", async () => {
-  await using weir = await startWeir({ env: { WEIR_PRODUCER_QUEUE: "5" } });
-  const [one, other] = [await open(weir), await open(weir)];
-  const idsOf = (name: string): string[] => Array.from({ length: 600 }, (_, index) => `${name}-${index}`);
-  const results = await Promise.all([
-    sendAll(one, idsOf("one"), "/one"),
-    sendAll(other, idsOf("other"), "/other"),
-  ]);
-  expect(results.flat().filter(({ outcome }) => outcome.case !== "receipt")).toEqual([]);
-  const log = await idsOnLog(weir);
-  for (const name of ["one", "other"]) {
-    expect(log.filter((id) => id.startsWith(`${name}-`))).toEqual(idsOf(name));
-  }
+let weir: Weir;
+beforeAll(async () => {
+  // In the test of a stopping server, the drain timeout would also end the stream, but only after the test has timed out.
+  weir = await startWeir({ env: { WEIR_DRAIN_TIMEOUT: "60s", WEIR_STOP_TIMEOUT: "70s" } });
 });
+afterAll(() => weir[Symbol.asyncDispose]());
 
-test("a stopping server responds to accepted events and ends the stream with SHUTTING_DOWN", async () => {
-  // The drain timeout would also end the stream, but only after this test has timed out.
-  await using weir = await startWeir({ env: { WEIR_DRAIN_TIMEOUT: "60s", WEIR_STOP_TIMEOUT: "70s" } });
-  const stream = await open(weir);
-  await stream.next();
-  const ids = Array.from({ length: 200 }, (_, index) => `stop-${index}`);
-  ids.forEach((id, index) => stream.send({ sequence: BigInt(index + 1), event: toMessage(sketch({ id })) }));
-  const results = await stream.results(1);
-  process.kill(weir.server.pid, "SIGTERM");
-  const rest = async (): Promise<never> => {
-    for (;;) results.push(...(await stream.results(1)));
-  };
-  const rejection = await rejectionOf(rest());
-  expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "SHUTTING_DOWN", retryAfterMs: 1_000 });
-  // Every event in the topic got its response.
-  expect((await idsOnLog(weir)).toSorted()).toEqual(
-    results.map(({ sequence }) => ids[Number(sequence) - 1]!).toSorted(),
-  );
-});
-
+// First, because it counts all events that the server has accepted.
 test("a client that sends but never reads costs no more than its window", async () => {
-  await using weir = await startWeir();
   const token = await weir.token();
   const session = http2.connect(weir.baseUrl, { settings: { initialWindowSize: 0 } });
   using stack = new DisposableStack();
@@ -111,3 +63,58 @@ test("a client that sends but never reads costs no more than its window", async 
   expect(seen.memory - before.memory).toBeLessThan(100 * 1024 * 1024);
   expect(call.readableLength).toBe(0);
 }, 60_000);
+
+test("a client that disconnects during the responses causes no server error", async () => {
+  await using proxy = await startFaultProxy(weir.baseUrl);
+  for (let round = 0; round < 10; round += 1) {
+    const stream = await open({ ...weir, baseUrl: proxy.baseUrl });
+    await stream.next();
+    for (let number = 1; number <= WINDOW; number += 1) {
+      const event = toMessage(
+        sketch({ id: `vanished-${round}-${number}`, source: `/vanished/${number % 9}` }),
+      );
+      stream.send({ sequence: BigInt(number), event });
+    }
+    await stream.results(1 + round);
+    proxy.cut();
+    await expect(stream.results(WINDOW)).rejects.toBeInstanceOf(ConnectError);
+  }
+  await expect.poll(async () => (await measure(weir)).queued).toBe(0);
+  expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
+}, 60_000);
+
+test("a stream waits for a full queue: no event is rejected, and the order is kept", async () => {
+  await using small = await startWeir({ env: { WEIR_PRODUCER_QUEUE: "5" } });
+  const [one, other] = [await open(small), await open(small)];
+  const idsOf = (name: string): string[] => Array.from({ length: 600 }, (_, index) => `${name}-${index}`);
+  const results = await Promise.all([
+    sendAll(one, idsOf("one"), "/one"),
+    sendAll(other, idsOf("other"), "/other"),
+  ]);
+  expect(results.flat().filter(({ outcome }) => outcome.case !== "receipt")).toEqual([]);
+  const log = await idsOnLog(small);
+  for (const name of ["one", "other"]) {
+    expect(log.filter((id) => id.startsWith(`${name}-`))).toEqual(idsOf(name));
+  }
+});
+
+// Last, because it stops the server.
+test("a stopping server responds to accepted events and ends the stream with SHUTTING_DOWN", async () => {
+  const stream = await open(weir);
+  await stream.next();
+  const ids = Array.from({ length: 200 }, (_, index) => `stop-${index}`);
+  ids.forEach((id, index) =>
+    stream.send({ sequence: BigInt(index + 1), event: toMessage(sketch({ id, source: "/stop" })) }),
+  );
+  const results = await stream.results(1);
+  process.kill(weir.server.pid, "SIGTERM");
+  const rest = async (): Promise<never> => {
+    for (;;) results.push(...(await stream.results(1)));
+  };
+  const rejection = await rejectionOf(rest());
+  expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "SHUTTING_DOWN", retryAfterMs: 1_000 });
+  // Every event of the stream that is in the topic got its response.
+  expect((await idsOnLog(weir, "/stop")).toSorted()).toEqual(
+    results.map(({ sequence }) => ids[Number(sequence) - 1]!).toSorted(),
+  );
+});

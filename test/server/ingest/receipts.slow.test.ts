@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";
 
@@ -128,31 +128,6 @@ describe("a receipt that waits until the event is stored", () => {
   test("is woken by a notification and does not wait for the next poll", async () => {
     for (let count = 0; count < 20; count += 1) expect((await create())?.stage).toBe(Stage.STORED);
   }, 60_000);
-
-  test("reports ACCEPTED at once if too many events are being waited for", async () => {
-    // Without a worker, the waits never finish.
-    await using idle = await startWeir({ env: { WEIR_PROGRESS_WAITS: "2" } });
-    const own = createClients(idle.baseUrl, await idle.token());
-    const waiting = [1, 2].map(() => create(sketch(), 20_000, own));
-    const metric = async (name: string): Promise<number> => {
-      const page = await (await fetch(`${idle.baseUrl}/metrics`)).text();
-      return Number(
-        page
-          .split("\n")
-          .find((line) => line.startsWith(`${name} `))
-          ?.slice(name.length),
-      );
-    };
-    await expect.poll(() => metric("weir_ingest_waiting")).toBe(2);
-    expect((await create(sketch(), 20_000, own))?.stage).toBe(Stage.ACCEPTED);
-    expect(await metric('weir_ingest_wait_duration_count{outcome="capacity"}')).toBe(1);
-    // Pending waits end with the current stage when the server stops.
-    void idle.server.stop();
-    expect((await Promise.all(waiting)).map((receipt) => receipt?.stage)).toEqual([
-      Stage.ACCEPTED,
-      Stage.ACCEPTED,
-    ]);
-  }, 60_000);
 });
 
 /** Waits 5 s for an event to be stored. Only the server has the deadline, so the client cannot give up first. */
@@ -162,24 +137,56 @@ async function createBriefly(server: Weir, protocol?: Protocol): Promise<Receipt
   return (await ingest.createEvent({ event: toMessage(sketch()), waitFor: Stage.STORED })).receipt;
 }
 
-test("without a worker, a receipt reports ACCEPTED at its deadline over every protocol", async () => {
-  // A call that fell back to the default deadline would outlast the test.
-  await using idle = await startWeir({ env: { WEIR_REQUEST_TIMEOUT: "2m" } });
-  // A process's first event may take longer than the deadline.
-  await createClients(idle.baseUrl, await idle.token()).ingest.createEvent({ event: toMessage(sketch()) });
-  const receipts = await Promise.all(PROTOCOLS.map((protocol) => createBriefly(idle, protocol)));
-  expect(receipts.map((receipt) => receipt?.stage)).toEqual(PROTOCOLS.map(() => Stage.ACCEPTED));
-  // All events have one source, so they share a partition.
-  expect(new Set(receipts.map((receipt) => receipt?.position?.offset))).toEqual(new Set([1n, 2n, 3n, 4n]));
-});
+describe("without a worker", () => {
+  let idle: Weir;
+  beforeAll(async () => {
+    // A call that fell back to the default deadline would outlast its test.
+    idle = await startWeir({
+      env: { WEIR_REQUEST_TIMEOUT: "2m", WEIR_PROGRESS_WAITS: String(PROTOCOLS.length) },
+    });
+  });
+  afterAll(() => idle[Symbol.asyncDispose]());
 
-test("a receipt ignores a checkpoint from an earlier incarnation of the topic", async () => {
-  await using idle = await startWeir();
-  // As after the log lost its data: the group's checkpoints are far ahead of the new topic.
-  await sql(
-    idle,
-    `insert into consumer.checkpoint (group_id, topic, partition, next_offset, high_water, owner, epoch)
+  test("a receipt reports ACCEPTED at its deadline over every protocol", async () => {
+    // A process's first event may take longer than the deadline.
+    await createClients(idle.baseUrl, await idle.token()).ingest.createEvent({ event: toMessage(sketch()) });
+    const receipts = await Promise.all(PROTOCOLS.map((protocol) => createBriefly(idle, protocol)));
+    expect(receipts.map((receipt) => receipt?.stage)).toEqual(PROTOCOLS.map(() => Stage.ACCEPTED));
+    // All events have one source, so they share a partition.
+    expect(new Set(receipts.map((receipt) => receipt?.position?.offset))).toEqual(new Set([1n, 2n, 3n, 4n]));
+  });
+
+  test("a receipt ignores a checkpoint from an earlier incarnation of the topic", async () => {
+    // As after the log lost its data: the group's checkpoints are far ahead of the new topic.
+    await sql(
+      idle,
+      `insert into consumer.checkpoint (group_id, topic, partition, next_offset, high_water, owner, epoch)
      select '${idle.group}', '${idle.topic}', partition, 1000, 1000, 'a', 1 from generate_series(0, 2) as partition`,
-  );
-  expect((await createBriefly(idle))?.stage).toBe(Stage.ACCEPTED);
-}, 60_000);
+    );
+    onTestFinished(async () => void (await sql(idle, "delete from consumer.checkpoint")));
+    expect((await createBriefly(idle))?.stage).toBe(Stage.ACCEPTED);
+  }, 60_000);
+
+  // Last, because it stops the server.
+  test("a receipt reports ACCEPTED at once if too many events are being waited for", async () => {
+    const own = createClients(idle.baseUrl, await idle.token());
+    const waiting = PROTOCOLS.map(() => create(sketch(), 20_000, own));
+    const metric = async (name: string): Promise<number> => {
+      const page = await (await fetch(`${idle.baseUrl}/metrics`)).text();
+      return Number(
+        page
+          .split("\n")
+          .find((line) => line.startsWith(`${name} `))
+          ?.slice(name.length),
+      );
+    };
+    await expect.poll(() => metric("weir_ingest_waiting")).toBe(waiting.length);
+    expect((await create(sketch(), 20_000, own))?.stage).toBe(Stage.ACCEPTED);
+    expect(await metric('weir_ingest_wait_duration_count{outcome="capacity"}')).toBe(1);
+    // Pending waits end with the current stage when the server stops.
+    void idle.server.stop();
+    expect((await Promise.all(waiting)).map((receipt) => receipt?.stage)).toEqual(
+      waiting.map(() => Stage.ACCEPTED),
+    );
+  }, 60_000);
+});

@@ -6,7 +6,7 @@ import { sketch, toMessage } from "../../support/server/events.ts";
 import { sql, usePoisoned } from "../../support/server/poison.ts";
 
 const soon = { timeout: 30_000 };
-const suite = usePoisoned();
+const suite = usePoisoned(() => ({ serve: true }));
 
 describe("the journey of an unknown event", () => {
   test("reports the lag and what is at the position, and does not mention retention while it is off", async () => {

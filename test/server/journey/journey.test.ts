@@ -16,7 +16,7 @@ import {
 import { publish, sql, usePoisoned } from "../../support/server/poison.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
-const suite = usePoisoned(() => ({ env: { WEIR_WORKER_ROLES: "persist,redrive" } }));
+const suite = usePoisoned(() => ({ serve: true, env: { WEIR_WORKER_ROLES: "persist,redrive" } }));
 
 /** Sends an event and returns its position. */
 async function send(attributes: Record<string, string>, data?: string): Promise<LogPosition> {

@@ -96,7 +96,13 @@ function validator(
       ...(!isOpen && ($ref ?? properties ?? allOf) && { unevaluatedProperties: false }),
     };
   };
-  const ajv = new Ajv2020({ strictTypes: false, validateSchema: false, inlineRefs: false });
+  // Most schemas check only a few messages, so optimising their code costs more than it saves.
+  const ajv = new Ajv2020({
+    strictTypes: false,
+    validateSchema: false,
+    inlineRefs: false,
+    code: { optimize: false },
+  });
   // These only guide generators.
   ajv.removeKeyword("discriminator").addVocabulary(["discriminator", "x-parent"]);
   formats.default(ajv);

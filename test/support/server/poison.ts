@@ -152,12 +152,13 @@ interface InsertedLetter {
   readonly attempt?: number;
 }
 
-/** Starts a server with workers for the suite. */
+/** Starts a server with workers for the suite, or with `serve` one process for both. */
 export function usePoisoned(options: () => WeirOptions = () => ({})): Poisoned {
   let weir: Weir;
   let clients: Clients;
   beforeAll(async () => {
-    weir = await startWeir({ workers: true, ...options() });
+    const chosen = options();
+    weir = await startWeir({ workers: chosen.serve !== true, ...chosen });
     clients = createClients(weir.baseUrl, await weir.token());
   });
   afterAll(() => weir[Symbol.asyncDispose]());
