@@ -21,6 +21,7 @@ import { kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { bundledWeir } from "../support/cli/bundled-weir.ts";
+import { runWithEnv } from "../support/cli/command.ts";
 import { blocksOf } from "../support/markdown.ts";
 
 const suite = randomUUID().slice(0, 8);
@@ -43,6 +44,13 @@ function block(has: string): string {
   const blocks = ["docs/operating/backup.md", "docs/operating/restore.md"].flatMap(blocksOf);
   const { text } = blocks.find((each) => each.language === "sh" && each.text.includes(has))!;
   return text.replaceAll("weir.persist.v1", env.WEIR_PERSIST_GROUP);
+}
+
+/** Runs a command that is not a block of the manual, in this process, and returns its standard output. */
+async function cli(weir: Weir, ...args: string[]): Promise<string> {
+  const result = await runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() }, args);
+  expect(result).toMatchObject({ code: 0 });
+  return result.stdout;
 }
 
 /** What lasts through a restore: the topics, the endpoints, and the operator's files and shell. */
@@ -110,7 +118,7 @@ test.skipIf(findPgDump() === undefined)(
     await subscribe("", "orders", orders.url);
     await subscribe("tenants/acme", "hook", ofAcme.url);
     await subscribe("tenants/gone%7C1", "hook", ofGone.url);
-    await sh(original, "weir subscriptions create jobs --pull --filter 'id = during'");
+    await cli(original, "subscriptions", "create", "jobs", "--pull", "--filter", "id = during");
     const revoked = await operator.tenants.createTenantToken({ parent: "tenants/acme" });
     const kept = await operator.tenants.createTenantToken({ parent: "tenants/acme" });
     const worker = await original.startWorker();
@@ -173,10 +181,9 @@ test.skipIf(findPgDump() === undefined)(
 
     for (const line of (await sh(weir, block("Audited change"))).trim().split("\n")) {
       const change = JSON.parse(line) as { method: string; resource: string; public?: boolean };
-      if (change.method.endsWith("/DeleteTenantToken"))
-        await sh(weir, `weir tenants revoke '${change.resource}'`);
+      if (change.method.endsWith("/DeleteTenantToken")) await cli(weir, "tenants", "revoke", change.resource);
       if (change.method.endsWith("/DeleteTenant"))
-        await sh(weir, `weir tenants delete '${change.resource}' --yes`);
+        await cli(weir, "tenants", "delete", change.resource, "--yes");
       if (change.public === false) await setPublic(change.resource, false);
     }
     expect(await sh(weir, block("weir audit"))).toMatch(/accounted for/);
@@ -194,7 +201,7 @@ test.skipIf(findPgDump() === undefined)(
       [],
     ]);
     expect(new Set(orders.requests.map(({ headers }) => headers["webhook-id"])).size).toBe(6);
-    const found = (await sh(weir, "weir search word")).trim().split("\n");
+    const found = (await cli(weir, "search", "word")).trim().split("\n");
     expect(found.map((line) => JSON.parse(line).id)).toEqual([
       "held",
       "during",

@@ -291,12 +291,12 @@ test("with an inbox, a stop ends the wait for a connection, and a handler's own 
 
 test("large payloads fill a batch early", async () => {
   const subscription = await fixture.pull();
-  const data = "x".repeat(2 ** 17);
+  const payload = { data: new Uint8Array(2 ** 19), datacontenttype: "application/octet-stream" };
   await Promise.all(
-    idsUpTo(130).map((id) => weir.publish({ source: subscription.source, type: "t", id, data })),
+    idsUpTo(34).map((id) => weir.publish({ source: subscription.source, type: "t", id, ...payload })),
   );
   start(subscription, { maxSize: 1_000, maxWaitMs: HOUR_MS });
-  await expectStates(subscription, { "DELIVERED 1": 128, leased: 2 });
+  await expectStates(subscription, { "DELIVERED 1": 32, leased: 2 });
 });
 
 test.each([
