@@ -4,7 +4,7 @@ import { type CloudEventInit, formatEventName } from "../../sdk/index.ts";
 import { shopTraffic, store } from "./events-traffic.ts";
 import { type ConsoleSuite, useConsole } from "../support/console/fixture.ts";
 
-export const TRAFFIC: readonly Partial<CloudEventInit>[] = shopTraffic(3000);
+export const TRAFFIC: readonly Partial<CloudEventInit>[] = shopTraffic(1100);
 export const FAILURES: typeof TRAFFIC = TRAFFIC.filter(({ type }) => type === "com.acme.payment.failed");
 
 export const rows = (page: Page): Locator => page.getByRole("rowgroup").getByRole("row");

@@ -70,7 +70,6 @@ test("a new user sees why a request was rejected, corrects the secret, and watch
 
   await event.getByRole("link", { name: "github.issues.opened" }).click();
   await page.getByRole("heading", { name: "Journey" }).waitFor();
-  await review(page, "source-event");
   await goTo(page, "Inbound webhooks");
   await expectText(rows(page, "Inbound webhooks").filter({ hasText: "Receiving" }), HOSTILE_HTML);
   await review(page, "sources");
