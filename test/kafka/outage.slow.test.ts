@@ -6,5 +6,9 @@ import { describeSilentLoss } from "./silent-loss.suite.ts";
 
 const ownBroker = useOwnBroker();
 
-describe("silent losses", () => describeSilentLoss(ownBroker));
-describe("platformatic", () => describeOutages("platformatic", ownBroker));
+describe("silent losses", () => {
+  describeSilentLoss(ownBroker);
+});
+describe("platformatic", () => {
+  describeOutages("platformatic", ownBroker);
+});
