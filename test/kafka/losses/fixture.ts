@@ -14,7 +14,7 @@ import { type Weir } from "../../support/weir.ts";
 
 export const patiently = { timeout: 90_000, interval: 250 };
 /** For polls of the status or the audit, which are expensive. */
-export const slowly = { ...patiently, interval: 1_000 };
+export const slowly = { timeout: 90_000, interval: 1_000 };
 
 /** An event that Weir has acknowledged. */
 export interface Acknowledged {
