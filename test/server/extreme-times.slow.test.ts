@@ -28,7 +28,7 @@ let webhook: TestSubscription;
 let json: Clients;
 beforeAll(async () => {
   // Before 1892, this zone's offset is not a whole number of minutes.
-  fixture = await startDeliveryFixture({ serve: true, env: { TZ: "Europe/Brussels" } });
+  fixture = await startDeliveryFixture({ env: { TZ: "Europe/Brussels" } });
   receiver = await startReceiver();
   webhook = await fixture.webhook({ url: receiver.url });
   const { baseUrl, topic } = fixture.weir;
