@@ -1,5 +1,4 @@
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Code } from "@connectrpc/connect";
@@ -17,7 +16,7 @@ import { type Clients, createClients, rejectionOf } from "../support/server/clie
 import { auditClean } from "../support/server/cluster.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
 import { openTail } from "../support/server/tailing.ts";
-import { runOnce, type TestDatabase } from "../support/database.ts";
+import { copyDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
 import { silentLogger } from "../support/logger.ts";
 import { startWeir } from "../support/weir.ts";
@@ -32,21 +31,13 @@ afterAll(async () => {
   remove();
 });
 
-/** Copying a migrated database is much faster than running the migrations. */
-async function copyDatabase(): Promise<TestDatabase> {
-  const [admin, name] = [postgres.urlOf("postgres"), `copy_${randomBytes(8).toString("hex")}`];
-  await runOnce(admin, `create database ${name} template ${POSTGRES_DATABASE}`);
-  return {
-    url: postgres.urlOf(name),
-    [Symbol.asyncDispose]: () => runOnce(admin, `drop database ${name} with (force)`),
-  };
-}
+const copyMigrated = () => copyDatabase(postgres.urlOf("postgres"), POSTGRES_DATABASE);
 
 const send = ({ ingest }: Clients, waitFor: Stage = Stage.ACCEPTED) =>
   ingest.createEvent({ event: toMessage(sketch()), waitFor }, { timeoutMs: 45_000 });
 
 test("a server starts while the database is down, and what it acknowledges afterwards survives a crash", async () => {
-  await using database = await copyDatabase();
+  await using database = await copyMigrated();
   await postgres.stop();
   await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, until: "listening" });
   const clients = createClients(weir.baseUrl, await weir.token());
@@ -78,7 +69,7 @@ test("a server starts while the database is down, and what it acknowledges after
 }, 120_000);
 
 test("an append is not handed to a reader that last fetched before the database restarted", async () => {
-  await using database = await copyDatabase();
+  await using database = await copyMigrated();
   await using own = await openOneProcess(database.url);
   await own.publish("a");
   await postgres.stop();
@@ -92,7 +83,7 @@ test("an append is not handed to a reader that last fetched before the database 
 
 test("after a failover to a copy that was behind, a record that was read before cannot take the offset of a new one", async () => {
   const [primary, copy] = [join(folder, "postgres"), join(folder, "copy")];
-  await using fixture = await openWorkerFixture(1, await copyDatabase(), "postgres");
+  await using fixture = await openWorkerFixture(1, await copyMigrated(), "postgres");
   const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let isHeld = false;
   await using _worker = fixture.work({
@@ -135,7 +126,7 @@ test("after a failover to a copy that was behind, a record that was read before 
 }, 120_000);
 
 test("a commit whose wait for the synchronous standby is cancelled does not count as durable", async () => {
-  await using database = await copyDatabase();
+  await using database = await copyMigrated();
   const env = { WEIR_PUBLISH_TIMEOUT: "3s" };
   await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env });
   const clients = createClients(weir.baseUrl, await weir.token());

@@ -34,11 +34,15 @@ async function create(admin: string, options = ""): Promise<TestDatabase> {
   };
 }
 
+/** Like {@link createEmptyDatabase}, but copies a database that nothing is connected to. That is much faster than migrating. */
+export function copyDatabase(admin: string, template: string): Promise<TestDatabase> {
+  return create(admin, `template ${template} strategy file_copy`);
+}
+
 /** Like {@link createEmptyDatabase}, but migrated, with table partitions for the current time. */
 export function createTestDatabase(admin?: string): Promise<TestDatabase> {
-  // Copying the run's template database is much faster than running the migrations.
   return admin === undefined
-    ? create(inject("databaseUrl"), `template ${inject("migratedDatabase")} strategy file_copy`)
+    ? copyDatabase(inject("databaseUrl"), inject("migratedDatabase"))
     : createMigrated((url) => migrate({ url, logger: silentLogger }), admin);
 }
 

@@ -31,7 +31,7 @@ test.concurrent.for([
     await migrate({ url, logger: silentLogger });
     const link = stack.use(await startLossyLink(url));
     const fixture = stack.use(
-      await startDeliveryFixture({ databaseUrl: link.url, eventLog: "postgres", serve, workers: !serve }),
+      await startDeliveryFixture({ databaseUrl: link.url, eventLog: "postgres", serve }),
     );
     const receiver = stack.use(await startReceiver());
     const hook = await fixture.webhook({ url: receiver.url });

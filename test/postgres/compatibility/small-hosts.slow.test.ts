@@ -47,7 +47,7 @@ function start(databaseUrl: string, serve: boolean): Promise<DeliveryFixture> {
     WEIR_SECRET_KEYS: SECRET_KEY,
     WEIR_PERSIST_GROUP: "persist",
   };
-  return startDeliveryFixture({ databaseUrl, eventLog: "postgres", env, serve, workers: !serve });
+  return startDeliveryFixture({ databaseUrl, eventLog: "postgres", env, serve });
 }
 
 /** Starts a second `weir serve` while the first is busy, and stops the first while the second is. Returns their logs. */
