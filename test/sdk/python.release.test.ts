@@ -84,6 +84,7 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
       });
       await shop.owner.query(`
         create table orders (id int primary key, total int);
+        grant create on schema public to ${shop.appRole};
         grant execute on function weir.mark_handled to ${shop.appRole};
         grant select, insert on orders to ${shop.appRole}, ${shop.otherRole}`);
       await bash(`pip install -c "$WEIR/test/sdk/python-examples.txt" pydantic`);
