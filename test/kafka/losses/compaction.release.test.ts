@@ -1,5 +1,5 @@
 /** @module-tag kafka */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { CLIENTS, brokerConnection, openBroker } from "../../support/kafka/broker.ts";
 import { type OwnBroker, startOwnBroker } from "../../support/kafka/own-broker.ts";
@@ -36,7 +36,8 @@ test.each(CLIENTS)(
     };
     await expect.poll(isGone, patiently).toBe(true);
     await change({ "cleanup.policy": "delete" });
-    await broker.transactions(weir.topic, [["abort", "aborted"]]);
+    // The broker applies the change a moment later, and rejects a record without a key until then.
+    await vi.waitFor(() => broker.transactions(weir.topic, [["abort", "aborted"]]), patiently);
     const [last] = await publish(1);
     await group("resume");
     await untilStored([last!]);

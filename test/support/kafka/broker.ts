@@ -165,12 +165,15 @@ export async function openBroker(
       const settings = { transactionalId: uniqueName("transactions"), maxInFlightRequests: 1 };
       const producer = kafka.producer(settings);
       await producer.connect();
-      for (const [end, text] of texts) {
-        const transaction = await producer.transaction();
-        await expectAccepted(transaction.send({ topic, messages: [message(text)] }));
-        await transaction[end]();
+      try {
+        for (const [end, text] of texts) {
+          const transaction = await producer.transaction();
+          await expectAccepted(transaction.send({ topic, messages: [message(text)] }));
+          await transaction[end]();
+        }
+      } finally {
+        await producer.disconnect();
       }
-      await producer.disconnect();
       await untilEnded(settings);
     },
     async openTransaction(topic, text, transactionTimeout = 60_000) {
