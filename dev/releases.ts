@@ -11,4 +11,5 @@ export const RELEASES = {
   "0.8.0": "6e181b35",
   "0.9.0": "1ad3dd72",
   "0.10.0": "ea8aa2f7",
+  "0.11.0": "d60b944d",
 } as const;
