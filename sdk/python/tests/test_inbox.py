@@ -408,3 +408,18 @@ def test_skipped_events_are_recorded_and_many_cause_a_warning(
     }
     assert skipped == {**dict.fromkeys("abcdefg"[:count], True), "new": False}
     assert caplog.text.count(f'"billing" of {name} keeps skipping') == (0 if count == 1 else 1)
+
+
+def test_before_libpq_17_a_statement_is_cancelled_from_another_connection(
+    client: weir.Client, source: str, pool: ConnectionPool, table: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def hang(event: weir.Event, delivery: weir.InboxDelivery[Connection]) -> None:
+        delivery.tx.execute(f"insert into {table} values ('abandoned'); select pg_sleep(3600)")
+
+    # With such a libpq, `cancel_safe` calls `cancel`, which holds the GIL until the database answers.
+    cancelled: list[Connection] = []
+    monkeypatch.setattr(psycopg.capabilities, "has_cancel_safe", lambda: False)
+    monkeypatch.setattr(psycopg.Connection, "cancel", lambda connection: cancelled.append(connection))
+    assert "within stop_timeout" in consume_once(client, subscribe(client, source, "a"), pool, hang, stop_timeout=0.1)
+    assert cancelled == []
+    assert rows(table) == []

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import socket
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -16,8 +17,13 @@ CLOSE_TIMEOUT = 1
 
 
 def can_cancel(connection: object) -> bool:
-    """The older `cancel` of psycopg2 and psycopg 3.1 holds the GIL, so a silent database would freeze the process."""
-    return hasattr(connection, "cancel_safe") or is_a(connection, "asyncpg", "Connection")
+    """The older `cancel` holds the GIL, so a silent database would freeze the process.
+
+    psycopg2 and psycopg 3.1 have no other, and `cancel_safe` falls back to it before libpq 17.
+    """
+    if hasattr(connection, "cancel_safe"):
+        return bool(sys.modules["psycopg"].capabilities.has_cancel_safe())
+    return is_a(connection, "asyncpg", "Connection")
 
 
 async def force_close(connection: Any, threads: DaemonThreads) -> None:  # noqa: ANN401

@@ -50,6 +50,9 @@ class AsyncPsycopgLoan(Loan):
     def is_closed(self) -> bool:
         return bool(self.connection.closed)
 
+    def can_cancel(self) -> bool:
+        return bool(sys.modules["psycopg"].capabilities.has_cancel_safe())
+
     async def call(self, function: Callable[..., Any], *arguments: object) -> object:
         return await function(*arguments)
 
