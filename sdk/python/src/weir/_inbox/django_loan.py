@@ -121,11 +121,13 @@ class DjangoLoan(Loan):
 
     async def end(self, command: Command) -> None:
         def end() -> None:
+            # The callbacks run later, so that they neither hold the permit nor count as a part of the commit.
+            # Their list is private. It is read first, so that nothing is committed if Django has changed it.
+            callbacks = [callback for _, callback, _ in wrapper.run_on_commit]
             # If the atomic block did this, it would hide a failed rollback, and reconnect after any failure.
             with wrapper.wrap_database_errors:
                 getattr(self.driver, command)()
-            # The callbacks run later, so that they neither hold the permit nor count as a part of the commit.
-            self.callbacks, wrapper.run_on_commit = [callback for _, callback, _ in wrapper.run_on_commit], []
+            self.callbacks, wrapper.run_on_commit = callbacks, []
             if atomic is not None:
                 atomic.__exit__(None, None, None)
 

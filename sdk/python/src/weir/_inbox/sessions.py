@@ -9,6 +9,7 @@ from typing import Any
 
 from .._deliveries.threads import DaemonThreads
 from .._libraries import is_a
+from .._log import Log
 from .force_close import can_cancel, force_close
 from .guard import Gate
 from .loan import Command, Lender, Loan
@@ -16,6 +17,10 @@ from .statements import Statement, for_sqlalchemy
 
 DRIVERS = ("psycopg", "psycopg2", "asyncpg")
 AUTOCOMMIT = "The inbox needs transactions. Give its sessionmaker an engine whose isolation level is not AUTOCOMMIT."
+UNKNOWN_POOL_SIZE = (
+    "The inbox cannot read the pool's size with this version of SQLAlchemy, so it may take every connection. "
+    "Keep the total concurrency of the pool's consumers below pool_size + max_overflow, and upgrade weir-sdk."
+)
 
 
 class SessionLoan(Loan):
@@ -166,6 +171,8 @@ def lend_sessions(factory: Any) -> Lender:  # noqa: ANN401
     if is_a(pool, "sqlalchemy.pool", "StaticPool", "SingletonThreadPool"):
         raise TypeError(f"A {type(pool).__name__} would give several handlers one connection. Use the default pool.")
     # SQLAlchemy has no public way to read max_overflow. It is -1 for a pool without a limit.
-    if (overflow := getattr(pool, "_max_overflow", -1)) >= 0:
+    if is_a(pool, "sqlalchemy.pool", "QueuePool") and not hasattr(pool, "_max_overflow"):
+        Log(None).warn(UNKNOWN_POOL_SIZE)
+    elif (overflow := getattr(pool, "_max_overflow", -1)) >= 0:
         size = pool.size() + overflow
     return Lender(AsyncSessionLoan if is_async else SessionLoan, factory, pool=pool, size=size)

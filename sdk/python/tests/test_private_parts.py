@@ -1,0 +1,36 @@
+"""The private parts of other libraries that the inbox and the outbox use. A test fails if its library has changed."""
+
+import asyncio
+
+import asyncpg
+import pytest
+import sqlalchemy
+from django.db import connections, transaction
+from sqlalchemy.orm import sessionmaker
+from test_inbox import URL
+from test_orms import django_database, url_for
+
+import weir
+
+
+def test_django_lists_the_callbacks_of_a_transaction() -> None:
+    with django_database() as alias, transaction.atomic(alias):
+        transaction.on_commit(print, alias)
+        assert connections[alias].run_on_commit == [(set(), print, False)]
+
+
+def test_sqlalchemy_reveals_the_size_of_its_pool_or_the_inbox_warns(caplog: pytest.LogCaptureFixture) -> None:
+    engine = sqlalchemy.create_engine(url_for("psycopg"), max_overflow=7)
+    weir.create_inbox(sessionmaker(engine), name="a")
+    weir.create_inbox(sessionmaker(sqlalchemy.create_engine(engine.url, poolclass=sqlalchemy.NullPool)), name="a")
+    assert (vars(engine.pool).pop("_max_overflow"), caplog.text) == (7, "")
+    weir.create_inbox(sessionmaker(engine), name="a")
+    assert "cannot read the pool's size" in caplog.text
+
+
+def test_asyncpg_reveals_the_transport_of_a_connection() -> None:
+    async def main() -> None:
+        async with asyncpg.create_pool(URL, min_size=1) as pool, pool.acquire() as connection:
+            assert isinstance(getattr(connection, "_transport", None), asyncio.Transport)
+
+    asyncio.run(main())
