@@ -5,6 +5,7 @@ import {
   type ClusterPartitionMetadata,
   ConfigResourceTypes,
   describeConfigsV4,
+  metadataV12,
 } from "@platformatic/kafka";
 
 import { isProtocolError } from "#event-log/kafka/platformatic/errors.ts";
@@ -19,8 +20,14 @@ export interface Cluster extends AsyncDisposable {
   readonly nodes: readonly OwnBroker[];
   /** Creates a topic with the given broker ids for each partition, in order of leader preference. */
   topic(name: string, replicas: readonly (readonly number[])[]): Promise<void>;
+  /** Makes the first of these broker ids the coordinator of every group. Call it before any group is used. */
+  pinCoordinators(replicas: readonly number[]): Promise<void>;
   /** The partition's leader. */
   leader(topic: string, partition: number): Promise<OwnBroker>;
+  /** The topic's partitions according to this broker alone, so that the others may be frozen or stale. */
+  viewOf(broker: OwnBroker, topic: string): Promise<readonly PartitionView[]>;
+  /** Resolves when `witness` reports that the broker neither leads a partition of the topic nor is in sync with one. */
+  untilReplaced(broker: OwnBroker, topic: string, witness?: OwnBroker): Promise<void>;
   /** Resolves when the leader reports that the partition has reached the offset. */
   untilEnd(topic: string, partition: number, offset: bigint): Promise<void>;
   /** Resolves when every partition of the topic has a leader and all replicas are in sync. */
@@ -30,6 +37,12 @@ export interface Cluster extends AsyncDisposable {
    * acknowledged.
    */
   untilKnown(topic: string, config: Readonly<Record<string, string>>): Promise<void>;
+}
+
+/** A partition's leader and in-sync replicas, as broker ids. */
+export interface PartitionView {
+  readonly leader: number;
+  readonly isr: readonly number[];
 }
 
 const POLL_MS = 100;
@@ -72,9 +85,28 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
       await this.untilKnown(topic, {});
       await this.untilInSync(topic);
     },
+    async pinCoordinators(replicas) {
+      // The partition count must be `offsets.topic.num.partitions`.
+      const assignments = [0, 1, 2, 3].map((partition) => ({ partition, brokers: [...replicas] }));
+      await admin.createTopics({ topics: ["__consumer_offsets"], assignments });
+    },
     async leader(topic, partition) {
       const { leader } = (await partitions(topic))[partition]!;
       return nodes[leader - 1]!;
+    },
+    async viewOf({ port }, topic) {
+      const connection = await admin.connections.get({ host: "127.0.0.1", port });
+      const { topics } = await metadataV12.api.async(connection, [topic], false, false);
+      return topics[0]!.partitions
+        .toSorted((a, b) => a.partitionIndex - b.partitionIndex)
+        .map(({ leaderId, isrNodes }) => ({ leader: leaderId, isr: isrNodes }));
+    },
+    async untilReplaced(broker, topic, witness = nodes.find((node) => node !== broker)!) {
+      const id = nodes.indexOf(broker) + 1;
+      await poll(`broker ${id} to be replaced`, async () => {
+        const all = await this.viewOf(witness, topic).catch(() => undefined);
+        return all?.every(({ leader, isr }) => leader !== id && !isr.includes(id)) || undefined;
+      });
     },
     async untilEnd(topic, partition, offset) {
       const request = [{ name: topic, partitions: [{ partitionIndex: partition, timestamp: -1n }] }];

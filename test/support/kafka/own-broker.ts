@@ -19,6 +19,8 @@ export interface OwnBroker extends AsyncDisposable {
   kill(): Promise<void>;
   /** Restarts it with the same data. */
   start(): Promise<void>;
+  /** Stops its process with SIGSTOP. Its ports still accept connections. Disposing of the result thaws it. */
+  freeze(): Disposable;
   /** Copies its data as a disk snapshot would, and returns a function that kills it and restarts it from that copy. */
   copyDisk(): Promise<() => Promise<void>>;
   /** The id of its latest process. */
@@ -65,38 +67,117 @@ export function startAddedBroker({ controllerPort }: OwnBroker, id: number): Pro
 export async function startOwnCluster(
   settings: Readonly<Record<string, string>> = {},
 ): Promise<readonly OwnBroker[] & AsyncDisposable> {
-  const ids = [1, 2, 3];
-  const ports = await Promise.all(
-    ids.map(async () => ({
-      client: await freePort(),
-      controller: await freePort(),
-      inner: await freePort(),
-    })),
-  );
-  const voters = ports.map(({ controller }, index) => `${ids[index]}@127.0.0.1:${controller}`).join(",");
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const voters = ports.map((port, index) => `${index + 1}@127.0.0.1:${port}`).join(",");
   const nodes: OwnBroker[] = [];
-  for (const [index, { client, controller, inner }] of ports.entries()) {
-    const properties: OwnBrokerOptions["properties"] = (plain) => ({
-      "node.id": String(ids[index]),
-      "controller.quorum.voters": voters,
-      listeners: `${plain["listeners"]},INNER://127.0.0.1:${inner}`,
-      "advertised.listeners": `${plain["advertised.listeners"]},INNER://127.0.0.1:${inner}`,
-      "listener.security.protocol.map": `${plain["listener.security.protocol.map"]},INNER:PLAINTEXT`,
-      "inter.broker.listener.name": "INNER",
-      "default.replication.factor": "3",
-      "min.insync.replicas": "2",
-      "offsets.topic.replication.factor": "3",
-      // A killed leader returns as a follower, so leadership never moves unexpectedly during a test.
-      "auto.leader.rebalance.enable": "false",
-      ...settings,
-    });
-    nodes.push(await prepareNode(client, controller, { properties }));
-  }
+  for (const [index, port] of ports.entries())
+    nodes.push(await prepareMember(index + 1, port, { "controller.quorum.voters": voters, ...settings }));
   await Promise.all(nodes.map((node) => node.start()));
   return Object.assign(nodes, {
     async [Symbol.asyncDispose]() {
       await Promise.all(nodes.map((node) => node[Symbol.asyncDispose]()));
     },
+  });
+}
+
+/** Three brokers and a controller that is a process of its own. */
+export interface ControlledCluster extends AsyncDisposable {
+  /** The brokers. Broker id N is at index N - 1. */
+  readonly nodes: readonly OwnBroker[];
+  readonly controller: Pick<OwnBroker, "freeze">;
+  /**
+   * Cuts a broker off from the controller until the result is disposed of. The controller moves the broker's partitions, but
+   * the broker goes on answering clients as their leader.
+   */
+  cutOff(broker: OwnBroker): Disposable;
+}
+
+const CONTROLLER_ID = 100;
+
+/** Like {@link startOwnCluster}, but a fault of a broker never hits the controller, and the reverse. */
+export async function startControlledCluster(
+  settings: Readonly<Record<string, string>> = {},
+): Promise<ControlledCluster> {
+  await using stack = new AsyncDisposableStack();
+  // Brokers use the address that the controller advertises, so each needs its own listener to have its own proxy.
+  const links: { name: string; port: number; proxy: Proxy }[] = [];
+  for (const name of ["CONTROLLER", "SECOND", "THIRD"]) {
+    const port = await freePort();
+    links.push({ name, port, proxy: stack.use(await startProxy(port)) });
+  }
+  const protocols = ["PLAINTEXT", "INNER", ...links.map(({ name }) => name)].map(
+    (name) => `${name}:PLAINTEXT`,
+  );
+  const shared = { "listener.security.protocol.map": protocols.join(), ...settings };
+  const [controller, ...nodes] = await Promise.all([
+    prepareNode(links[0]!.port, links[0]!.port, {
+      properties: () => ({
+        ...REPLICATED,
+        "process.roles": "controller",
+        "node.id": String(CONTROLLER_ID),
+        "controller.quorum.voters": `${CONTROLLER_ID}@127.0.0.1:${links[0]!.port}`,
+        "controller.listener.names": links.map(({ name }) => name).join(),
+        listeners: links.map(({ name, port }) => `${name}://127.0.0.1:${port}`).join(),
+        "advertised.listeners": links.map(({ name, proxy }) => `${name}://${proxy.address}`).join(),
+        ...shared,
+      }),
+    }),
+    ...links.map(({ name, port, proxy }, index) =>
+      prepareMember(index + 1, port, {
+        "process.roles": "broker",
+        "controller.quorum.voters": `${CONTROLLER_ID}@${proxy.address}`,
+        "controller.listener.names": name,
+        ...shared,
+      }),
+    ),
+  ]);
+  for (const node of [controller, ...nodes])
+    stack.defer(async () => {
+      // A broker that stops in an orderly way waits for the controller, which may be gone or frozen.
+      await node.kill();
+      await node[Symbol.asyncDispose]();
+    });
+  await Promise.all([controller, ...nodes].map((node) => node.start()));
+  const owned = stack.move();
+  return {
+    nodes,
+    controller,
+    cutOff(broker) {
+      const { proxy } = links[nodes.indexOf(broker)]!;
+      proxy.mode = "refuse";
+      proxy.cut();
+      return { [Symbol.dispose]: () => void (proxy.mode = "pass") };
+    },
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  };
+}
+
+const REPLICATED = {
+  "default.replication.factor": "3",
+  "min.insync.replicas": "2",
+  "offsets.topic.replication.factor": "3",
+  // A killed leader returns as a follower, so leadership never moves unexpectedly during a test.
+  "auto.leader.rebalance.enable": "false",
+};
+
+/** Configures and formats one of three brokers. */
+async function prepareMember(
+  id: number,
+  controllerPort: number,
+  settings: Readonly<Record<string, string>>,
+): Promise<OwnBroker> {
+  const inner = `INNER://127.0.0.1:${await freePort()}`;
+  const isController = settings["process.roles"] !== "broker";
+  return prepareNode(await freePort(), controllerPort, {
+    properties: (plain) => ({
+      "node.id": String(id),
+      listeners: `${isController ? plain["listeners"] : plain["listeners"]!.replace(/,CONTROLLER:.*/, "")},${inner}`,
+      "advertised.listeners": `${plain["advertised.listeners"]},${inner}`,
+      "listener.security.protocol.map": `${plain["listener.security.protocol.map"]},INNER:PLAINTEXT`,
+      "inter.broker.listener.name": "INNER",
+      ...REPLICATED,
+      ...settings,
+    }),
   });
 }
 
@@ -154,14 +235,22 @@ async function prepareNode(
         args: [...jvm, "kafka.Kafka", config],
         logFile: join(folder, "kafka.log"),
       });
-      await untilReady(child, () => servesMetadata(port), { timeoutMs: 60_000 });
+      // A controller has no port for clients. Its brokers wait for it.
+      if (all["process.roles"] !== "controller")
+        await untilReady(child, () => servesMetadata(port), { timeoutMs: 60_000 });
       if (isDown) await proxy.up();
       isDown = false;
     },
     async kill() {
+      const wasDown = isDown;
       isDown = true;
       child?.kill();
-      await Promise.all([child?.exited, proxy.down()]);
+      await Promise.all([child?.exited, wasDown || proxy.down()]);
+    },
+    freeze() {
+      const frozen = child!;
+      process.kill(frozen.pid, "SIGSTOP");
+      return { [Symbol.dispose]: () => void (frozen.exit() ?? process.kill(frozen.pid, "SIGCONT")) };
     },
     async copyDisk() {
       const snapshot = join(mkdtempSync(join(folder, "copy-")), "log");
