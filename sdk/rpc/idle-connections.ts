@@ -5,13 +5,17 @@
 interface UndiciRequest {
   readonly origin: unknown;
   readonly path: string;
-  readonly completed: boolean;
 }
 
 interface Socket {
-  readonly alpnProtocol?: unknown;
   once(event: "close", listener: () => void): void;
   destroy(): void;
+}
+
+interface Connection {
+  readonly origin: string;
+  /** The number of unfinished requests. The connection is idle if this is 0. */
+  requests: number;
 }
 
 interface Channels {
@@ -27,8 +31,8 @@ const globals = globalThis as {
 const IS_WATCHING = Symbol.for("weir.watchesConnections");
 
 /**
- * From now on, whenever a call to Weir times out or breaks, closes the idle connections to its origin, so that the retry gets a
- * new one. It closes no connection that is in use, and does nothing outside Node.js.
+ * From now on, whenever a call to Weir times out or breaks, closes the idle HTTP/1.1 connections to its origin, so that the retry
+ * gets a new one. It closes no connection that is in use, no WebSocket and no tunnel, and does nothing outside Node.js.
  */
 export function closeIdleConnectionsOnFailure(): void {
   // Next.js's edge runtime has a `process` without versions, whose methods throw.
@@ -36,17 +40,32 @@ export function closeIdleConnectionsOnFailure(): void {
   const channels = globals.process.getBuiltinModule?.("node:diagnostics_channel");
   if (channels === undefined) return;
   Reflect.set(globals, IS_WATCHING, true);
-  // Weak, so that an idle connection does not keep the body of its last request in memory.
-  const sockets = new Map<Socket, { readonly origin: string; readonly last: WeakRef<UndiciRequest> }>();
-  channels.subscribe<{ socket: Socket }>("undici:client:sendHeaders", ({ request, socket }) => {
-    // With HTTP/2, earlier requests can outlast the last one.
-    if (socket.alpnProtocol === "h2") return;
-    if (!sockets.has(socket)) socket.once("close", () => sockets.delete(socket));
-    sockets.set(socket, { origin: String(request.origin), last: new WeakRef(request) });
+  const connections = new Map<Socket, Connection>();
+  const connectionOf = new WeakMap<UndiciRequest, Connection>();
+  channels.subscribe<{ socket: Socket; headers: string }>("undici:client:sendHeaders", (message) => {
+    const { request, socket, headers } = message;
+    if (!connections.has(socket)) {
+      connections.set(socket, { origin: String(request.origin), requests: 0 });
+      socket.once("close", () => connections.delete(socket));
+    }
+    const connection = connections.get(socket)!;
+    connection.requests += 1;
+    // Any other request never counts as finished, so its connection is never closed.
+    if (freesItsConnection(headers)) connectionOf.set(request, connection);
+  });
+  // undici reports the end of every response here, whether or not it has trailers.
+  channels.subscribe("undici:request:trailers", ({ request }) => {
+    const connection = connectionOf.get(request);
+    if (connection !== undefined) connection.requests -= 1;
   });
   channels.subscribe<{ error?: Error }>("undici:request:error", ({ request, error }) => {
     if (!/\/weir\.(?:admin\.)?v1\./.test(request.path) || error?.name === "AbortError") return;
-    for (const [socket, { origin, last }] of sockets)
-      if (origin === String(request.origin) && last.deref()?.completed !== false) socket.destroy();
+    for (const [socket, { origin, requests }] of connections)
+      if (origin === String(request.origin) && requests === 0) socket.destroy();
   });
+}
+
+/** Whether a request's raw head is that of plain HTTP/1.1. After CONNECT or an upgrade, the application keeps using the socket. */
+function freesItsConnection(head: string): boolean {
+  return /^(?!CONNECT )\S+ \S+ HTTP\/1\.1\r\n/.test(head) && !/^upgrade:/im.test(head);
 }
