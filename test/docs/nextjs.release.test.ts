@@ -1,6 +1,8 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { type AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
@@ -50,7 +52,7 @@ export async function sendReceipt(order: string) {
 }`,
 };
 
-/** What a user writes who has not read the guide. Only a project without Cache Components allows these two routes. */
+/** What a user writes who has not read the guide. Only a project without Cache Components allows these routes. */
 const CACHED_ROUTES = {
   "next.config.ts": "export default { typescript: { ignoreBuildErrors: true } };",
   "app/prerendered/page.tsx": `import { weir } from "@/lib/weir";
@@ -63,6 +65,15 @@ export const fetchCache = "default-cache";
 export async function POST() {
   const { subscription } = await weir.subscriptions.pauseSubscription({ name: "subscriptions/receipts" });
   return Response.json(subscription!.state);
+}`,
+  // The SDK has two private ways past the cache, and either one would hide that the other no longer works.
+  "lib/next-fetch.ts": readFileSync(join(ROOT, "sdk/rpc/next-fetch.ts"), "utf8"),
+  "app/api/bypass/route.ts": `import { unwrapNextFetch, withoutNextCache } from "@/lib/next-fetch";
+export const fetchCache = "default-cache";
+export async function POST(request: Request) {
+  const url = await request.text();
+  const calls = { plain: () => fetch(url), unwrapped: () => unwrapNextFetch(fetch)(url, {}), internal: () => fetch(url, withoutNextCache({})) };
+  return new Response(await (await calls[request.headers.get("way")]()).text());
 }`,
 };
 
@@ -243,6 +254,21 @@ describe("routes that Next.js would answer from its fetch cache", () => {
       expect(subscription!.state).toBe(SubscriptionState.PAUSED);
       await client.subscriptions.resumeSubscription({ name });
     }
+  });
+
+  test("each of the SDK's two ways past the cache works by itself", async () => {
+    const next = await startNext(admin);
+    onTestFinished(() => next.stop());
+    let count = 0;
+    await using counter = createServer((_, response) => response.end(String((count += 1))));
+    await once(counter.listen(0, "127.0.0.1"), "listening");
+    const body = `http://127.0.0.1:${(counter.address() as AddressInfo).port}`;
+    const answers: string[] = [];
+    for (const way of ["plain", "plain", "unwrapped", "unwrapped", "internal", "internal"])
+      answers.push(
+        await (await fetch(`${site}/api/bypass`, { method: "POST", headers: { way }, body })).text(),
+      );
+    expect(answers).toEqual(["1", "1", "2", "3", "4", "5"]);
   });
 
   test("a second build gets a new viewer token", { timeout: INSTALL_MS }, async () => {

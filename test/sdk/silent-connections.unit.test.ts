@@ -1,9 +1,11 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo } from "node:net";
+import { type TLSSocket } from "node:tls";
 import { Code } from "@connectrpc/connect";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 
 import { createWeirClient as createFetchClient } from "../../sdk/client.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/node.ts";
@@ -102,6 +104,22 @@ test("a timeout leaves the calls in flight alone", async () => {
   answer(response);
   await expect(search).resolves.toMatchObject({ events: [] });
 });
+
+// This fails if undici stops reading `allowH2` from a request, which it does not document.
+test.each([createWeirClient, createFetchClient])(
+  "calls use HTTP/1.1, while the application's own requests keep HTTP/2 (%#)",
+  async (create) => {
+    const protocols: unknown[] = [];
+    const record = (message: unknown) =>
+      protocols.push((message as { socket: TLSSocket }).socket.alpnProtocol);
+    subscribe("undici:client:sendHeaders", record);
+    onTestFinished(() => void unsubscribe("undici:client:sendHeaders", record));
+    await (await fetch(proxy.baseUrl)).text();
+    await create(options).search.getEvent({});
+    await (await fetch(proxy.baseUrl)).text();
+    expect(protocols).toEqual(["h2", "http/1.1", "h2"]);
+  },
+);
 
 test("a wrapper of fetch keeps its own dispatcher, also under Next.js", async () => {
   const [original, dispatcher] = [fetch, trusting()];
