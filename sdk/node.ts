@@ -1,6 +1,9 @@
 import { createWeirClient as createFetchClient, type WeirClient } from "./client.ts";
-import { tokenSharing } from "./ingest/caller-token.ts";
+import type { TokenCallListener, TokenFunction } from "./ingest/caller-token.ts";
 import { shareMintedTokens } from "./ingest/minted-tokens.ts";
+import { nodeFeatures } from "./ingest/sender.ts";
+import { createTimerBackup } from "./ingest/timer-backup.ts";
+import { warnOfRepeatedFetches } from "./ingest/token-warning.ts";
 import { loadOnce } from "./lazy.ts";
 import { createNodeTransport } from "./rpc/node-transport.ts";
 import { type ClientOptions, defaultTransports } from "./rpc/transport.ts";
@@ -14,7 +17,10 @@ export const createWeirClient: typeof createFetchClient = (options: ClientOption
   // Invalid options get their error from the client.
   if (Object(options) === options) defaultTransports.set(options, createNodeTransport);
   const weir = createFetchClient(options);
-  tokenSharing.set(options, shareMintedTokens);
+  nodeFeatures.set(options, (getToken) => ({
+    backUpTimer: createTimerBackup(),
+    onCall: getToken && listenToTokenCalls(getToken, options),
+  }));
   // A connection of its own would bypass the user's fetch.
   if (options.fetch !== undefined) return weir;
   const load = loadOnce(async () => (await import("./ingest/event-stream.ts")).createStreamEvents(options));
@@ -28,3 +34,11 @@ export const createWeirClient: typeof createFetchClient = (options: ClientOption
     },
   };
 };
+
+function listenToTokenCalls(getToken: TokenFunction, options: ClientOptions): TokenCallListener {
+  const [watch, share] = [warnOfRepeatedFetches(options), shareMintedTokens(getToken)];
+  return (result) => {
+    watch(result);
+    return share?.(result);
+  };
+}

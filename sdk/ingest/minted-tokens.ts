@@ -1,15 +1,29 @@
-import { type ShareToken, type TokenFunction } from "./caller-token.ts";
+import { type ChooseToken, type TokenFunction, type TokenResult } from "./caller-token.ts";
+import { type Claims, claimsOf, differingClaims } from "./jwt-claims.ts";
 
-// Only events with the same token share a request. If a function mints a new token on every call, a loop that publishes with
-// one key would need a round trip for each event. So such a loop uses one of its tokens for all its events.
+// A request has one token, and the events of a key are sent in order. If a token function mints a new token on every call, a
+// loop that publishes with one key would therefore need a round trip for each event. To avoid that, an event is sent with an
+// earlier event's token if all of this holds:
+//
+// 1. Both events belong to one burst, which means that they were published with no `await` between them.
+// 2. Both were published in the same async context.
+// 3. Both tokens are JWTs with the same claims, apart from the claims that change on every call, such as `jti`. A loop can change
+//    its user without changing the context, so a token that does not show its user, such as an API key, is never shared.
 
 /** The events that one run of synchronous code has published. */
 interface Burst {
-  /** What the function returned for the first event. */
-  readonly firstResult: ReturnType<TokenFunction>;
-  readonly share: ReturnType<ShareToken>;
-  /** Resolves with undefined unless the function mints tokens. */
-  mintedClaims?: Promise<readonly string[] | undefined>;
+  /** What the token function returned for the first event. */
+  readonly firstResult: TokenResult;
+  readonly chooseToken: ChooseToken;
+  /** The result of {@link findChangingClaims}. It is absent while the function keeps returning its first result. */
+  changingClaims?: Promise<readonly string[] | undefined>;
+}
+
+/** A token that later events of its burst may use. */
+interface Candidate {
+  readonly token: string;
+  readonly claims: Claims;
+  readonly context: readonly unknown[];
 }
 
 /** The part of `node:async_hooks` that this file uses. */
@@ -18,37 +32,49 @@ interface AsyncHooks {
   AsyncLocalStorage: new () => { run<T>(store: unknown, work: () => T): T; disable(): void };
 }
 
+/** These count whole seconds, so two calls in a row rarely show that they change. */
+const TIME_CLAIMS = ["iat", "nbf", "exp"];
+
 const { process } = globalThis as { process?: { getBuiltinModule?(name: string): AsyncHooks | undefined } };
 
-/** Returns undefined if this runtime cannot tell async contexts apart. Every event then keeps its own token. */
-export function shareMintedTokens(getToken: TokenFunction): ShareToken | undefined {
+/**
+ * Returns a listener for the token function's calls that lets events share a JWT. Returns undefined if this runtime cannot tell
+ * async contexts apart, in which case every event keeps its own token.
+ */
+export function shareMintedTokens(
+  getToken: TokenFunction,
+): ((result: TokenResult) => ChooseToken) | undefined {
   const hooks = process?.getBuiltinModule?.("node:async_hooks");
   if (hooks === undefined || !canTellContextsApart(hooks)) return undefined;
   let burst: Burst | undefined;
   return (result) => {
     if (burst === undefined) {
       burst = startBurst(result, hooks);
-      queueMicrotask(() => (burst = undefined));
-    } else if (result !== burst.firstResult) burst.mintedClaims ??= findMintedClaims(result, getToken);
-    return burst.share;
+      // Jest's fake timers would hold back a callback of queueMicrotask, and the burst would never end.
+      void Promise.resolve().then(() => (burst = undefined));
+    } else if (result !== burst.firstResult) burst.changingClaims ??= findChangingClaims(result, getToken);
+    return burst.chooseToken;
   };
 }
 
-function startBurst(firstResult: Burst["firstResult"], hooks: AsyncHooks): Burst {
+function startBurst(firstResult: TokenResult, hooks: AsyncHooks): Burst {
   let firstToken: string | undefined;
-  let caller: { readonly context: readonly unknown[]; readonly token: string } | undefined;
+  let candidate: Candidate | undefined;
   const burst: Burst = {
     firstResult,
-    share(token) {
-      // A cached token ends here, without the cost of reading the context.
-      if (token === (firstToken ??= token) || burst.mintedClaims === undefined) return token;
+    chooseToken(ownToken) {
+      // A cached token ends here, without the cost of reading claims or the context.
+      if (ownToken === (firstToken ??= ownToken) || burst.changingClaims === undefined) return ownToken;
+      const claims = claimsOf(ownToken);
+      if (claims === undefined) return ownToken;
       const context = readContext(hooks);
-      if (caller === undefined || !isSame(caller.context, context)) caller = { context, token };
-      const shared = caller.token;
-      if (shared === token) return token;
-      // A loop can also change its user within one context, in a variable or in the store. The other claims then differ too.
-      return burst.mintedClaims.then((minted) =>
-        minted && differingClaims(shared, token).every((name) => minted.includes(name)) ? shared : token,
+      if (candidate?.claims.sub !== claims.sub || !isSameContext(candidate.context, context))
+        candidate = { token: ownToken, claims, context };
+      const { token } = candidate;
+      if (token === ownToken) return ownToken;
+      const differing = differingClaims(candidate.claims, claims);
+      return burst.changingClaims.then((changing) =>
+        changing && differing.every((name) => changing.includes(name)) ? token : ownToken,
       );
     },
   };
@@ -56,37 +82,20 @@ function startBurst(firstResult: Burst["firstResult"], hooks: AsyncHooks): Burst
 }
 
 /**
- * Calls the function again at once, so both tokens are one caller's. Returns undefined if they are equal, and otherwise the
- * claims that can differ between that caller's tokens.
+ * Finds the claims that change on every call, by calling the function again at once, which is for the same user as `result`.
+ * Resolves with undefined unless the two tokens are different JWTs.
  */
-async function findMintedClaims(
-  result: ReturnType<TokenFunction>,
+async function findChangingClaims(
+  result: TokenResult,
   getToken: TokenFunction,
 ): Promise<readonly string[] | undefined> {
   try {
-    const [first, second] = await Promise.all([result, getToken()]);
-    return first === second ? undefined : ["iat", "nbf", "exp", ...differingClaims(first, second)];
+    const tokens = await Promise.all([result, getToken()]);
+    if (tokens[0] === tokens[1]) return undefined;
+    const [first, second] = tokens.map(claimsOf);
+    return first && second && [...TIME_CLAIMS, ...differingClaims(first, second)];
   } catch {
     return undefined;
-  }
-}
-
-function differingClaims(a: string, b: string): string[] {
-  const [left, right] = [claimsOf(a), claimsOf(b)];
-  return Object.keys({ ...left, ...right }).filter(
-    (name) => JSON.stringify(left[name]) !== JSON.stringify(right[name]),
-  );
-}
-
-/** A token that is no JWT has none. */
-function claimsOf(token: string): Record<string, unknown> {
-  try {
-    return Object(JSON.parse(atob(token.split(".")[1]!.replaceAll("-", "+").replaceAll("_", "/")))) as Record<
-      string,
-      unknown
-    >;
-  } catch {
-    return {};
   }
 }
 
@@ -102,11 +111,12 @@ function readContext({ AsyncResource }: AsyncHooks): readonly unknown[] {
   return context;
 }
 
+/** Checks that {@link readContext}, which reads private fields, works on this runtime. */
 function canTellContextsApart(hooks: AsyncHooks): boolean {
   const storage = new hooks.AsyncLocalStorage();
   try {
     const [a, b] = [{}, {}].map((store) => storage.run(store, () => readContext(hooks)));
-    return !isSame(a!, b!);
+    return !isSameContext(a!, b!);
   } catch {
     return false;
   } finally {
@@ -114,6 +124,6 @@ function canTellContextsApart(hooks: AsyncHooks): boolean {
   }
 }
 
-function isSame(a: readonly unknown[], b: readonly unknown[]): boolean {
+function isSameContext(a: readonly unknown[], b: readonly unknown[]): boolean {
   return a.length === b.length && a.every((value, index) => value === b[index]);
 }

@@ -23,9 +23,9 @@ export interface Entry extends Queued {
   renewToken: (() => void) | undefined;
   /** The timer that runs while the event waits for its token. */
   timer: Timer | undefined;
-  /** The sender's `progressTime` at the event's first attempt. */
-  turnTime: number | undefined;
-  /** How often the event's timeout was restarted because it was waiting for its turn. */
+  /** When the queue last moved before the event's first attempt, by performance.now(). It is undefined until that attempt. */
+  reachedFrontAt: number | undefined;
+  /** How often the event's timeout was restarted because it was waiting in a queue that moved. */
   restarts: number;
   /** When the event times out, by performance.now(). */
   deadline: number;

@@ -90,7 +90,7 @@ export interface Publisher<Events = any> extends AsyncDisposable {
 
 /** With the 30 seconds of `weir.publish`, an event waits for at most ten minutes. */
 const MAX_RESTARTS = 19;
-const BACKLOG_WARNING =
+const BACKLOG_ADVICE =
   "events are waiting in publish behind others whose tokens differ, are slow or fail. Only events with the same token share a request, so cache your tokens, or use weir.publisher().";
 
 /**
@@ -132,14 +132,16 @@ export function createPublisher(
     onRejected: report,
     onTimeout(entry) {
       // Events can queue for their tokens, or for a round trip each. An event does not fail for waiting in a queue that moves.
-      const turnTime =
-        entry.turnTime ?? (entry.token === undefined && entry.lastError ? -Infinity : sender.progressTime());
-      if (getToken && performance.now() - turnTime < timeoutMs / 2 && entry.restarts++ < MAX_RESTARTS)
-        return warnOnce(client, BACKLOG_WARNING);
+      const isQueueMoving = getToken && performance.now() - sender.lastMoveAheadOf(entry) < timeoutMs / 2;
+      if (isQueueMoving && entry.restarts < MAX_RESTARTS) {
+        entry.restarts += 1;
+        return warnOnce(client, BACKLOG_ADVICE);
+      }
       const last = entry.lastError;
       const reason = last === undefined ? "DEADLINE_EXCEEDED" : (last.reason ?? "UNREACHABLE");
-      const detail = last === undefined ? " (no response)" : "";
-      giveUp(entry, reason, `timed out after ${String(timeoutMs)} ms${detail}`);
+      const text = `timed out after ${String(timeoutMs * (entry.restarts + 1))} ms`;
+      if (isQueueMoving) giveUp(entry, reason, `${text}, because ${BACKLOG_ADVICE}`);
+      else giveUp(entry, reason, last === undefined ? `${text} (no response)` : text);
     },
   });
   const limits = { events: batchEvents, bytes: batchBytes };
@@ -211,7 +213,7 @@ export function createPublisher(
           token: getToken ? undefined : "",
           renewToken: undefined,
           timer: undefined,
-          turnTime: undefined,
+          reachedFrontAt: undefined,
           restarts: 0,
           flushGroup: undefined,
           deadline: 0,

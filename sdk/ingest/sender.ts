@@ -8,16 +8,17 @@ import {
   type EventResult,
   type IngestService,
 } from "../gen/weir/v1/ingest_pb.ts";
-import { supplyTokens, tokenSharing, type TokenSupply } from "./caller-token.ts";
+import { createTokenSupplier, type TokenCallListener, type TokenFunction } from "./caller-token.ts";
 import { type BatchLimits, type KeyQueues } from "./key-queues.ts";
 import { backoffMs, errorOfStatus, isRetryable, isOutcomeUnknown } from "../rpc/retry.ts";
 import { type Timer, type Timers } from "../timers.ts";
 import { isUnsent } from "../rpc/unsent.ts";
 import { type Entry, type PendingEvents } from "./pending-events.ts";
+import type { TimerBackup } from "./timer-backup.ts";
 import { callFor, type TraceContext } from "./trace-context.ts";
 
-/** Maximum concurrent calls with one token, and in all. They never share a key (docs/internals/decisions/publisher.md). */
-const CALLS_PER_TOKEN = 4;
+/** The most calls at a time with one token, and with all tokens. Two calls never have events with the same key. */
+const MAX_CALLS_PER_TOKEN = 4;
 const MAX_CALLS = 32;
 /** Applies even if the client has no timeout, because a few hanging calls would block all sending. */
 const MAX_CALL_MS = 60_000;
@@ -27,7 +28,16 @@ const EVENTS_FIELD = 1;
 /** The clients that have had a response from Weir. A publisher can be short-lived, so it learns this from its client. */
 const succeededClients = new WeakSet<SenderOptions["client"]>();
 
-/** Sends queued events in batches. */
+/** What a sender does only on Node.js. */
+export interface NodeFeatures {
+  readonly onCall: TokenCallListener | undefined;
+  readonly backUpTimer: TimerBackup;
+}
+
+/** By a client's options. Only node.ts adds entries, so that browsers do not load that code. */
+export const nodeFeatures: WeakMap<object, (getToken?: TokenFunction) => NodeFeatures> = new WeakMap();
+
+/** Sends queued events in batches. docs/internals/decisions/publisher.md explains its rules. */
 export interface Sender {
   /** Call after queueing an event, in the async context of its caller. */
   start(entry: Entry): void;
@@ -35,23 +45,35 @@ export interface Sender {
   remove(entry: Entry): void;
   /** Sends queued events without waiting for `lingerMs`. */
   sendNow(): void;
-  /** When a call last succeeded, or an event was removed because it never got a token, by performance.now(). */
-  progressTime(): number;
+  /**
+   * When the queue in front of an event last moved, by performance.now(). The queue moves whenever a call succeeds, or an event
+   * that never got a token is removed. Returns -Infinity if the queue has not moved, or if the event's own token function fails.
+   */
+  lastMoveAheadOf(entry: Entry): number;
 }
 
 /** Options of {@link createSender}. */
 export interface SenderOptions {
   /** Its transport must use binary protobuf. */
   readonly ingest: Client<typeof IngestService>;
-  /** The client's options. A token function makes an expired token worth a retry. */
+  /** The client's options. If `token` is a function, a call with an expired token is worth a retry. */
   readonly client: { readonly token?: unknown; readonly timeoutMs?: number | undefined };
   /** Returns the token of an event's caller. Without it, every event has the token "", and the transport adds the real one. */
-  readonly getToken: TokenSupply["getToken"] | undefined;
+  readonly getToken: TokenFunction | undefined;
   readonly queues: KeyQueues<Entry>;
   readonly pending: PendingEvents;
   readonly timers: Timers;
   readonly limits: Readonly<BatchLimits>;
   readonly lingerMs: number;
+}
+
+/** The backoff after a failed call. It applies only to that call's token, because the cause may be the token's own rate limit. */
+interface TokenBackoff {
+  readonly token: string;
+  /** How many rounds of calls have failed in a row. Calls that fail during a pause belong to the same round. */
+  failures: number;
+  /** While this is set, no call is made with the token. `until` is by performance.now(). */
+  pause?: { readonly timer: Timer; readonly until: number } | undefined;
 }
 
 /**
@@ -60,85 +82,87 @@ export interface SenderOptions {
  */
 export function createSender(options: SenderOptions): Sender {
   const { ingest, client, getToken, queues, pending, timers, lingerMs } = options;
+  const node = nodeFeatures.get(client)?.(getToken);
   const hasFreshTokens = typeof client.token === "function";
   const limits = { ...options.limits };
-  const { open } = queues;
+  const { open: queued } = queues;
   /** The token of each running call. */
-  const calls: string[] = [];
-  let progressTime = -Infinity;
-  /** The token of the last failed call. Only this token is paused, because the fault may be its own, such as a rate limit. */
-  let failedToken: string | undefined;
-  /** Consecutive failed calls with that token. */
-  let failures = 0;
-  /** Whether the queued events have lingered long enough. */
-  let isDue = false;
+  const tokensInFlight: string[] = [];
+  let queueMovedAt = -Infinity;
+  let backoff: TokenBackoff | undefined;
+  /** Runs while queued events wait for others to join their batch. */
   let linger: Timer | undefined;
-  let pause: Timer | undefined;
-  /** When the pause ends, by performance.now(). */
-  let pausedUntil = 0;
+  /** Whether the queued events have waited long enough for others, so that a batch is sent even if it is not full. */
+  let hasLingered = false;
 
   const maySend = (token: string): boolean => {
-    const hasFailed = token === failedToken;
-    if (hasFailed && pause !== undefined) return false;
+    const inFlight = tokensInFlight.filter((each) => each === token).length;
+    if (backoff?.token !== token) return inFlight < MAX_CALLS_PER_TOKEN;
     // After a failure, probe with one call at a time until one succeeds.
-    return calls.filter((each) => each === token).length < (hasFailed && failures > 0 ? 1 : CALLS_PER_TOKEN);
+    return backoff.pause === undefined && inFlight < (backoff.failures > 0 ? 1 : MAX_CALLS_PER_TOKEN);
   };
 
-  const sendSoon = (): void => {
-    if (open.events > 0) linger ??= timers.set(lingerMs, sendNow);
+  const sendAfterLinger = (): void => {
+    if (queued.events === 0 || linger !== undefined) return;
+    const timer = (linger = timers.set(lingerMs, sendNow));
+    node?.backUpTimer(lingerMs, () => linger === timer && sendNow());
   };
 
-  const wake = (): void => {
-    const isEnough = (): boolean => isDue || open.events >= limits.events || open.bytes >= limits.bytes;
-    // A token that has more to send comes round again.
-    for (const token of queues.readyTokens()) {
-      if (calls.length >= MAX_CALLS || !isEnough()) break;
-      if (maySend(token)) void send(token, queues.take(token, limits));
-    }
-    if (open.events > 0) {
-      if (!isDue) sendSoon();
-      return;
-    }
-    isDue = false;
+  const stopLinger = (): void => {
     timers.clear(linger);
     linger = undefined;
+  };
+
+  /** Starts as many calls as the limits allow, for batches that are full or have lingered. */
+  const sendReadyBatches = (): void => {
+    const hasBatch = (): boolean =>
+      hasLingered || queued.events >= limits.events || queued.bytes >= limits.bytes;
+    // `take` moves a token that has more events to the end of this live list, so the loop reaches it again.
+    for (const token of queues.readyTokens()) {
+      if (tokensInFlight.length >= MAX_CALLS || !hasBatch()) break;
+      if (maySend(token)) void send(token, queues.take(token, limits));
+    }
+    if (queued.events === 0) {
+      hasLingered = false;
+      stopLinger();
+    } else if (!hasLingered) sendAfterLinger();
   };
 
   const sendNow = (): void => {
-    timers.clear(linger);
-    linger = undefined;
-    isDue = true;
-    wake();
+    stopLinger();
+    hasLingered = true;
+    sendReadyBatches();
   };
 
   const remove = (entry: Entry): void => {
     queues.remove(entry);
     if (getToken === undefined) return;
-    if (entry.token === undefined && entry.attempts === 0) progressTime = performance.now();
-    sendSoon();
+    if (entry.token === undefined && entry.attempts === 0) queueMovedAt = performance.now();
+    sendAfterLinger();
   };
 
-  const supply: TokenSupply | undefined = getToken && {
-    getToken,
-    shareToken: tokenSharing.get(client)?.(getToken),
-    timers,
-    timeoutMs: client.timeoutMs,
-    calls: { made: 0, lastAnswered: 0 },
-    onToken(entry, token) {
-      entry.token = token;
-      queues.refresh(entry.key);
-      // Not at once, because the other tokens of a burst are about to arrive.
-      sendSoon();
-    },
-    onError(entry, error) {
-      if (shouldRetry(entry, error, true)) return true;
-      remove(entry);
-      return false;
-    },
-  };
+  const supplyTokens =
+    getToken &&
+    createTokenSupplier({
+      getToken,
+      onCall: node?.onCall,
+      timers,
+      timeoutMs: client.timeoutMs,
+      onToken(entry, token) {
+        entry.token = token;
+        queues.refresh(entry.key);
+        // The tokens of the events that were published with this one are about to arrive, and can join its batch.
+        sendAfterLinger();
+      },
+      onError(entry, error) {
+        if (recordError(entry, error, true)) return true;
+        remove(entry);
+        return false;
+      },
+    });
 
   const requeue = (retries: readonly Entry[]): void => {
-    for (const entry of supply ? retries : []) {
+    for (const entry of supplyTokens ? retries : []) {
       entry.token = undefined;
       entry.renewToken!();
     }
@@ -146,15 +170,15 @@ export function createSender(options: SenderOptions): Sender {
   };
 
   const send = async (token: string, batch: readonly Entry[]): Promise<void> => {
-    calls.push(token);
+    tokensInFlight.push(token);
     const call = new AbortController();
     const countdown = { remaining: batch.length, onSettled: () => call.abort() };
     for (const entry of batch) {
       entry.call = countdown;
       entry.attempts += 1;
-      entry.turnTime ??= progressTime;
+      entry.reachedFrontAt ??= queueMovedAt;
     }
-    const limit = timers.set(MAX_CALL_MS, () =>
+    const timeout = timers.set(MAX_CALL_MS, () =>
       call.abort(new ConnectError("the call timed out", Code.DeadlineExceeded)),
     );
     const callOptions = {
@@ -168,11 +192,11 @@ export function createSender(options: SenderOptions): Sender {
     ).catch((error: unknown) => void (failure = error));
     if (response !== undefined) {
       succeededClients.add(client);
-      progressTime = performance.now();
-      if (token === failedToken) failures = 0;
+      queueMovedAt = performance.now();
+      if (backoff?.token === token) backoff.failures = 0;
     }
-    timers.clear(limit);
-    calls.splice(calls.indexOf(token), 1);
+    timers.clear(timeout);
+    tokensInFlight.splice(tokensInFlight.indexOf(token), 1);
     for (const entry of batch) entry.call = undefined;
     const error = weirErrorOf(failure);
     if (error === undefined) handleResults(batch, response?.results ?? []);
@@ -181,13 +205,13 @@ export function createSender(options: SenderOptions): Sender {
     sendNow();
   };
 
-  /** Records an event's error, and rejects the event unless the error is retryable. */
-  const shouldRetry = (entry: Entry, error: WeirError, wasUnsent = false, mayRenew = true): boolean => {
+  /** Records an event's error, and rejects the event unless the error is retryable. Returns whether to retry the event. */
+  const recordError = (entry: Entry, error: WeirError, wasUnsent: boolean, mayRenewToken = true): boolean => {
     entry.lastError = error;
     entry.isUnknown ||= !wasUnsent && isOutcomeUnknown(error);
     if (
       isRetryable(error, {
-        hasFreshTokens: hasFreshTokens && mayRenew,
+        hasFreshTokens: hasFreshTokens && mayRenewToken,
         hasSucceeded: succeededClients.has(client),
       })
     )
@@ -205,7 +229,7 @@ export function createSender(options: SenderOptions): Sender {
         return false;
       }
       const error = errorOfStatus(outcome?.value);
-      if (!shouldRetry(entry, error)) return false;
+      if (!recordError(entry, error, false)) return false;
       waitMs = Math.max(waitMs, backoffMs(entry.attempts, error.retryAfterMs));
       return true;
     });
@@ -230,37 +254,46 @@ export function createSender(options: SenderOptions): Sender {
     error: WeirError,
     wasUnsent: boolean,
   ): void => {
-    const hasShrunk = shrink(batch, error);
+    const hasShrunk = shrinkBatches(batch, error);
     const retries = batch.filter((entry) => {
       if (hasShrunk) return pending.entries.has(entry);
-      // A token that a caller took from its request cannot be renewed, and retries would only hold up the key's other callers.
+      // A token that is still expired on the retry probably comes from the caller's request, and cannot be renewed. More retries
+      // would only hold up the other callers with this key.
       const staysExpired = error.reason === "TOKEN_EXPIRED" && entry.lastError?.reason === error.reason;
-      return shouldRetry(entry, error, wasUnsent, !(staysExpired && queues.hasOtherToken(entry.key, token)));
+      const mayRenewToken = !(staysExpired && queues.hasOtherToken(entry.key, token));
+      return recordError(entry, error, wasUnsent, mayRenewToken);
     });
     if (hasShrunk || retries.length === 0) return retryAfter(0, batch, retries);
-    // A renewed token may differ and so escape the pause, so the keys back off too. But a token can expire in the queue.
+    // A retry may get another token, which is not paused, so its key must wait too. The exception is a token that has expired
+    // while its event was queued, because a new token is all that the retry needs.
     const attempts = Math.min(...retries.map((entry) => entry.attempts));
-    const backsOff = supply && (attempts > 1 || error.reason !== "TOKEN_EXPIRED");
-    retryAfter(backsOff ? backoffMs(attempts, error.retryAfterMs) : 0, batch, retries);
-    if (token !== failedToken) {
-      timers.clear(pause);
-      [failedToken, failures, pause] = [token, 0, undefined];
+    const keysMustWait = supplyTokens && (attempts > 1 || error.reason !== "TOKEN_EXPIRED");
+    retryAfter(keysMustWait ? backoffMs(attempts, error.retryAfterMs) : 0, batch, retries);
+    pauseToken(token, error);
+  };
+
+  /** Pauses the calls with a token. Only the token that failed last has a backoff. */
+  const pauseToken = (token: string, { retryAfterMs }: WeirError): void => {
+    if (backoff?.token !== token) {
+      timers.clear(backoff?.pause?.timer);
+      backoff = { token, failures: 0 };
     }
-    if (pause === undefined) failures += 1;
-    const pauseMs = backoffMs(failures, error.retryAfterMs);
+    const { pause } = backoff;
+    if (pause === undefined) backoff.failures += 1;
+    const pauseMs = backoffMs(backoff.failures, retryAfterMs);
     const until = performance.now() + pauseMs;
     // If several calls fail together, the longest pause wins.
-    if (pause !== undefined && until <= pausedUntil) return;
-    timers.clear(pause);
-    pausedUntil = until;
-    pause = timers.set(pauseMs, () => {
-      pause = undefined;
+    if (pause !== undefined && until <= pause.until) return;
+    timers.clear(pause?.timer);
+    const timer = timers.set(pauseMs, () => {
+      backoff!.pause = undefined;
       sendNow();
     });
+    backoff.pause = { timer, until };
   };
 
   /** Halves the batch limit if the batch was rejected only for its size. Returns whether it did. */
-  const shrink = (batch: readonly Entry[], { reason, metadata }: WeirError): boolean => {
+  const shrinkBatches = (batch: readonly Entry[], { reason, metadata }: WeirError): boolean => {
     if (batch.length === 1 || (reason !== "TOO_LARGE" && reason !== "MESSAGE_TOO_LARGE")) return false;
     if (metadata["unit"] === "events") limits.events = Math.min(limits.events, batch.length >> 1);
     else limits.bytes = Math.min(limits.bytes, batch.reduce((sum, { bytes }) => sum + bytes, 0) >> 1);
@@ -268,10 +301,14 @@ export function createSender(options: SenderOptions): Sender {
   };
 
   return {
-    start: (entry) => (supply ? void supplyTokens(entry, supply) : wake()),
+    start: (entry) => (supplyTokens ? void supplyTokens(entry) : sendReadyBatches()),
     remove,
     sendNow,
-    progressTime: () => progressTime,
+    lastMoveAheadOf({ reachedFrontAt, token, lastError }) {
+      if (reachedFrontAt !== undefined) return reachedFrontAt;
+      const isTokenFailing = token === undefined && lastError !== undefined;
+      return isTokenFailing ? -Infinity : queueMovedAt;
+    },
   };
 }
 

@@ -13,6 +13,7 @@ export interface WeirClientOptions extends LoggerOptions {
   /**
    * The bearer token, or a function that returns a token. The function is called before every request, and by `publish`
    * for every event, in its caller's async context. So it can refresh the token, and should cache a token that it creates.
+   * Cache the promise rather than its result, so that concurrent calls wait for the same fetch.
    * If it throws, the call fails, and publishers and tails retry. If there will never be another
    * token (the user has signed out, for example), throw `new ConnectError("…", Code.Unauthenticated)` from
    * `@connectrpc/connect`: that ends a tail and rejects the events being published.

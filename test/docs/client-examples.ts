@@ -29,6 +29,7 @@ export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/reference/sdk.md": runBy(
     "test/sdk/package.slow.test.ts",
+    "cacheToken(",
     "createSubscription(",
     "publisher(",
     "streamEvents(",

@@ -322,6 +322,15 @@ await tx.end();`);
     expect(await run(snippetWith("streamEvents("))).toEqual(["accepted: 1000"]);
   });
 
+  test("the cache of tokens makes one fetch for concurrent calls, and another after a failure", async () => {
+    const program = `${snippetWith("cacheToken(")}
+let fetches = 0;
+const token = cacheToken(async () => (++fetches === 1 ? await Promise.reject(new Error()) : "t"));
+for (let round = 0; round < 3; round += 1) await Promise.allSettled([token(), token(), token()]);
+console.log(await token(), String(fetches));`;
+    expect(await run(program)).toEqual(["t 2"]);
+  });
+
   test("a CommonJS service does the same under Jest with its defaults on Node.js 20", async () => {
     const scope = "events.write events.read subscriptions.write deliveries.pull";
     const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };
@@ -330,7 +339,7 @@ await tx.end();`);
       ["node_modules/jest/bin/jest.js", "--json", "--cacheDirectory=.cache"],
       env,
     );
-    expect(JSON.parse(report)).toMatchObject({ success: true, numPassedTests: 3 });
+    expect(JSON.parse(report)).toMatchObject({ success: true, numPassedTests: 4 });
   });
 
   test("a signed webhook is accepted, and an altered one gets 401", async () => {

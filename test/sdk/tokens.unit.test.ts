@@ -12,6 +12,8 @@ const caller = new AsyncLocalStorage<string>();
 const tokenOfCaller = (): string => caller.getStore() ?? "nobody";
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const tokenIn = (header: Headers) => header.get("authorization")!.replace("Bearer ", "");
+const jwtOf = (claims: object) => `h.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.s`;
+const claimsIn = (jwt: string) => JSON.parse(Buffer.from(jwt.split(".")[1]!, "base64url").toString());
 const eventOf = (id: string, subject?: string) => ({
   id,
   source: "/s",
@@ -55,6 +57,7 @@ describe("publish", () => {
 
   let minted = 0;
   const mint = (): string => `${tokenOfCaller()}.${minted++}`;
+  const mintJwt = (): string => jwtOf({ sub: tokenOfCaller(), jti: minted++ });
 
   test.each([
     ["reads the caller", tokenOfCaller],
@@ -190,15 +193,16 @@ describe("publish", () => {
   });
 
   test.each([
-    ["mints", mint],
-    ["fetches", async () => (await sleep(50), mint())],
+    ["mints", mintJwt, []],
+    ["fetches", async () => (await sleep(50), mintJwt()), [expect.stringContaining("cache the promise")]],
   ])(
-    "a loop with one key sends full batches to a distant server if the function %s every token",
-    async (_, token) => {
+    // This fails if the SDK can no longer read the async context, which Node.js keeps in private fields.
+    "a loop with one key sends full batches to a distant server if the function %s a JWT for every call",
+    async (_, token, advice) => {
       const { publishAs, requests, warnings } = setUp(token, () => sleep(150));
       const ids = numbers(2_000).map(String);
       expect(await after(2_000, outcomes(ids.map((id) => publishAs("ann", id))))).toEqual(ids);
-      expect([requests.flatMap((request) => request.ids), warnings]).toEqual([ids, []]);
+      expect([requests.flatMap((request) => request.ids), warnings]).toEqual([ids, advice]);
     },
   );
 
@@ -215,15 +219,62 @@ describe("publish", () => {
 
   test("a loop that changes the user in a variable shares a minted JWT only among that user's events", async () => {
     let user = "";
-    const { weir, requests } = setUp(
-      () => `h.${Buffer.from(JSON.stringify({ sub: user, serial: minted++ })).toString("base64url")}.s`,
-    );
+    const { weir, requests } = setUp(() => jwtOf({ sub: user, serial: minted++ }));
     const users = ["ann", "ann", "ann", "ann", "bob", "eve", "bob"];
     await after(10, outcomes(users.map((each) => weir.publish(eventOf((user = each))))));
-    const subjectOf = (token: string) =>
-      JSON.parse(Buffer.from(token.split(".")[1]!, "base64url").toString()).sub;
-    expect(requests.flatMap(({ token, ids }) => ids.map(() => subjectOf(token)))).toEqual(users);
+    expect(requests.flatMap(({ token, ids }) => ids.map(() => claimsIn(token).sub))).toEqual(users);
     expect(requests.map(({ ids }) => ids)).toContainEqual(["ann", "ann", "ann"]);
+  });
+
+  const newKey = (): string => `weir_ak_${minted++}`;
+  const kinds: [string, (user: string, keys: Map<string, string>) => string | Promise<string>][] = [
+    ["makes an API key on each call", newKey],
+    ["fetches an API key on each call", async () => (await sleep(5), newKey())],
+    [
+      "fetches API keys into an empty cache",
+      async (user, keys) => keys.get(user) ?? (await sleep(5), keys.set(user, newKey()).get(user)!),
+    ],
+    ["makes tokens that only look like a JWT", () => `a.${btoa(String(minted++))}.b`],
+    ["makes JWTs that name no user", () => jwtOf({ jti: minted++ })],
+    ["makes JWTs that differ in a scope", (user) => jwtOf({ sub: "shop", scope: user, jti: minted++ })],
+  ];
+  test.each(kinds)("each event of a loop has its own user's token if the function %s", async (_, make) => {
+    let user = "";
+    const [keys, owners] = [new Map<string, string>(), new Map<string, string>()];
+    const { weir, requests } = setUp(async () => {
+      const owner = user;
+      const token = await make(owner, keys);
+      owners.set(token, owner);
+      return token;
+    });
+    const users = ["ann", "ann", "bob", "bob", "cy", "dee", "ann", "dee"];
+    await after(100, outcomes(users.map((each) => weir.publish(eventOf((user = each))))));
+    expect(requests.flatMap(({ token, ids }) => ids.map(() => owners.get(token)))).toEqual(users);
+  });
+
+  test("a function that takes each JWT from a list of users never has one replace another", async () => {
+    const given: string[] = [];
+    const { weir, requests } = setUp(() => given[given.push(jwtOf({ sub: `user${minted++}` })) - 1]!);
+    await after(100, outcomes(numbers(6).map((id) => weir.publish(eventOf(String(id))))));
+    expect(new Set(requests.map(({ token }) => token)).size).toBe(6);
+  });
+
+  test("a loop with one key that makes an API key for each event takes a round trip for each, in order", async () => {
+    const { publishAs, requests, warnings } = setUp(newKey, () => sleep(150));
+    const ids = numbers(500).map(String);
+    expect(await after(80_000, outcomes(ids.map((id) => publishAs("ann", id))))).toEqual(ids);
+    expect(requests.map((request) => request.ids)).toEqual(ids.map((id) => [id]));
+    expect(warnings).toEqual([expect.stringContaining("cache your tokens")]);
+  });
+
+  test("if that takes more than ten minutes, the remaining events fail with the advice to cache", async () => {
+    const { publishAs } = setUp(newKey, () => sleep(7_000));
+    const receipts = numbers(100).map((id) => publishAs("ann", String(id)).catch(String));
+    const results = await after(600_001, Promise.all(receipts));
+    expect(results[84]).toMatchObject({ name: "84" });
+    expect(results.slice(85)).toEqual(
+      numbers(15).map(() => expect.stringMatching(/after 600000 ms.*cache your tokens/)),
+    );
   });
 
   test("a burst with one key and a new caller for each event does not time out on a distant server", async () => {
@@ -260,6 +311,52 @@ describe("publish", () => {
       code: Code.PermissionDenied,
       reason: "SCOPE_MISSING",
     });
+  });
+});
+
+describe("the warning about a token that is fetched many times at once", () => {
+  /** Each answer arrives in its own turn of the event loop, as responses do. */
+  const fetchToken = (sub: string) =>
+    new Promise<string>((resolve) => setImmediate(resolve, jwtOf({ sub, jti: Math.random() })));
+  async function warningsOf(token: () => Promise<string>, users: number): Promise<string[]> {
+    const { publishAs, warnings } = setUp(token);
+    await Promise.all(numbers(200).map((id) => publishAs(`user${id % users}`, String(id), String(id))));
+    return warnings;
+  }
+
+  test("is logged once if the function caches only the result", async () => {
+    let cached: string | undefined;
+    const warnings = await warningsOf(async () => (cached ??= await fetchToken("shop")), 1);
+    expect(warnings).toEqual([expect.stringContaining("cache the promise")]);
+  });
+
+  test("is not logged if the function caches the promise", async () => {
+    let cached: Promise<string> | undefined;
+    expect(await warningsOf(async () => await (cached ??= fetchToken("shop")), 1)).toEqual([]);
+  });
+
+  test("is not logged if each fetch is for another user", async () => {
+    expect(await warningsOf(() => fetchToken(tokenOfCaller()), 200)).toEqual([]);
+  });
+});
+
+describe("under fake timers that nobody advances", () => {
+  beforeEach(() => void vi.useFakeTimers({ toNotFake: ["nextTick"] }));
+  afterEach(() => void vi.useRealTimers());
+
+  test.each([
+    ["a fixed token", "t"],
+    ["a token function", async () => "t"],
+  ])("publish completes with %s, and still sends one batch", async (_, token) => {
+    const { publishAs, requests } = setUp(tokenOfCaller, undefined, { token });
+    for (const ids of [["a", "b", "c"], ["d"]])
+      expect(await outcomes(ids.map((id) => publishAs("ann", id)))).toEqual(ids);
+    expect(requests.map(({ ids }) => ids)).toEqual([["a", "b", "c"], ["d"]]);
+  });
+
+  test("a publisher's event is sent without a flush", async () => {
+    await using publisher = setUp(tokenOfCaller).weir.publisher();
+    expect(await outcome(publisher.publish(eventOf("a")))).toBe("a");
   });
 });
 

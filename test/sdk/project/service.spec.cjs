@@ -25,6 +25,12 @@ test("recognises bytes and errors from outside Jest's sandbox", async () => {
   expect((await weir.get("events/a:1").catch(sdk.weirErrorOf)).message).toMatch(/fetch failed: ./);
 });
 
+test("publishes under fake timers", async () => {
+  jest.useFakeTimers();
+  const weir = sdk.createWeirClient({ baseUrl: process.env.WEIR_URL, token: process.env.WEIR_TOKEN });
+  expect((await weir.publish({ source: "/shop", type: "t" })).name).toMatch(/^events\//);
+});
+
 test("the test client and signed webhooks work under fake timers", async () => {
   jest.useFakeTimers();
   const event = { source: "/shop", type: "t", data: { amount: 120 } };

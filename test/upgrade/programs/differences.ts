@@ -11,4 +11,9 @@ export interface Difference {
 }
 
 /** Each listed test must fail, so empty the list when you add a release to dev/releases.ts. */
-export const DIFFERENCES: readonly Difference[] = [];
+export const DIFFERENCES: readonly Difference[] = ["mints", "fetches"].map((verb) => ({
+  file: "test/sdk/tokens.unit.test.ts",
+  test: `publish a loop with one key sends full batches to a distant server if the function ${verb} every token`,
+  kind: "corrected wrong result",
+  reason: "The test's tokens are not JWTs. Sharing such tokens sent events with another user's API key.",
+}));

@@ -1,0 +1,22 @@
+/** The claims of a JWT. Weir accepts only a JWT that names its user in `sub`. */
+export interface Claims {
+  readonly sub: string;
+  readonly [name: string]: unknown;
+}
+
+/** Reads a token's claims without verifying them. Returns undefined for any token but a JWT with a subject, such as an API key. */
+export function claimsOf(token: string): Claims | undefined {
+  const parts = token.split(".");
+  if (parts.length !== 3) return undefined;
+  try {
+    const claims = JSON.parse(atob(parts[1]!.replaceAll("-", "+").replaceAll("_", "/"))) as Claims;
+    return typeof claims.sub === "string" ? claims : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Names the claims whose values differ, including those that only one side has. */
+export function differingClaims(a: Claims, b: Claims): string[] {
+  return Object.keys({ ...a, ...b }).filter((name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]));
+}
