@@ -92,6 +92,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
             "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
               "retention, lets the backup's API keys only publish, and lists what to review. Weir still accepts and stores events. Without Kafka, " +
               "it also has each outbox in $WEIR_OUTBOXES resend the events that the backup lacks, unless a worker is relaying it. " +
+              "If a server or worker is using the database, it says so, and in a terminal waits up to 30 seconds for your confirmation. " +
               "It is safe to run again. See docs/operating/restore.md. " +
               SETTINGS,
           )
@@ -102,9 +103,10 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
           .addOption(
             new Option("--release", "end the hold, once every erasure has completed").conflicts("erased"),
           )
+          .option("--yes", "do not ask for confirmation")
           .exitCodes({
             0: "the hold was placed, or has ended",
-            1: "not possible in the current state, or a failure",
+            1: "not confirmed, not possible in the current state, or a failure",
           }),
     ),
     scriptCommand(

@@ -6,6 +6,7 @@ import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
+import { confirmIfInUse } from "./confirm.ts";
 import { readErasedList } from "./erased-list.ts";
 import { holdRestored, releaseRestored } from "./restore.ts";
 
@@ -15,7 +16,9 @@ import { holdRestored, releaseRestored } from "./restore.ts";
 const STATEMENT_TIMEOUT_MS = 300_000;
 
 async function run(): Promise<string> {
-  const { values } = parseArgs({ options: { erased: { type: "string" }, release: { type: "boolean" } } });
+  const { values } = parseArgs({
+    options: { erased: { type: "string" }, release: { type: "boolean" }, yes: { type: "boolean" } },
+  });
   const config = loadConfig(["process", "database", "opensearch", "outbox", "maintenance"]);
   const { logLevel: level, logFormat: format } = config.process;
   const erased = values.erased === undefined ? undefined : await readErasedList(values.erased);
@@ -37,11 +40,12 @@ async function run(): Promise<string> {
     timeoutMs: STATEMENT_TIMEOUT_MS,
     log,
   };
-  return await holdRestored(db, erased, {
+  const outboxes = {
     databases: config.outbox.outboxes.map((each) => stack.use(openOutboxDatabase({ ...pool, ...each }))),
     outboxRetentionMs: config.outbox.retentionMs,
     eventRetention: config.maintenance.retention,
-  });
+  };
+  return await holdRestored(db, erased, outboxes, () => confirmIfInUse(db, config.database.url, !values.yes));
 }
 
 try {

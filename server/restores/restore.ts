@@ -42,7 +42,7 @@ const LOG_RESTORED =
 
 /**
  * Puts a restored database on hold, unless it is, queues the erasure of the items, and has the outboxes resend what the
- * event log has lost. Returns the report for the operator.
+ * event log has lost. Returns the report for the operator. `beforeNewHold` can throw to leave everything as it is.
  *
  * @throws OperatorError before anything changes, if the hold would not be kept.
  */
@@ -50,8 +50,10 @@ export async function holdRestored(
   db: Database,
   erased: readonly ErasedItem[] | undefined,
   outboxes?: RestoreOutboxes,
+  beforeNewHold?: () => Promise<void>,
 ): Promise<string> {
   await requireSchema(db);
+  if ((await findHold(db.pool)) === undefined) await beforeNewHold?.();
   const { hold, hasLog } = await transaction(db, async (tx) => {
     let placed = await placeHold(tx);
     if (erased !== undefined)

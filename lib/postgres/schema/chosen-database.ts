@@ -1,3 +1,5 @@
+import type pg from "pg";
+
 import { chosenDatabaseVariable } from "#runtime/config.ts";
 
 import { type Tx } from "../db/tx.ts";
@@ -45,11 +47,21 @@ export async function checkChosenDatabase(db: Pick<Tx, "query">, url: string): P
   if (variable === undefined) return undefined;
   const { rows } = await db.query<{ database: string; foreignTable: string | null }>({ text: CONTENTS });
   const { database, foreignTable } = rows[0]!;
-  const parsed = URL.parse(url);
-  const place = `${database} at ${parsed?.searchParams.get("host") || parsed?.host || "the default host"}`;
+  const place = describePlace(database, url);
   if (variable === "DATABASE_URL" && foreignTable !== null)
     throw new ForeignDatabaseError(
       `DATABASE_URL names the database ${place}, which has another application's tables, such as ${foreignTable}. Nothing was changed.`,
     );
   return `${place}, from ${variable}`;
+}
+
+/** Names the database that `db` is connected to at `url`, as in "weir at db.example:5432". The text has no credentials. */
+export async function describeDatabase(db: pg.Pool, url: string): Promise<string> {
+  const { rows } = await db.query<{ database: string }>({ text: "select current_database() as database" });
+  return describePlace(rows[0]!.database, url);
+}
+
+function describePlace(database: string, url: string): string {
+  const parsed = URL.parse(url);
+  return `${database} at ${parsed?.searchParams.get("host") || parsed?.host || "the default host"}`;
 }
