@@ -117,13 +117,30 @@ function isInstalled() {
   }
 }
 
+/** Whether somebody has run `npm ci` by hand, according to npm's own record of what it has installed. */
+function isInstalledByHand() {
+  const record = join(root, "node_modules", ".package-lock.json");
+  const lockfile = join(root, "package-lock.json");
+  if (existsSync(marker) || !existsSync(record)) return false;
+  if (statSync(record).mtimeMs < statSync(lockfile).mtimeMs) return false;
+  const installed = packagesIn(record);
+  return Object.entries(packagesIn(lockfile)).every(([path, { version, optional }]) =>
+    path in installed ? installed[path].version === version : path === "" || optional,
+  );
+}
+
+function packagesIn(lockfile) {
+  return JSON.parse(readFileSync(lockfile, "utf8")).packages;
+}
+
 async function install() {
   if (isInstalled()) return;
   if (process.platform === "linux" && !process.report.getReport().header.glibcVersionRuntime)
     fail(
       "The bundled PostgreSQL and Node.js need a Linux with glibc, but this system uses musl (as Alpine does).",
     );
-  process.stderr.write("installing the locked dependencies (npm ci)\n");
+  const needsNpmCi = !isInstalledByHand();
+  if (needsNpmCi) process.stderr.write("installing the locked dependencies (npm ci)\n");
   const started = Date.now();
   // npm itself prints nothing until it has finished.
   const notice = setInterval(() => {
@@ -131,7 +148,7 @@ async function install() {
   }, NOTICE_MS);
   const hash = lockHash();
   // On some systems npm runs only on the system's Node.js.
-  const code = await npm(process.env.npm_node_execpath ?? "node", "ci");
+  const code = needsNpmCi ? await npm(process.env.npm_node_execpath ?? "node", "ci") : 0;
   if (code !== 0) fail(`The dependencies could not be installed: npm ci exited with code ${code}.`);
   // npm skips packages that need a newer Node.js than it runs on. The pinned one is installed now, so try again.
   if (missingPackages().length > 0) await npm("node", "install", "--no-save");
@@ -150,7 +167,8 @@ async function install() {
   }
   mkdirSync(dirname(marker), { recursive: true });
   writeFileSync(marker, hash);
-  process.stderr.write(`dependencies installed in ${((Date.now() - started) / 1000).toFixed(1)} s\n`);
+  if (needsNpmCi)
+    process.stderr.write(`dependencies installed in ${((Date.now() - started) / 1000).toFixed(1)} s\n`);
 }
 
 /**
@@ -172,9 +190,8 @@ async function npm(node, ...command) {
 
 /** The locked optional packages that are specific to this platform, by path. */
 function platformPackages() {
-  const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"));
   const fits = (wanted, here) => wanted === undefined || [wanted].flat().includes(here);
-  return Object.entries(packages)
+  return Object.entries(packagesIn(join(root, "package-lock.json")))
     .filter(([, { optional, os }]) => optional && os !== undefined && fits(os, process.platform))
     .filter(([, { cpu, libc }]) => fits(cpu, process.arch) && fits(libc, "glibc"));
 }

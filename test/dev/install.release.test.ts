@@ -101,6 +101,25 @@ describe("installation before a command", { timeout: TIMEOUT_MS }, () => {
     expect((await startEntry("").ended).stderr).toContain(INSTALLING);
   });
 
+  it.each([
+    ["is skipped after npm ci", [], false],
+    ["runs after an npm ci that left packages out", ["--omit=dev"], true],
+  ])("%s by hand", async (_, options, isInstalling) => {
+    for (const name of ["used", "tool"]) {
+      mkdirSync(join(clone, name));
+      writeFileSync(join(clone, name, "package.json"), JSON.stringify({ name, version: "1.0.0" }));
+    }
+    lock("1.0.0", { dependencies: { used: "file:used" }, devDependencies: { tool: "file:tool" } });
+    for (const args of [
+      ["install", "--package-lock-only"],
+      ["ci", ...options],
+    ])
+      expect(spawnSync("npm", args, { cwd: clone, env: environment() }).status).toBe(0);
+    const { code, stderr } = await startEntry("").ended;
+    expect([code, stderr.includes(INSTALLING)]).toEqual([0, isInstalling]);
+    expect(existsSync(join(clone, "node_modules/tool"))).toBe(true);
+  });
+
   it("runs once if two commands start together", async () => {
     const both = await Promise.all([startEntry("").ended, startEntry("").ended]);
     expect(both.map(({ code }) => code)).toEqual([0, 0]);
