@@ -43,7 +43,9 @@ describe.each(["sh", "bash"])("the panel's commands, pasted into %s", (shell) =>
       "WEIR_URL=http://127.0.0.1:8080",
       "WEIR_TOKEN=aaa.bbb.ccc",
       "weir",
-      "search",
+      "export",
+      "--format",
+      "readable",
       'source = "/hello"',
     ]);
   });

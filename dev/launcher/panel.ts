@@ -111,10 +111,10 @@ export function postLine({ url, token }: Pick<PanelFacts, "url" | "token">): str
   ].join(" ");
 }
 
-/** A command for sh, bash and zsh that finds the events that {@link postLine} has posted. */
+/** A command for sh, bash and zsh that prints the events that {@link postLine} has posted, with their data. */
 export function searchLine({ command, url, token }: Pick<PanelFacts, "command" | "url" | "token">): string {
   const insecure = url.startsWith("https:") ? " NODE_TLS_REJECT_UNAUTHORIZED=0" : "";
-  return `WEIR_URL=${quote(url)} WEIR_TOKEN=${token}${insecure} ${command} search ${quote('source = "/hello"')}`;
+  return `WEIR_URL=${quote(url)} WEIR_TOKEN=${token}${insecure} ${command} export --format readable ${quote('source = "/hello"')}`;
 }
 
 /** Quotes any text as one word for a POSIX shell. */

@@ -63,6 +63,7 @@ describe("a local Weir", () => {
     expect(receipt.receipt.name).toMatch(/^events\/%2Fhello:hello-\d+$/);
     eventId = receipt.receipt.name.split(":")[1] ?? "";
     await expectEventually(lineOf(output, "WEIR_URL="), eventId);
+    expect(await paste(lineOf(output, "WEIR_URL="), "bash")).toContain('"greeting":"hello, world"');
   });
 
   it("accepts tokens from npm run token", { timeout: 60_000 }, async () => {
