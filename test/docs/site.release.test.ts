@@ -44,6 +44,8 @@ const QUERIES: readonly (readonly [string, readonly string[]])[] = [
   ["retention", ["docs/operating/retention.md"]],
   ["schema compatibility", ["docs/guides/changing-events.md", "docs/reference/breaking-changes.md"]],
   ["search syntax", ["docs/reference/filter.md", "docs/guides/search.md"]],
+  ["operator precedence", ["docs/reference/filter.md"]],
+  ["celery", ["docs/getting-started/coming-from.md"]],
   ["live tail", ["docs/guides/tail.md"]],
   ["create tenant", ["docs/guides/tenants.md", "docs/getting-started/customer-webhooks.md"]],
   ["rate limit 429", ["docs/reference/tenants.md", "docs/reference/webhooks.md", "docs/reference/ingest.md"]],
