@@ -25,7 +25,7 @@ describe("the journey of an unknown event", () => {
       },
     });
     expect(plain.message).toMatch(
-      /^Event "events\/%2Fnobody:nothing" was not found .*All records in the topic have been consumed\.$/,
+      /^Event "events\/%2Fnobody:nothing" was not found .*WEIR_OUTBOXES.*All records in the topic have been consumed\.$/,
     );
     const position = { topic: suite.weir.topic, partition: 0, offset: 2n ** 63n - 1n };
     const beyond = await rejectionOf(suite.clients.search.getEventJourney({ name, position }));
