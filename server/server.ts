@@ -15,6 +15,7 @@ import { createBodyBudget } from "./http/body-budget.ts";
 import { createCors } from "./http/cors.ts";
 import { createDispatch } from "./http/dispatch.ts";
 import { createHttpRoutes, type HttpRoute } from "./http/http-routes.ts";
+import { consoleUrlOf } from "./console/feature.ts";
 import { createServing } from "./http/serving.ts";
 import { openApiRoute } from "./openapi/serve.ts";
 import { addReflection } from "./rpc/reflection.ts";
@@ -141,6 +142,12 @@ export async function createServer(
     ),
     stopDelayMs: http.stopDelayMs,
   });
+  if (mainRoutes.some(({ path }) => path === "/console/*"))
+    void mainPort.ready?.then(
+      () => log.info("The console is open", { url: consoleUrlOf(config, mainPort.listener!.port) }),
+      // The process reports why the port could not be opened.
+      () => {},
+    );
   const metricsPort = (port: number): Service =>
     createServing({
       ...serving,

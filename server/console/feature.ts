@@ -1,3 +1,4 @@
+import { isIPv6 } from "node:net";
 import { DEFAULT_SCOPE_CLAIMS, type ScopeClaims } from "#core/scope-claims.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
@@ -21,6 +22,12 @@ export function consoleFeature({ config: { console: settings, jwt, tenants } }: 
     connectOrigins: issuer === undefined ? [] : [new URL(issuer).origin, ...(settings.oidcOrigins ?? [])],
   };
   return { httpRoutes: [redirectTo("console", "/"), ...createWebAppRoutes(app, openBuiltFiles())] };
+}
+
+/** The address at which a browser on the server's own machine reaches the console. */
+export function consoleUrlOf({ process: { host }, http }: ServerContext["config"], port: number): string {
+  const reachable = host === "0.0.0.0" || host === "::" ? "localhost" : host;
+  return `${http.tls ? "https" : "http"}://${isIPv6(reachable) ? `[${reachable}]` : reachable}:${port}/console/`;
 }
 
 /** If Weir's scopes are roles in another claim, the provider does not know them as scopes, and rejects a request for them. */

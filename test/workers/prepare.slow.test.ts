@@ -51,6 +51,10 @@ test("prepares a new database and new topics, and changes nothing the second tim
       "Database is up to date",
     ]),
   );
+  const aboutMigrations = log.lines.filter(
+    ([level, message]) => level !== "debug" && /Migration|up to date/.test(message),
+  );
+  expect(aboutMigrations).toEqual([["info", "Database is up to date", { applied: expect.any(Number) }]]);
   expect(said).toContain("A topic has only one replica: losing its disk loses the log");
   await using db = openDatabase(database.url);
   expect(await pendingMigrations(withoutProbeTimeout(db))).toEqual([]);

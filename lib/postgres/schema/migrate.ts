@@ -23,7 +23,7 @@ export interface MigrationOptions {
   readonly url: string;
   /** How long a login may take. Default 10,000. */
   readonly connectTimeoutMs?: number | undefined;
-  /** Logs every migration applied. */
+  /** Logs every migration applied. On a new database, it does so at the level debug. */
   readonly logger: Logger;
   /** The folder with the SQL files. Default: Weir's migrations/. */
   readonly folder?: string;
@@ -120,10 +120,12 @@ export async function applyMigrations(
       STATEMENT_TIMEOUT_MS,
     );
     await using observer = openMigrationPool(options);
+    // On a new database, a line for each file would bury the rest of the first start's log.
+    const isNew = pending.length === migrations.length;
     for (const migration of pending) {
       using _watch = watchMigration(client, pid, observer, options.watchIntervalMs);
       await apply(client, migration);
-      logger.info("Migration applied", { name: migration.name });
+      logger[isNew ? "debug" : "info"]("Migration applied", { name: migration.name });
     }
     await store.setUp();
     return pending.map(({ name }) => name);
