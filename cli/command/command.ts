@@ -90,6 +90,9 @@ export class WeirCommand extends Command {
     const filters = takesFilter ? args.filter((arg) => this.#isNegatedFilter(arg)) : [];
     const parsed = super.parseOptions(args.filter((arg) => !filters.includes(arg)));
     parsed.operands.push(...filters);
+    // Commander reports a missing option before an unknown one, which is often that option misspelled.
+    if (parsed.unknown.length > 0 && this.commands.length === 0)
+      for (const option of this.options) option.makeOptionMandatory(false);
     if (parsed.operands.length === 0 && this.#defaultSubcommand !== undefined)
       parsed.operands.push(this.#defaultSubcommand);
     return parsed;

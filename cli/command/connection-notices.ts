@@ -6,7 +6,15 @@ interface CallError {
 /** Says that a call is retried. An error with a reason is the server's answer, so the connection is not at fault. */
 export function describeRetry(url: string, { message, reason }: CallError, ifUnanswered: string): string {
   const what = reason === undefined ? `${ifUnanswered} ${url}` : `${url} answered with an error`;
-  return `${what}, retrying: ${message}\n`;
+  return `${what}, retrying: ${explainTlsError(message)}\n`;
+}
+
+/** Replaces OpenSSL's text for an answer in plain HTTP with what to do. Any other message stays as it is. */
+export function explainTlsError(message: string): string {
+  return message.replace(
+    /\w+:error:\w+:SSL routines:\w*:(?:wrong version number|packet length too long).*\s*/,
+    "the server does not use TLS on this port, so begin the URL with http://",
+  );
 }
 
 /** Reports each outage on standard error: once when it starts and once when it ends. */

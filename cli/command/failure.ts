@@ -1,6 +1,7 @@
 import { type WeirError, weirErrorOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { OutputError } from "../output/output.ts";
+import { explainTlsError } from "./connection-notices.ts";
 
 /** The gRPC status codes that commands act on. */
 export const Code = {
@@ -45,7 +46,7 @@ export function reportWeirError(error: WeirError, what: string): number {
   const lines =
     error.violations.length > 0
       ? error.violations.map(({ field, description }) => `  ${field}: ${description}\n`).join("")
-      : `  ${error.message}\n`;
+      : `  ${explainTlsError(error.message)}\n`;
   // A message can quote an event or an endpoint's response.
   process.stderr.write(`${what} failed:\n${lines.split("\n").map(withoutControls).join("\n")}`);
   return hasCode(error, Code.InvalidArgument) ? 2 : 3;
@@ -54,5 +55,5 @@ export function reportWeirError(error: WeirError, what: string): number {
 /** Says why a fetch failed. Node.js reports only "fetch failed", with the real error, or one per address, as its cause. */
 export function networkErrorMessage(error: Error): string {
   const cause: unknown = error instanceof AggregateError ? error.errors[0] : error.cause;
-  return cause instanceof Error ? networkErrorMessage(cause) : error.message;
+  return cause instanceof Error ? networkErrorMessage(cause) : explainTlsError(error.message);
 }

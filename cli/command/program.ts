@@ -49,6 +49,7 @@ export async function runProgram(entries: readonly CommandEntry[], args: readonl
 
   try {
     const isKnown = command !== program;
+    if (!isKnown && first !== "help") await suggestSubcommands(entries, first, program);
     // Commander's own help command handles only one level, and its --help loses to an invalid option value.
     if (first === "help" || (isKnown && args.some((arg) => HELP_FLAGS.includes(arg)))) command.outputHelp();
     // Without the other arguments, an unknown command is an error even if --help follows it.
@@ -87,6 +88,26 @@ function improveError(message: string): string {
     return `${message}Put quotes around an argument that contains spaces.\n`;
   // Hide the value of a misspelled option, which may be a token.
   return message.replace(/^(error: unknown option '[^=']*)=.*'/s, "$1'");
+}
+
+/** Fails if an unknown command is the name of a subcommand. Commander would suggest a similar spelling, such as restore for retry. */
+async function suggestSubcommands(
+  entries: readonly CommandEntry[],
+  word: string,
+  program: Command,
+): Promise<void> {
+  // Loading every command takes long, so an option such as --help must not.
+  if (word.startsWith("-")) return;
+  const paths: string[] = [];
+  for (const [name, , load] of entries) {
+    const group = new WeirCommand(name);
+    (await load()).define(group);
+    if (findSubcommand(group, [word]) !== group) paths.push(`${name} ${word}`);
+  }
+  if (paths.length === 0) return;
+  program.error(
+    `error: unknown command '${word}'\n(Did you mean ${paths.length > 1 ? "one of " : ""}${paths.join(", ")}?)`,
+  );
 }
 
 /** Returns the most deeply nested command that the words name. */

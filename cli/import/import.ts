@@ -71,6 +71,10 @@ export function define(command: WeirCommand): void {
     );
   const scopes = "the scopes subscriptions.write, tenants.write and events.read";
   handle(withPlanOptions(svix), scopes, importSvix, EXIT_CODES);
+  // Set last, so that the subcommand does not inherit it.
+  command.showHelpAfterError(
+    "This command imports endpoints. To import events from a file, use weir send FILE.",
+  );
 }
 
 async function importSvix(context: Context): Promise<number> {

@@ -1,6 +1,7 @@
 import { isUtf8 } from "node:buffer";
 
 import { UsageError } from "../command/usage-error.ts";
+import { withoutControls } from "../output/control-characters.ts";
 import {
   type Cells,
   type Header,
@@ -15,8 +16,11 @@ import { type Line, readLines } from "./lines.ts";
 import { ENCODING_ADVICE, type InputRecord, MAX_RECORD_BYTES } from "./record.ts";
 
 const MAX_TITLE_LINES = 20;
+const MAX_SHOWN_CHARACTERS = 200;
+/** At least three cells with text, which a title rarely has. */
+const LOOKS_LIKE_ROW = /^(?:[^,;\t|]+[,;\t|]+){2}[^,;\t|]/;
 const HEADER_ADVICE =
-  "CSV needs a row of attribute names, including id, source and type, separated by commas, semicolons, tabs or |.";
+  "CSV needs a row of attribute names, including id, source, type and time, separated by commas, semicolons, tabs or |.";
 
 /**
  * Yields one record per row, skipping empty rows, and reporting each line above the header to `onTitle`. Throws a
@@ -71,6 +75,8 @@ export async function* readCsv(
 
 async function findHeader(lines: AsyncIterator<Line>, onTitle: (line: number) => void): Promise<Header> {
   const titles: number[] = [];
+  /** The line that was probably meant as the header. */
+  let firstRow = "";
   while (titles.length <= MAX_TITLE_LINES) {
     const next = await lines.next();
     if (next.done === true) break;
@@ -80,11 +86,15 @@ async function findHeader(lines: AsyncIterator<Line>, onTitle: (line: number) =>
       for (const title of titles) onTitle(title);
       return header;
     }
-    if (!/^(sep=.|[\s,;|"]*)$/.test(text)) titles.push(next.value.number);
+    if (!/^(sep=.|[\s,;|"]*)$/.test(text)) {
+      if (titles.length === 0 || (!LOOKS_LIKE_ROW.test(firstRow) && LOOKS_LIKE_ROW.test(text)))
+        firstRow = text;
+      titles.push(next.value.number);
+    }
   }
-  throw new UsageError(
-    `${titles.length === 0 ? "The input is empty" : "No CSV header found"}. ${HEADER_ADVICE}`,
-  );
+  if (titles.length === 0) throw new UsageError(`The input is empty. ${HEADER_ADVICE}`);
+  const shown = withoutControls(JSON.stringify(firstRow.slice(0, MAX_SHOWN_CHARACTERS)));
+  throw new UsageError(`No CSV header found: the table begins with ${shown}. ${HEADER_ADVICE}`);
 }
 
 function recordOf(

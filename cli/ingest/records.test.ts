@@ -101,6 +101,11 @@ test("reads CSV rows, including quoted cells that span lines", async () => {
 test.each([
   ["", "The input is empty"],
   ["id,source,Event Type\n", 'found "Event Type"'],
+  [
+    "Order ID;Customer;Total;Date\n17;Ann;120;2026-11-01\n",
+    /"Order ID;Customer;Total;Date".*id, source, type and time/,
+  ],
+  ["Orders, May;;;\nOrder ID;Customer;Total;Date\n", '"Order ID;Customer;Total;Date"'],
   ["id,id\n", 'found "id"'],
   ['id,"source\n1,2\n', "No CSV header"],
   ['id,sou"rce"\n', "No CSV header"],

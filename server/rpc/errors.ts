@@ -141,12 +141,12 @@ export function messageTooLarge(limit: number, actual?: number): ConnectError {
 }
 
 /** The error for an HTTP method that the path does not support. */
-export function methodNotAllowed(method: string, allowed: readonly string[]): ConnectError {
+export function methodNotAllowed(method: string, allowed: readonly string[], advice?: string): ConnectError {
   const allow = allowed.join(", ");
   const error = toConnectError({
     code: Code.Unimplemented,
     reason: "METHOD_NOT_ALLOWED",
-    message: `This path does not support ${method}. Use ${allow}.`,
+    message: `This path does not support ${method}. ${advice ?? `Use ${allow}.`}`,
     metadata: { allow },
   });
   error.metadata.set("allow", allow);

@@ -3,7 +3,7 @@ import { Code } from "@connectrpc/connect";
 import { type HttpResponse } from "../http/exchange.ts";
 import { type HttpCall } from "../http/http-routes.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
-import { toConnectError } from "../rpc/errors.ts";
+import { methodNotAllowed, toConnectError } from "../rpc/errors.ts";
 import { type BuiltFiles } from "./files.ts";
 
 /** One of the two browser applications that `npm run build:console` builds. */
@@ -67,6 +67,12 @@ export function createWebAppRoutes(app: WebApp, files: BuiltFiles): readonly Doc
   }
 
   function serve(call: HttpCall): Promise<HttpResponse> | HttpResponse {
+    if (call.method !== "GET" && call.method !== "HEAD")
+      throw methodNotAllowed(
+        call.method,
+        ["GET"],
+        `It is the address of the ${name}. To call the API, remove /${name}/ and what follows it from Weir's URL.`,
+      );
     const path = call.path.slice(`/${name}/`.length);
     if (path === "config.json" && app.config) return respond("application/json", JSON.stringify(app.config));
     if (path.startsWith("assets/")) return asset(path.slice("assets/".length), call);
@@ -77,7 +83,7 @@ export function createWebAppRoutes(app: WebApp, files: BuiltFiles): readonly Doc
 
   return [
     redirectTo(name, `/${name}`),
-    { method: "GET", path: `/${name}/*`, doc: "web page", handle: serve },
+    { method: "GET", getsOtherMethods: true, path: `/${name}/*`, doc: "web page", handle: serve },
   ];
 }
 

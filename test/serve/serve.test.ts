@@ -33,6 +33,18 @@ test("one process accepts, stores and delivers, and on loopback shows the metric
   expect(metrics).toMatch(/^weir_persist_records_total/m);
 });
 
+test("the log has the console's address, and a command that is given it as Weir's URL says what to change", async () => {
+  const urls = weir.log().flatMap(({ message, url }) => (message === "The console is open" ? [url] : []));
+  expect(urls).toEqual([`${weir.baseUrl}/console/`]);
+  const { stderr } = await runWithEnv({ WEIR_URL: `${weir.baseUrl}/console/`, WEIR_TOKEN: KEY }, ["search"]);
+  expect(stderr).toContain("remove /console/");
+});
+
+test("a command with an https URL says that the server does not use TLS", async () => {
+  const env = { WEIR_URL: weir.baseUrl.replace("http:", "https:"), WEIR_TOKEN: KEY };
+  expect((await runWithEnv(env, ["search"])).stderr).toContain("begin the URL with http://");
+});
+
 test("WEIR_ADMIN_KEY has every scope, and is neither stored nor logged, even if it is pasted as a name", async () => {
   const { apiKey } = await admin.apiKeys.getCurrentApiKey({});
   expect(apiKey).toMatchObject({ name: "apiKeys/WEIR_ADMIN_KEY", scopes: SCOPES });
