@@ -2,7 +2,7 @@ import { within } from "../timers.ts";
 import type { Driver } from "./driver.ts";
 import { FairSemaphore, type Requester } from "./fair-semaphore.ts";
 
-/** The default of pg and postgres.js, which is assumed for a pool whose size cannot be read. */
+/** The usual default, which is assumed for a pool whose size cannot be read. */
 const USUAL_POOL_SIZE = 10;
 const CHECK_INTERVAL_MS = 1_000;
 const SLOW_HANDLER_MS = 500;

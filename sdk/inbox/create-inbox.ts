@@ -1,8 +1,9 @@
 import { checkKeys } from "../checks.ts";
 import { type OutboxOptions, readLimits } from "../outbox/checker.ts";
+import { driverFor } from "./adapters/choose.ts";
 import { connectionLimitOf } from "./connection-limit.ts";
+import type { Run } from "./driver.ts";
 import type { Inbox } from "./inbox.ts";
-import { driverFor, type Run } from "./libraries.ts";
 import { createTransactionRunner } from "./transaction.ts";
 
 /** Options of {@link createInbox}. */

@@ -1,5 +1,10 @@
 import type { Statement, Transaction } from "../outbox-transaction.ts";
-import type { Guard } from "./guard.ts";
+import type { Guard, GuardRules } from "./guard.ts";
+
+// What the inbox needs from a database library. Each file in adapters/ provides it for one library.
+
+/** The callback of a library's transaction. */
+export type Run<Tx> = (tx: Tx) => Promise<void>;
 
 /** Runs transactions with one database library. */
 export interface Driver {
@@ -11,7 +16,7 @@ export interface Driver {
   readonly warnings?: readonly string[];
   /** Set if the application's code may keep statements out of the transaction. It is the error for that case. */
   readonly noTransactionError?: string;
-  /** Only a pg pool can exceed its size. */
+  /** Set if the pool can exceed its size. */
   readonly extraConnection?: ExtraConnection;
   /** Commits if `work` resolves, and otherwise rolls back. */
   readonly transact: (
@@ -41,8 +46,16 @@ export interface TransactionLimits {
 export interface Connection {
   /** For the inbox's own statements. */
   readonly own: Transaction;
-  /** Returns the handler's `tx`, all of whose queries pass the guard. */
-  forHandler(guard: Guard): unknown;
+  readonly rules: GuardRules;
+  /** Calls `handle` with the handler's `tx`, all of whose queries pass the guard. */
+  callHandler(guard: Guard, handle: Run<unknown>): Promise<void>;
   /** The error with which the connection was closed, if the library reveals it. */
   closeReason?(): Error | undefined;
+  /** After a failure, wait for this before another query. It never resolves if the library has given up the connection. */
+  stallIfClosed?(): Promise<void>;
+}
+
+/** Returns the connection of a library's transaction, which the handler gets through a proxy. */
+export function guardedConnection(tx: object, rules: GuardRules): Connection {
+  return { own: tx as Transaction, rules, callHandler: (guard, handle) => handle(guard.protect(tx)) };
 }

@@ -1,29 +1,53 @@
 // A library gives a connection to the next handler as soon as a transaction has ended. Query builders, models and savepoints keep
 // that connection, and several libraries would still run their queries on it. So the handler gets them all through proxies.
 
-type Method = (...args: unknown[]) => unknown;
+/** Any function of a library. */
+export type Method = (...args: unknown[]) => unknown;
+
+/** What the guard needs to know about a library. `name` and `args` describe a call of a method. */
+export interface GuardRules {
+  /** The methods that pass a nested transaction to a callback. */
+  readonly savepointMethods: readonly PropertyKey[];
+  /** The methods that pass their query builder to a callback. */
+  readonly builderMethods?: readonly PropertyKey[];
+  /** Whether a method's result can start a query. Other results, such as the application's own objects, get no proxy. */
+  canQuery(result: object): boolean;
+  /** Whether a method's result may be a write that has yet to be run. */
+  isLazyWrite(result: object): boolean;
+  /** Returns a string if the call runs SQL that the handler has written. */
+  sqlOf?(name: PropertyKey, args: readonly unknown[]): unknown;
+  /** Returns a function if the call reports its error to a callback. */
+  callbackOf?(name: PropertyKey, args: readonly unknown[]): unknown;
+}
+
+/** The rules for a library without an adapter. */
+export const DEFAULT_RULES: GuardRules = {
+  savepointMethods: ["transaction", "savepoint"],
+  canQuery: (result) =>
+    result.constructor?.name !== "Object" ||
+    Reflect.ownKeys(result).some((key) => typeof Reflect.get(result, key) === "function"),
+  isLazyWrite: (result) => "returning" in result && "execute" in result,
+};
 
 /** Stops a handler's queries once its transaction has ended. */
 export interface Guard {
   /** Returns a proxy for a transaction. It also guards the objects that are made from the transaction, but never rows, entities or classes. */
-  readonly protect: <T extends object>(tx: T) => T;
-  /** Fails the savepoints that are still open, and resolves once the library has rolled them back. Call it when `check` throws. */
-  endSavepoints(): Promise<unknown>;
+  protect<T extends object>(tx: T): T;
+  /** Calls a method as a proxy would. */
+  call(method: Method, self: unknown, name: PropertyKey, args: unknown[]): unknown;
+  /** Adds a step to `end`. */
+  onEnd(cleanUp: () => Promise<void>): void;
+  /** Fails the savepoints that are still open, and resolves once the library has rolled them back. Call it once `check` throws. */
+  end(): Promise<unknown>;
   /** The possible writes that the handler has built, but has neither run nor used in another query. */
   unusedWrites(): readonly ("built" | "awaited")[];
 }
 
-/** The methods that pass a nested transaction to a callback. */
-const SAVEPOINT_METHODS = new Set<PropertyKey>(["transaction", "$transaction", "savepoint"]);
-/** Kysely's methods that pass their builder to a callback. */
-const BUILDER_CALLBACK_METHODS = new Set<PropertyKey>(["$call", "$if"]);
-
 /** Creates the guard of one transaction. It calls `check` before each method. If `check` throws, the method's result rejects. */
-export function createGuard(check: () => void): Guard {
+export function createGuard(check: () => void, rules: GuardRules): Guard {
   const targets = new WeakMap<object, object>();
   const unusedWrites = new Map<unknown, "built" | "awaited">();
-  const savepoints: Promise<unknown>[] = [];
-  let canQuery: (result: object) => boolean = hasMethods;
+  const cleanUps: Promise<unknown>[] = [];
   let end: () => void;
   const ended = new Promise<void>((resolve) => (end = resolve));
 
@@ -44,10 +68,11 @@ export function createGuard(check: () => void): Guard {
         if (unusedWrites.delete(target) && key === "then" && value === undefined)
           unusedWrites.set(target, "awaited");
         if (isData(value) || isFixed(target, key) || isClass(value as object)) return value;
-        if (canQuery === canTypeOrmQuery && typeof value === "object")
-          return canQuery(value!) ? wrap(value!, isBuilder) : value;
-        const isField = typeof value !== "function" && !(key in Object(Object.getPrototypeOf(target)));
-        return isBuilder && isField ? value : wrap(value as object, isBuilder, target, key);
+        if (isBuilder && typeof value === "object") {
+          const isGetter = key in Object(Object.getPrototypeOf(target));
+          if (!isGetter || !rules.canQuery(value!)) return value;
+        }
+        return wrap(value as object, isBuilder, target, key);
       },
     });
     targets.set(proxy, target);
@@ -61,15 +86,20 @@ export function createGuard(check: () => void): Guard {
       // An open cursor would block the rollback.
       if (name === "next" || name === "return")
         Promise.resolve((self as AsyncIterator<unknown>).return?.()).catch(() => {});
-      return refuse(error, name, args);
+      return refuse(error, name, args, rules.callbackOf?.(name, args));
     }
-    const isSavepoint = SAVEPOINT_METHODS.has(name);
-    const guardArgument = isSavepoint ? guardSavepoint : BUILDER_CALLBACK_METHODS.has(name) && guardBuilder;
+    const isSavepoint = rules.savepointMethods.includes(name);
+    const guardArgument = isSavepoint ? guardSavepoint : rules.builderMethods?.includes(name) && guardBuilder;
     const result: unknown = Reflect.apply(method, self, guardArgument ? args.map(guardArgument) : args);
-    if (isSavepoint) savepoints.push(Promise.allSettled([result]).then(() => {}));
-    if (isData(result) || args.includes(result) || isClass(result as object) || !canQuery(result as object))
+    if (isSavepoint) cleanUps.push(Promise.allSettled([result]).then(() => {}));
+    if (
+      isData(result) ||
+      args.includes(result) ||
+      isClass(result as object) ||
+      !rules.canQuery(result as object)
+    )
       return result;
-    if (isLazyWrite(result as object)) unusedWrites.set(result, "built");
+    if (rules.isLazyWrite(result as object)) unusedWrites.set(result, "built");
     return wrap(result as object, true);
   }
 
@@ -83,7 +113,7 @@ export function createGuard(check: () => void): Guard {
     if (typeof callback !== "function") return callback;
     return (nested: object) => {
       const result = (callback as Method)(wrap(nested, false));
-      // postgres.js runs the queries of a returned array, and Knex waits for an explicit commit.
+      // Any other result has a meaning for the library, such as an array of queries to run.
       if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then !== "function") return result;
       let isOpen = true;
       return Promise.race([result, ended.then(() => isOpen && check())]).finally(() => (isOpen = false));
@@ -91,32 +121,11 @@ export function createGuard(check: () => void): Guard {
   }
 
   return {
-    protect(tx) {
-      // A custom repository of TypeORM or an extension of Prisma can return the application's own objects.
-      if (canTypeOrmQuery(tx)) canQuery = canTypeOrmQuery;
-      else if ("$queryRawUnsafe" in tx) canQuery = canPrismaQuery;
-      if (canQuery === canTypeOrmQuery) guardRollback(tx, check);
-      return wrap(tx, false);
-    },
-    endSavepoints: () => (end(), Promise.all(savepoints)),
+    protect: (tx) => wrap(tx, false),
+    call,
+    onEnd: (cleanUp) => void cleanUps.push(ended.then(cleanUp)),
+    end: () => (end(), Promise.all(cleanUps)),
     unusedWrites: () => [...unusedWrites.values()],
-  };
-}
-
-/**
- * One call of TypeORM, such as `save` or a custom repository's method, can send several statements past the proxies. One
- * that waited behind ROLLBACK would commit on its own.
- */
-function guardRollback(tx: object, check: () => void): void {
-  const runner = ((tx as { queryRunner?: object }).queryRunner ?? tx) as { query: Method };
-  if (Object.hasOwn(runner, "query")) return;
-  const query = runner.query.bind(runner);
-  let isRollingBack = false;
-  runner.query = async (text, ...rest) => {
-    if (isRollingBack) check();
-    if (text !== "ROLLBACK") return await query(text, ...rest);
-    isRollingBack = true;
-    return await Promise.resolve(query(text, ...rest)).finally(() => (isRollingBack = false));
   };
 }
 
@@ -124,9 +133,8 @@ function guardRollback(tx: object, check: () => void): void {
  * Answers a call that came too late. Every chain of calls on the result rejects with `error`. Nothing throws at once,
  * because a query from a timer must not end the process.
  */
-function refuse(error: unknown, name: PropertyKey, args: unknown[]): unknown {
+function refuse(error: unknown, name: PropertyKey, args: unknown[], callback?: unknown): unknown {
   const rejected = Promise.reject(error as Error);
-  const callback = name === "query" && args.at(-1);
   rejected.catch(typeof callback === "function" ? (callback as Method) : () => {});
   if (name === "then" || name === "catch" || name === "finally")
     return Reflect.apply(rejected[name] as Method, rejected, args);
@@ -137,16 +145,6 @@ function refuse(error: unknown, name: PropertyKey, args: unknown[]): unknown {
       return (...later: unknown[]) => refuse(error, key, later);
     },
   });
-}
-
-/**
- * Whether a value is an insert, update or delete of Drizzle or Kysely, or a query of Prisma. Every Prisma query counts,
- * because `$queryRaw` and an extension's methods can write too.
- */
-function isLazyWrite(value: object): boolean {
-  return (
-    ("returning" in value && "execute" in value) || Reflect.get(value, Symbol.toStringTag) === "PrismaPromise"
-  );
 }
 
 /** Whether a value cannot start a query. A plain promise or a stream belongs to a query that has already started. */
@@ -167,22 +165,5 @@ function isFixed(target: object, key: PropertyKey): boolean {
 function isClass(value: object): boolean {
   return (
     typeof value === "function" && Reflect.getOwnPropertyDescriptor(value, "prototype")?.writable === false
-  );
-}
-
-/** Whether a value is TypeORM's entity manager, repository, query builder or query runner. A data source is outside the transaction. */
-function canTypeOrmQuery(value: object): boolean {
-  return ("createQueryBuilder" in value && !("isInitialized" in value)) || "isTransactionActive" in value;
-}
-
-/** Whether a value is a query of Prisma, or is no instance of a class and has methods that may make one. */
-function canPrismaQuery(value: object): boolean {
-  return "then" in value || (value.constructor?.name === "Object" && hasMethods(value));
-}
-
-function hasMethods(value: object): boolean {
-  return (
-    value.constructor?.name !== "Object" ||
-    Reflect.ownKeys(value).some((key) => typeof Reflect.get(value, key) === "function")
   );
 }

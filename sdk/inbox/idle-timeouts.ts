@@ -28,7 +28,7 @@ export async function skipIdleTimeouts(
       return await driver.transact(run, limits);
     } catch (error) {
       if (hasBegun || retries === MAX_RETRIES || !hasSqlState(error, IDLE_SESSION_TIMEOUT)) throw error;
-      // Connections that fell idle together close together, and Drizzle never releases one on which BEGIN fails.
+      // Connections that fell idle together close together, and a library may never release one on which BEGIN fails.
       await pause(CLOSE_WAIT_MS);
       if (!isWanted()) throw error;
     }

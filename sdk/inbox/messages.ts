@@ -23,6 +23,8 @@ export const CAUGHT_ERROR =
   "The transaction was rolled back, because one of its statements failed and the handler went on. Await every query, and catch an SQL error only around a savepoint.";
 export const OWN_ROLLBACK =
   "The handler rolled back the inbox's transaction. Throw an error instead, or return to commit.";
+export const LATE_QUERY =
+  "The handler used tx or record after its call had ended. Await every query and every record before you return.";
 export const OWN_COMMIT =
   "a handler committed the inbox's transaction itself, so what it did afterwards is not part of it. Remove its BEGIN and COMMIT.";
 export const FAILED_AFTER_COMMIT =

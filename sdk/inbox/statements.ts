@@ -3,7 +3,7 @@ import type { Statement } from "../outbox-transaction.ts";
 import { COMMIT_DURABLY, identify, markAllSql } from "./marks.ts";
 
 // The statements that the inbox adds to a handler's transaction. Each returns one text, so that a driver's own type parsers
-// cannot change its meaning. Each placeholder appears once and in order, because Knex replaces them with question marks.
+// cannot change its meaning. Each placeholder appears once and in order, because some libraries replace them with question marks.
 
 /** The longest wait for another transaction that has marked the same event. */
 export const MARK_WAIT_MS = 2_000;

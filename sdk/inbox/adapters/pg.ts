@@ -1,9 +1,11 @@
-import { hasSqlState } from "../deliveries/describe-error.ts";
-import { queryText } from "../outbox-transaction.ts";
-import { within } from "../timers.ts";
-import type { Driver, ExtraConnection } from "./driver.ts";
-import type { Guard } from "./guard.ts";
-import { READ_ONLY } from "./statements.ts";
+import { hasSqlState } from "../../deliveries/describe-error.ts";
+import { queryText } from "../../outbox-transaction.ts";
+import { within } from "../../timers.ts";
+import { type Connection, type Driver, type ExtraConnection, guardedConnection } from "../driver.ts";
+import { DEFAULT_RULES, type Guard, type GuardRules } from "../guard.ts";
+import { READ_ONLY } from "../statements.ts";
+
+// The adapter for pg. Tested with 8.16 and 8.23.
 
 /** What the inbox reads of a pg pool's options. */
 export interface PgOptions {
@@ -22,20 +24,38 @@ export interface PgPool {
   on(event: "acquire", listener: (client: PgClient) => void): unknown;
 }
 
-interface PgClient {
+/** What the inbox uses of a pg client. */
+export interface PgClient {
   query(text: string, values?: unknown[]): Promise<unknown>;
   release(shouldClose?: boolean): void;
   on(event: "error", listener: (error: Error) => void): unknown;
 }
 
-/** The part of a Drizzle database that sends its queries. */
-export interface DrizzleSession {
-  client: unknown;
-  transaction<T>(run: (tx: { readonly session?: unknown }) => T): Promise<Awaited<T>>;
-}
+/** What the guard knows about a client of pg. */
+export const PG_RULES: GuardRules = {
+  ...DEFAULT_RULES,
+  sqlOf: (name, [query]) => name === "query" && ((query as { text?: string } | undefined)?.text ?? query),
+  callbackOf: (name, args) => name === "query" && args.at(-1),
+};
 
 /** The pools and clients that have a listener, with the first error of each. */
 const firstErrors = new WeakMap<PgPool | PgClient, Error | undefined>();
+
+/** Recognises a pool by its members, so that pg need not be installed. */
+export function isPgPool(value: unknown): value is PgPool {
+  const { idleCount, connect } = Object(value) as Record<string, unknown>;
+  return typeof idleCount === "number" && typeof connect === "function";
+}
+
+/** Whether a value is a single connection of pg. */
+export function isPgClient(value: unknown): boolean {
+  return "connectionParameters" in Object(value) && typeof (value as PgPool).connect === "function";
+}
+
+/** The connection of a transaction function that passes a client of pg. */
+export function pgConnection(tx: object): Connection | undefined {
+  return isPgClient(tx) ? guardedConnection(tx, PG_RULES) : undefined;
+}
 
 /** Returns a warning if a pg pool with these options cannot recover from connection attempts that hang. */
 export function checkPgOptions(options: PgOptions | undefined): string[] {
@@ -46,8 +66,11 @@ export function checkPgOptions(options: PgOptions | undefined): string[] {
   ];
 }
 
-/** Runs transactions on connections of a pg pool. With a `session` of Drizzle, the handler's `tx` is Drizzle's. */
-export function createPgDriver(pool: PgPool, session?: DrizzleSession): Driver {
+/** Runs transactions on connections of a pg pool. The handler's `tx` is the guarded client, or what `toTx` makes of that. */
+export function createPgDriver(
+  pool: PgPool,
+  toTx: (client: PgClient, guard: Guard) => unknown = (client) => client,
+): Driver {
   // Another library may take the connections from the pool.
   if (!firstErrors.has(pool)) pool.on("acquire", listenForErrors);
   listenForErrors(pool);
@@ -63,7 +86,9 @@ export function createPgDriver(pool: PgPool, session?: DrizzleSession): Driver {
       await client.query("begin");
       await work({
         own: client,
-        forHandler: ({ protect }) => toHandlerTx(client, session, protect),
+        rules: PG_RULES,
+        callHandler: async (guard, handle) =>
+          handle(await toTx(withoutRelease(guard.protect(client)), guard)),
         closeReason: () => firstErrors.get(client),
       });
       await client.query("commit");
@@ -126,34 +151,11 @@ function extraConnectionOf(pool: PgPool): ExtraConnection {
   };
 }
 
-function toHandlerTx(
-  client: PgClient,
-  session: DrizzleSession | undefined,
-  protect: Guard["protect"],
-): unknown {
-  // Releasing it, as one does with a client of one's own, would give an open transaction to the pool.
-  const guarded = new Proxy(protect(client), {
+/** Releasing the client, as one does with a client of one's own, would give an open transaction to the pool. */
+function withoutRelease(client: PgClient): PgClient {
+  return new Proxy(client, {
     get: (target, key) => (key === "release" ? () => {} : Reflect.get(target, key)),
   });
-  // The guard also sees Drizzle's builders, so that it notices a write that never runs.
-  return session ? toDrizzleTx(session, guarded).then(protect) : guarded;
-}
-
-/**
- * Returns a transaction of Drizzle on a client that is already in one. Its own `transaction` would keep the client to itself, so
- * the inbox could not close a connection that hangs.
- */
-async function toDrizzleTx(shared: DrizzleSession, client: PgClient): Promise<object> {
-  const session = Object.create(shared) as DrizzleSession;
-  // This takes Drizzle's BEGIN and COMMIT.
-  session.client = { query: () => Promise.resolve({ rows: [] }) };
-  const tx = await session.transaction((made) => made);
-  if (tx.session !== session)
-    throw new TypeError(
-      "The inbox does not know this version of Drizzle. Pass (run) => db.transaction(run) to createInbox.",
-    );
-  session.client = client;
-  return tx;
 }
 
 /** pg emits an error when PostgreSQL closes a connection, which ends the process unless it has a listener. Queries fail by themselves. */

@@ -1,0 +1,115 @@
+import { describeErrorForLog, hasSqlState } from "../deliveries/describe-error.ts";
+import { isDeliveryOutcome } from "../deliveries/errors.ts";
+import { log, warnOnce } from "../logger.ts";
+import { queryText } from "../outbox-transaction.ts";
+import type { OutboxOptions } from "../outbox/checker.ts";
+import { createOutbox } from "../outbox/create-outbox.ts";
+import type { Connection } from "./driver.ts";
+import { createGuard, type Guard } from "./guard.ts";
+import { type InboxCall, InboxError, type OpenTransaction } from "./inbox.ts";
+import {
+  AWAITED_BUILDER,
+  CAUGHT_ERROR,
+  CONNECTION_LOST,
+  describeLateQuery,
+  explainFailedRecord,
+  LATE_QUERY,
+  OWN_COMMIT,
+  OWN_ROLLBACK,
+  UNUSED_BUILDER,
+} from "./messages.ts";
+import type { Progress } from "./progress.ts";
+import { statusStatement } from "./statements.ts";
+
+// The phases "handling" and "checking". progress.ts draws all phases.
+
+/** One call of a handler, with its transaction's progress. */
+export interface Attempt {
+  readonly inboxName: string;
+  readonly limits: OutboxOptions["limits"];
+  readonly call: InboxCall;
+  readonly work: (transaction: OpenTransaction<unknown>) => Promise<void>;
+  readonly progress: Progress;
+}
+
+/** Calls the handler, and resolves if its work may be committed. After a failure, it rejects even if the handler goes on. */
+export async function handleAndCheck(connection: Connection, attempt: Attempt): Promise<void> {
+  const { call, progress } = attempt;
+  // The phase alone cannot tell, because a transaction function that retries returns to "handling" with another call.
+  let hasEnded = false;
+  function check(): void {
+    if (!hasEnded && !progress.failure) return;
+    const error = new InboxError("TRANSACTION_ENDED", LATE_QUERY);
+    // Some of its work is missing, and it may not be too late to roll the rest back.
+    if (progress.phase === "committing" && !progress.failure)
+      log(call.options, "error", `${describeLateQuery(call.events)} ${describeErrorForLog(error)}`);
+    else progress.fail(error);
+    throw error;
+  }
+  const guard = createGuard(check, connection.rules);
+
+  progress.enter("handling");
+  const handling = callHandler(connection, attempt, guard, check).catch((error: unknown) => {
+    // A query on a closed connection does not say why it was closed.
+    const cause = isDeliveryOutcome(error) ? undefined : connection.closeReason?.();
+    progress.fail(cause ? new InboxError("CONNECTION_LOST", CONNECTION_LOST, { cause }) : error);
+  });
+  await Promise.race([handling, progress.failed]);
+  hasEnded = true;
+
+  progress.enter("checking");
+  if (progress.failure) await connection.stallIfClosed?.();
+  await guard.end();
+  await checkStatus(connection, attempt);
+  progress.throwIfFailed();
+}
+
+async function callHandler(
+  connection: Connection,
+  { inboxName, limits, call, work, progress }: Attempt,
+  guard: Guard,
+  check: () => void,
+): Promise<void> {
+  const records: Promise<string>[] = [];
+  const record: OpenTransaction<unknown>["record"] = (event) => {
+    const { schemas, strict, registry, logger } = call.options;
+    const recording = (async () => {
+      check();
+      return await createOutbox({ schemas, strict, registry, logger, limits })
+        .record(connection.own, event)
+        .catch(explainFailedRecord);
+    })();
+    // Its error fails the call or is logged, so it need not end the process if the handler has not awaited it.
+    recording.catch(() => {});
+    records.push(recording);
+    return recording;
+  };
+  await connection.callHandler(guard, async (tx) => {
+    progress.throwIfFailed();
+    progress.status = "unknown";
+    await work({ positions: progress.begun!.positions, tx, record });
+    await Promise.all(records);
+  });
+  const unused = guard.unusedWrites();
+  if (unused.includes("awaited")) throw new TypeError(AWAITED_BUILDER);
+  // This is no error, because a handler may build a query and then decide not to run it.
+  if (unused.length > 0)
+    warnOnce(call.options, `a handler with the inbox ${JSON.stringify(inboxName)} ${UNUSED_BUILDER}`);
+}
+
+/** After an SQL error, even one that the handler has caught, COMMIT would roll back and report success. */
+async function checkStatus(connection: Connection, { call, progress }: Attempt): Promise<void> {
+  try {
+    const statement = statusStatement(progress.begun!.transactionId);
+    progress.status = await queryText(connection.own, statement, "The inbox");
+  } catch (cause) {
+    if (hasSqlState(cause, "25P02")) progress.status = "error";
+    return progress.fail(
+      progress.status === "error"
+        ? new InboxError("NOT_COMMITTED", CAUGHT_ERROR, { cause })
+        : new InboxError("CONNECTION_LOST", CONNECTION_LOST, { cause: connection.closeReason?.() ?? cause }),
+    );
+  }
+  if (progress.status === "committed") warnOnce(call.options, OWN_COMMIT);
+  else if (progress.status !== "open") progress.fail(new InboxError("NOT_COMMITTED", OWN_ROLLBACK));
+}
