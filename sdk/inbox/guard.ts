@@ -35,19 +35,35 @@ export interface Guard {
   protect<T extends object>(tx: T): T;
   /** Calls a method as a proxy would. */
   call(method: Method, self: unknown, name: PropertyKey, args: unknown[]): unknown;
-  /** Adds a step to `end`. */
-  onEnd(cleanUp: () => Promise<void>): void;
+  /** Throws if a query may not run. */
+  check(): void;
+  /** Resolves once `end` has been called. */
+  readonly ended: Promise<void>;
   /** Fails the savepoints that are still open, and resolves once the library has rolled them back. Call it once `check` throws. */
   end(): Promise<unknown>;
   /** The possible writes that the handler has built, but has neither run nor used in another query. */
   unusedWrites(): readonly ("built" | "awaited")[];
 }
 
-/** Creates the guard of one transaction. It calls `check` before each method. If `check` throws, the method's result rejects. */
-export function createGuard(check: () => void, rules: GuardRules): Guard {
+/** A statement that does nothing but roll back a whole transaction. */
+const ROLLBACK = /^\s*(rollback|abort)(\s+(work|transaction))?[\s;]*$/i;
+/** SQL that may commit. */
+const COMMIT = /\bcommit\b|(^|;)\s*end\b/i;
+
+/**
+ * Creates the guard of one transaction. It calls `check` before each method, and says whether the handler has rolled the
+ * transaction back by itself. If `check` throws, the method's result rejects.
+ */
+export function createGuard(check: (hasRolledBack: boolean) => void, rules: GuardRules): Guard {
   const targets = new WeakMap<object, object>();
+  /** An object keeps its proxy, so that it can be compared and used as a key. */
+  const proxies = new WeakMap<object, object>();
+  /** What the handler has stored in the library's objects, such as the current user. */
+  const stored = new WeakSet<object>();
+  /** How the handler has ended the transaction by itself. After a commit, a rollback belongs to a transaction of its own. */
+  let ownEnd: "commit" | "rollback" | undefined;
   const unusedWrites = new Map<unknown, "built" | "awaited">();
-  const cleanUps: Promise<unknown>[] = [];
+  const savepoints: Promise<unknown>[] = [];
   let end: () => void;
   const ended = new Promise<void>((resolve) => (end = resolve));
 
@@ -59,6 +75,7 @@ export function createGuard(check: () => void, rules: GuardRules): Guard {
 
   /** A builder's fields hold the query's values, which must reach the driver unchanged. Only its methods and getters are guarded. */
   function wrap<T extends object>(target: T, isBuilder: boolean, owner?: object, name: PropertyKey = ""): T {
+    if (proxies.has(target)) return proxies.get(target) as T;
     const proxy = new Proxy(target, {
       // The real object is `this`, because a proxy has no private fields.
       apply: (_, self, args) => call(target as Method, owner ?? unwrap(self), name, args.map(unwrap)),
@@ -67,31 +84,46 @@ export function createGuard(check: () => void, rules: GuardRules): Guard {
         // `await` looks for `then`, and does nothing if the builder has no such method.
         if (unusedWrites.delete(target) && key === "then" && value === undefined)
           unusedWrites.set(target, "awaited");
-        if (isData(value) || isFixed(target, key) || isClass(value as object)) return value;
+        if (isData(value) || isFixed(target, key) || isClass(value as object) || stored.has(value as object))
+          return value;
         if (isBuilder && typeof value === "object") {
           const isGetter = key in Object(Object.getPrototypeOf(target));
           if (!isGetter || !rules.canQuery(value!)) return value;
         }
         return wrap(value as object, isBuilder, target, key);
       },
+      set(_, key, value) {
+        if (typeof value === "object" && value !== null) stored.add(value as object);
+        return Reflect.set(target, key, value);
+      },
     });
     targets.set(proxy, target);
+    // A method's proxy belongs to one owner.
+    if (typeof target !== "function") proxies.set(target, proxy);
     return proxy;
   }
 
   function call(method: Method, self: unknown, name: PropertyKey, args: unknown[]): unknown {
+    const sql = rules.sqlOf?.(name, args);
+    const isRollback = typeof sql === "string" && ROLLBACK.test(sql);
     try {
-      check();
+      check(ownEnd === "rollback" && !isRollback);
     } catch (error) {
       // An open cursor would block the rollback.
       if (name === "next" || name === "return")
         Promise.resolve((self as AsyncIterator<unknown>).return?.()).catch(() => {});
       return refuse(error, name, args, rules.callbackOf?.(name, args));
     }
+    if (isRollback) {
+      ownEnd ??= "rollback";
+      // The result gets no proxy, because the statement may run only when it is awaited.
+      return Reflect.apply(method, self, args);
+    }
+    if (typeof sql === "string" && COMMIT.test(sql)) ownEnd = "commit";
     const isSavepoint = rules.savepointMethods.includes(name);
     const guardArgument = isSavepoint ? guardSavepoint : rules.builderMethods?.includes(name) && guardBuilder;
     const result: unknown = Reflect.apply(method, self, guardArgument ? args.map(guardArgument) : args);
-    if (isSavepoint) cleanUps.push(Promise.allSettled([result]).then(() => {}));
+    if (isSavepoint) savepoints.push(Promise.allSettled([result]).then(() => {}));
     if (
       isData(result) ||
       args.includes(result) ||
@@ -116,15 +148,16 @@ export function createGuard(check: () => void, rules: GuardRules): Guard {
       // Any other result has a meaning for the library, such as an array of queries to run.
       if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then !== "function") return result;
       let isOpen = true;
-      return Promise.race([result, ended.then(() => isOpen && check())]).finally(() => (isOpen = false));
+      return Promise.race([result, ended.then(() => isOpen && check(false))]).finally(() => (isOpen = false));
     };
   }
 
   return {
     protect: (tx) => wrap(tx, false),
     call,
-    onEnd: (cleanUp) => void cleanUps.push(ended.then(cleanUp)),
-    end: () => (end(), Promise.all(cleanUps)),
+    check: () => check(ownEnd === "rollback"),
+    ended,
+    end: () => (end(), Promise.all(savepoints)),
     unusedWrites: () => [...unusedWrites.values()],
   };
 }
@@ -151,7 +184,10 @@ function refuse(error: unknown, name: PropertyKey, args: unknown[], callback?: u
 function isData(value: unknown): boolean {
   if (typeof value !== "object" || value === null) return typeof value !== "function";
   if (Array.isArray(value) || ArrayBuffer.isView(value)) return true;
-  return ["Promise", "Date"].includes(value.constructor?.name) || ("pipe" in value && "destroyed" in value);
+  return (
+    ["Promise", "Date", "Map", "Set"].includes(value.constructor?.name) ||
+    ("pipe" in value && "destroyed" in value)
+  );
 }
 
 /** Whether a property belongs to the language, or is frozen, in which case a proxy has to return it unchanged. */

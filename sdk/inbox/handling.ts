@@ -37,9 +37,13 @@ export async function handleAndCheck(connection: Connection, attempt: Attempt): 
   const { call, progress } = attempt;
   // The phase alone cannot tell, because a transaction function that retries returns to "handling" with another call.
   let hasEnded = false;
-  function check(): void {
-    if (!hasEnded && !progress.failure) return;
-    const error = new InboxError("TRANSACTION_ENDED", LATE_QUERY);
+  function check(hasRolledBack: boolean): void {
+    const isLate = hasEnded || progress.failure !== undefined;
+    // After the handler's own ROLLBACK, a statement would commit on its own.
+    if (!isLate && !hasRolledBack) return;
+    const error = isLate
+      ? new InboxError("TRANSACTION_ENDED", LATE_QUERY)
+      : new InboxError("NOT_COMMITTED", OWN_ROLLBACK);
     // Some of its work is missing, and it may not be too late to roll the rest back.
     if (progress.phase === "committing" && !progress.failure)
       log(call.options, "error", `${describeLateQuery(call.events)} ${describeErrorForLog(error)}`);
@@ -49,7 +53,7 @@ export async function handleAndCheck(connection: Connection, attempt: Attempt): 
   const guard = createGuard(check, connection.rules);
 
   progress.enter("handling");
-  const handling = callHandler(connection, attempt, guard, check).catch((error: unknown) => {
+  const handling = callHandler(connection, attempt, guard).catch((error: unknown) => {
     // A query on a closed connection does not say why it was closed.
     const cause = isDeliveryOutcome(error) ? undefined : connection.closeReason?.();
     progress.fail(cause ? new InboxError("CONNECTION_LOST", CONNECTION_LOST, { cause }) : error);
@@ -68,13 +72,12 @@ async function callHandler(
   connection: Connection,
   { inboxName, limits, call, work, progress }: Attempt,
   guard: Guard,
-  check: () => void,
 ): Promise<void> {
   const records: Promise<string>[] = [];
   const record: OpenTransaction<unknown>["record"] = (event) => {
     const { schemas, strict, registry, logger } = call.options;
     const recording = (async () => {
-      check();
+      guard.check();
       return await createOutbox({ schemas, strict, registry, logger, limits })
         .record(connection.own, event)
         .catch(explainFailedRecord);

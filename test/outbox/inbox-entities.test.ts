@@ -1,5 +1,5 @@
-import { DataSource, type EntityManager, EntitySchema } from "typeorm";
-import { afterAll, beforeAll, expect, expectTypeOf, it, vi } from "vitest";
+import { DataSource, type EntityManager, EntitySchema, type EntitySubscriberInterface } from "typeorm";
+import { afterAll, beforeAll, expect, expectTypeOf, it, onTestFinished, vi } from "vitest";
 
 import { createInbox, type Inbox } from "../../sdk/outbox.ts";
 import { type Application, createApplication } from "../support/outbox/application.ts";
@@ -104,6 +104,91 @@ it("with TypeORM, a query that is under way during a rollback writes nothing aft
   await expect(failing).rejects.toThrow("no");
   await inserting;
   expect(await invoices.countBy({ manager: "many" })).toBe(0);
+});
+
+/** Adds a subscriber until the test has finished. */
+function subscribe(subscriber: EntitySubscriberInterface): void {
+  db.subscribers.push(subscriber);
+  onTestFinished(() => void db.subscribers.pop());
+}
+
+const insertOf = (id: string): string => `insert into invoice values ('${id}', 'Ada')`;
+const exists = (id: string): Promise<boolean> => db.getRepository(Invoice).existsBy({ id });
+
+it.each(["beforeTransactionRollback", "afterTransactionRollback", "the end of the call"])(
+  "with TypeORM, a statement that waits in beforeQuery until %s fails",
+  async (hook) => {
+    const [waiting, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    let inserting!: Promise<unknown>;
+    subscribe({
+      beforeQuery: ({ query }) =>
+        query === insertOf(hook) ? (waiting.resolve(), resumed.promise) : undefined,
+      [hook]: () => (resumed.resolve(), inserting),
+    });
+    const failing = runInbox(inbox, async (tx) => {
+      inserting = tx.query(insertOf(hook)).catch((error: unknown) => error);
+      await waiting.promise;
+      throw new Error("no");
+    });
+    await expect(failing).rejects.toThrow("no");
+    resumed.resolve();
+    expect([await inserting, await exists(hook)]).toMatchObject([{ reason: "TRANSACTION_ENDED" }, false]);
+  },
+);
+
+it("with TypeORM, a query from another asynchronous context fails during the rollback's hooks", async () => {
+  const resumed = Promise.withResolvers<EntityManager>();
+  const inserting = resumed.promise
+    .then((tx) => tx.query(insertOf("queued")))
+    .catch((error: unknown) => error);
+  subscribe({ afterTransactionRollback: ({ manager }) => (resumed.resolve(manager), inserting) });
+  await expect(runInbox(inbox, () => Promise.reject(new Error("no")))).rejects.toThrow("no");
+  expect([await inserting, await exists("queued")]).toMatchObject([{ reason: "TRANSACTION_ENDED" }, false]);
+});
+
+it("with TypeORM, a call that began before the handler returned is committed", async () => {
+  await runInbox(inbox, (tx) => void tx.save(tx.create(Invoice, { id: "not awaited" })));
+  expect(await exists("not awaited")).toBe(true);
+});
+
+it.each([
+  ["returns", async () => {}, "a nested transaction was still open"],
+  ["throws", () => Promise.reject(new Error("no")), "no"],
+])(
+  "with TypeORM, a handler that %s in a nested transaction leaves no transaction open",
+  async (id, end, message) => {
+    const running = runInbox(inbox, async (tx) => {
+      await tx.query(insertOf(id));
+      await tx.queryRunner!.startTransaction();
+      await end();
+    });
+    await expect(running).rejects.toThrow(message);
+    const open =
+      "select from pg_stat_activity where datname = current_database() and state = 'idle in transaction'";
+    expect([(await shop.owner.query(open)).rowCount, await exists(id)]).toEqual([0, false]);
+  },
+);
+
+it("with TypeORM, a handler cannot give its connection to the pool", async () => {
+  await runInbox(inbox, (tx) => tx.queryRunner!.release().then(() => tx.query(insertOf("released"))));
+  expect(await exists("released")).toBe(true);
+});
+
+it("with TypeORM, a transaction function can go on using its manager and its query runner", async () => {
+  const runner = db.createQueryRunner();
+  onTestFinished(() => runner.release());
+  let count = 0;
+  const shared = createInbox<EntityManager>(
+    (run) => runner.manager.transaction((tx) => run(tx).then(() => tx.query(insertOf(`own ${++count}`)))),
+    { name },
+  );
+  await runInbox(shared, () => {});
+  await expect(runInbox(shared, () => Promise.reject(new Error("no")))).rejects.toThrow("no");
+  await runInbox(shared, (tx) => tx.query(insertOf("handled")));
+  await runner.query(insertOf("afterwards"));
+  expect(await Promise.all(["own 1", "own 2", "handled", "afterwards"].map(exists))).toEqual(
+    Array(4).fill(true),
+  );
 });
 
 it("with Prisma, an entity from an extension keeps its identity", async () => {

@@ -70,6 +70,11 @@ it.each<[string, Work<pg.PoolClient>, object]>([
     { name: "TypeError" },
   ],
   ["its own rollback", ({ tx }) => tx.query("rollback"), { reason: "NOT_COMMITTED" }],
+  [
+    "its own rollback and a record",
+    ({ tx, record }) => tx.query("rollback").then(() => record({ source: "/billing", type: "billed" })),
+    { reason: "NOT_COMMITTED" },
+  ],
 ])("fails a handler that returns after %s", async (_, work, error) => {
   await expect(run(createInbox(shop.app, { name }), work)).rejects.toMatchObject(error);
   expect(await committed()).toEqual([0, 0, 0]);
@@ -169,6 +174,17 @@ it("warns once of a pg pool without a connection timeout", async () => {
   for (const db of [shop.app, drizzle(shop.app)])
     await run(createInbox(db, { name }), () => {}, undefined, { logger });
   expect(logger.warn.mock.calls).toEqual([[expect.stringContaining("connectionTimeoutMillis")]]);
+});
+
+it("counts a closed connection as the handler's fault if the role is read-only only by default", async () => {
+  const sql = postgres(shop.appUrl, { max: 2, connection: { default_transaction_read_only: true } });
+  onTestFinished(() => sql.end({ timeout: 5 }));
+  const inbox = createInbox<postgres.TransactionSql>((work) => sql.begin("read write", work), { name });
+  const error = await run(inbox, ({ tx }) => tx`select pg_terminate_backend(pg_backend_pid())`).catch(
+    (thrown: unknown) => thrown,
+  );
+  expect(error).toBeInstanceOf(Error);
+  expect(error).not.toMatchObject({ reason: "DATABASE_ERROR" });
 });
 
 it("says how to mend a missing grant", async () => {

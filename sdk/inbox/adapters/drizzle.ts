@@ -8,6 +8,7 @@ import { createPgDriver, isPgPool, type PgClient } from "./pg.ts";
 /** The part of a Drizzle database that sends its queries. */
 interface Session {
   client: unknown;
+  logger?: { logQuery(): void };
   transaction<T>(run: (tx: { readonly session?: unknown }) => T): Promise<Awaited<T>>;
 }
 
@@ -42,7 +43,8 @@ export function drizzleConnection(tx: object): Connection | undefined {
  */
 async function transactionOn(client: PgClient, shared: Session): Promise<object> {
   const session = Object.create(shared) as Session;
-  // This takes Drizzle's BEGIN and COMMIT.
+  // These take Drizzle's BEGIN and COMMIT, which would show in its log as an empty transaction.
+  session.logger = { logQuery() {} };
   session.client = { query: () => Promise.resolve({ rows: [] }) };
   const tx = await session.transaction((made) => made);
   if (tx.session !== session)
@@ -50,5 +52,6 @@ async function transactionOn(client: PgClient, shared: Session): Promise<object>
       "The inbox does not know this version of Drizzle. Pass (run) => db.transaction(run) to createInbox.",
     );
   session.client = client;
+  delete session.logger;
   return tx;
 }

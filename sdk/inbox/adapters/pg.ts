@@ -10,7 +10,7 @@ import { READ_ONLY } from "../statements.ts";
 /** What the inbox reads of a pg pool's options. */
 export interface PgOptions {
   readonly max?: number;
-  readonly connectionTimeoutMillis?: number;
+  readonly connectionTimeoutMillis?: number | undefined;
 }
 
 /** What the inbox uses of a pg pool. */

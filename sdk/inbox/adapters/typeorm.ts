@@ -40,6 +40,8 @@ interface Callers {
 /** A query runner whose methods have been replaced. A transaction function may use it for several handlers in turn. */
 interface Guarded {
   latestGuard: Guard;
+  /** After a handler has failed, the depth at which it began. */
+  rollbackDepth: number;
   /** The statements that have not been answered. */
   readonly running: Set<unknown>;
 }
@@ -85,15 +87,13 @@ export function typeOrmConnection(tx: Transaction): Connection | undefined {
       const callers = await (loading ??= createCallers());
       const guarded = guardedRunners.get(runner) ?? guardRunner(runner, guard, callers);
       guarded.latestGuard = guard;
-      // Otherwise, TypeORM would end only an open savepoint, and give the connection to the pool in mid-transaction.
-      guard.onEnd(async () => {
-        if (guarded.running.size > 0) await untilIdle(guarded);
-        runner.transactionDepth = Math.min(runner.transactionDepth, depth);
-      });
+      let hasFinished = false;
+      void guard.ended.then(() => (guarded.rollbackDepth = hasFinished ? Infinity : depth));
       await callers.run({ runner, guard }, () => handle(tx));
       // One call, such as `save`, can send several statements. If it began in time, it may finish.
       await untilIdle(guarded);
       if (runner.transactionDepth > depth) throw new InboxError("NOT_COMMITTED", OPEN_SAVEPOINT);
+      hasFinished = true;
     },
   };
 }
@@ -107,7 +107,7 @@ async function createCallers(): Promise<Callers> {
 }
 
 function guardRunner(runner: QueryRunner, latestGuard: Guard, callers: Callers): Guarded {
-  const guarded: Guarded = { latestGuard, running: new Set() };
+  const guarded: Guarded = { latestGuard, rollbackDepth: Infinity, running: new Set() };
   guardedRunners.set(runner, guarded);
   let state: "open" | "rolling back" | "released" = "open";
   const caller = (): Caller | undefined =>
@@ -144,6 +144,9 @@ function guardRunner(runner: QueryRunner, latestGuard: Guard, callers: Callers):
   };
   runner.rollbackTransaction = async () => {
     if (caller()) return await rollback();
+    // TypeORM would otherwise end only a savepoint that the handler has left open, and give the transaction to the pool.
+    runner.transactionDepth = Math.min(runner.transactionDepth, guarded.rollbackDepth);
+    guarded.rollbackDepth = Infinity;
     state = "rolling back";
     await callers.run({ runner }, rollback).finally(() => (state = "open"));
   };

@@ -1,20 +1,10 @@
 import { LIBRARY_NAMES } from "../../support/outbox/inbox-libraries.ts";
+import { installForSuite, OLDER_LIBRARIES, OLDEST_KYSELY } from "../../support/outbox/library-versions.ts";
 import { testScenarios } from "./runner.suite.ts";
-import { conformanceOf, installForSuite } from "./typescript.ts";
+import { conformanceOf } from "./typescript.ts";
 
-// Versions that are about a year old. docs/reference/inbox.md lists them.
-
-const folder = installForSuite([
-  "pg@8.16.3",
-  "postgres@3.4.7",
-  "drizzle-orm@0.44.7",
-  "kysely@0.28.7",
-  "kysely-postgres-js@3.0.0",
-  "typeorm@0.3.27",
-  "@prisma/client@6.19.0",
-  "@prisma/adapter-pg@6.19.0",
-]);
-const oldestKysely = installForSuite(["pg@8.16.3", "kysely@0.27.6"]);
+const folder = installForSuite(OLDER_LIBRARIES);
+const oldestKysely = installForSuite(OLDEST_KYSELY);
 
 testScenarios(
   [

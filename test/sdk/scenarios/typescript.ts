@@ -1,10 +1,7 @@
 import { join } from "node:path";
-import { afterAll, beforeAll } from "vitest";
 
 import { isSkipped as lacksPgBouncer } from "../../support/postgres/pgbouncer.ts";
 import { type LibraryName } from "../../support/outbox/inbox-libraries.ts";
-import { INSTALL_MS } from "../../support/install-limit.ts";
-import { createProject } from "../../support/sdk/installed.ts";
 import { INBOX_SCENARIOS } from "./inbox-table.ts";
 import {
   LIBRARY_SCENARIOS,
@@ -76,12 +73,4 @@ export function conformanceOf(library: LibraryName, folder?: string): Variant {
     [...OUTAGE_SCENARIOS, ...poolScenariosOf(library), ...rows, ...SHUTDOWN_SCENARIOS],
     folder,
   );
-}
-
-/** Installs packages before the current suite, and returns their folder. */
-export function installForSuite(packages: readonly string[]): string {
-  const project = createProject();
-  beforeAll(async () => void (await project.install(packages)), INSTALL_MS);
-  afterAll(() => project[Symbol.dispose]());
-  return project.folder;
 }
