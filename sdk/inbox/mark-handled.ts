@@ -2,23 +2,22 @@ import { type ReceivedEvent } from "../cloudevents/received-event.ts";
 import { hasSqlState } from "../deliveries/describe-error.ts";
 import { warnOnce } from "../logger.ts";
 import { queryText, type Transaction } from "../outbox-transaction.ts";
-import { COMMIT_DURABLY, identify, markAllSql } from "./marks.ts";
+import { identify } from "./marks.ts";
 import { handlerOf, noteMark, sharesConnection } from "./running-handlers.ts";
+import { COMMIT_DURABLY, FULL_TRANSACTION_ID, HAS_COMMITTED, markAllSql } from "./shared-sql.ts";
 import { READ_ONLY } from "./statements.ts";
 
-/** The process id tells apart the transactions of different servers. */
-const CONNECTION = "txid_current()::text || '/' || pg_backend_pid()::text";
 const NO_TRANSACTION = "no transaction";
 
 /**
  * Marks the events only in the transaction $1. Outside a transaction, each statement has an id of its own.
  * The result is text, so that a driver's own type parsers cannot change its meaning.
  */
-const MARK_ALL = `select case when ${CONNECTION} = $1::text
+const MARK_ALL = `select case when ${FULL_TRANSACTION_ID} = $1::text
   then ${markAllSql("$2::text", "$3::text")}::text else '${NO_TRANSACTION}' end as positions,
   ${COMMIT_DURABLY} as synchronous_commit`;
 
-const HAVE_COMMITTED = `select bool_and(txid_status(id::bigint) is not distinct from 'committed')::text as committed
+const HAVE_COMMITTED = `select bool_and(${HAS_COMMITTED} is true)::text as committed
   from json_array_elements_text($1::text::json) as id`;
 
 type Caller = "markHandled" | "markAllHandled";
@@ -102,7 +101,7 @@ async function mark<Event extends ReceivedEvent>(
     });
   // A mark that committed on its own would make the retry of a failed handler skip its work. Only PostgreSQL can rule
   // that out: a driver that reports an open transaction may already have another handler's COMMIT in its queue.
-  const connection = await query(`select ${CONNECTION} as id`, []);
+  const connection = await query(`select ${FULL_TRANSACTION_ID} as id`, []);
   // The second condition finds handlers that `consume` does not run, such as those of webhooks.
   if ((handler && sharesConnection(handler, connection)) || (marking.get(connection) ?? tx) !== tx)
     warnOnce(
@@ -119,11 +118,10 @@ async function mark<Event extends ReceivedEvent>(
     );
 
   const positions = new Set(JSON.parse(result) as number[]);
-  const transactionId = connection.split("/")[0]!;
   const haveCommitted = new Map<readonly string[], string>();
   for (const [index, event] of events.entries()) {
     const key = JSON.stringify([consumer, identities[index]]);
-    const earlier = noteMark(event, { key, transactionId, isNew: positions.has(index) });
+    const earlier = noteMark(event, { key, transactionId: connection, isNew: positions.has(index) });
     if (earlier === undefined) continue;
     if (!haveCommitted.has(earlier))
       haveCommitted.set(earlier, await query(HAVE_COMMITTED, [JSON.stringify(earlier)]));

@@ -1,6 +1,15 @@
 import type { ReceivedEvent } from "../cloudevents/received-event.ts";
 import type { Statement } from "../outbox-transaction.ts";
-import { COMMIT_DURABLY, identify, markAllSql } from "./marks.ts";
+import { identify } from "./marks.ts";
+import {
+  CANCEL,
+  COMMIT_DURABLY,
+  END_IF_READ_ONLY,
+  IS_READ_ONLY,
+  lowerTimeoutSql,
+  markAllSql,
+  SERVER,
+} from "./shared-sql.ts";
 
 // The statements that the inbox adds to a handler's transaction. Each returns one text, so that a driver's own type parsers
 // cannot change its meaning. Each placeholder appears once and in order, because some libraries replace them with question marks.
@@ -22,24 +31,13 @@ export interface Begun {
   readonly positions: readonly number[];
 }
 
-/** When one backend is killed, PostgreSQL recovers without a new start time, but it resets its statistics. */
-const SERVER = `concat(extract(epoch from pg_postmaster_start_time()), '+',
-  extract(epoch from pg_stat_get_bgwriter_stat_reset_time()))`;
-const IS_SESSION_READ_ONLY =
-  "(pg_is_in_recovery() or current_setting('default_transaction_read_only')::bool)";
-
-/** SQL: lowers a timeout for this transaction, unless the application has set a lower one. `limit` is a text such as '5ms'. */
-const lower = (setting: string, limit: string): string => `set_config('${setting}', case
-  when nullif(current_setting('${setting}')::interval, '0') < ${limit}::interval then current_setting('${setting}')
-  else ${limit} end, true)`;
-
 // Each step uses the one before it, which fixes their order. The timeouts free the locks of a process that has frozen.
 const beginSql = (markSql: string): string => `
 with given as materialized (
-  select $1::text as timeout, current_setting('lock_timeout') as lock_timeout
+  select $1::text::int as timeout, current_setting('lock_timeout') as lock_timeout
 ), limited as materialized (
-  select lock_timeout, ${lower("idle_in_transaction_session_timeout", "timeout")} as idle,
-    ${lower("statement_timeout", "timeout")} as statement, ${lower("lock_timeout", `'${MARK_WAIT_MS}ms'`)} as lock
+  select lock_timeout, ${lowerTimeoutSql("idle_in_transaction_session_timeout", "timeout")} as idle,
+    ${lowerTimeoutSql("statement_timeout", "timeout")} as statement, ${lowerTimeoutSql("lock_timeout", MARK_WAIT_MS)} as lock
   from given
 ), done as materialized (
   select lock_timeout, ${markSql} as positions from limited
@@ -60,7 +58,7 @@ export function beginStatement(
   events: readonly ReceivedEvent[],
   timeoutMs: number,
 ): Statement {
-  const timeout = `${Math.ceil(Math.min(timeoutMs, MAX_TIMEOUT_MS))}ms`;
+  const timeout = String(Math.ceil(Math.min(timeoutMs, MAX_TIMEOUT_MS)));
   const identities = events.map((event) => identify("The inbox", event));
   if (identities.length !== 1)
     return { text: BEGIN_BATCH, values: [timeout, consumer, JSON.stringify(identities)] };
@@ -91,24 +89,19 @@ export interface Inquiry extends Pick<Begun, "server"> {
 /** Asks about a transaction whose own connection cannot answer. It returns {@link Inquiry} as JSON. */
 export function inquiryStatement({ transactionId }: Begun): Statement {
   // txid_status fails for an id that the server has not reached.
-  const text = `select json_build_object('server', ${SERVER}, 'isReadOnly', ${IS_SESSION_READ_ONLY}, 'hasCommitted',
+  const text = `select json_build_object('server', ${SERVER}, 'isReadOnly', ${IS_READ_ONLY}, 'hasCommitted',
       case when id < txid_snapshot_xmax(txid_current_snapshot()) then txid_status(id) = 'committed' end)::text as inquiry
     from (select $1::text::bigint as id) as given`;
   return { text, values: [transactionId] };
 }
 
-/**
- * Ends its own session if that is read-only, which it may stay after the database accepts writes again. The server has to
- * end it, because most libraries cannot discard a connection, and a pooler would keep its own.
- */
+/** Ends the session in which it runs, if that is read-only. */
 export const END_READ_ONLY_SESSION: Statement = {
-  text: `select (case when ${IS_SESSION_READ_ONLY} then pg_terminate_backend(pg_backend_pid()) end)::text as ended`,
+  text: `select (${END_IF_READ_ONLY})::text as ended`,
   values: [],
 };
 
-/** Cancels the statement that a transaction is running, which frees its locks. A role may do that to its own connections. */
-export function cancelStatement({ processId, transactionId }: Begun): Statement {
-  const text = `select count(pg_cancel_backend(pid))::text as count from pg_stat_activity
-    where pid = $1::text::int and backend_xid::text::bigint = mod($2::text::bigint, 4294967296)`;
-  return { text, values: [processId, transactionId] };
+/** Cancels the statement that a transaction is running. */
+export function cancelStatement({ transactionId, server, processId }: Begun): Statement {
+  return { text: CANCEL, values: [`${transactionId}/${server}/${processId}`] };
 }

@@ -8,7 +8,7 @@ export interface NewEntry extends Omit<RecordedEvent, "id" | "time"> {
   readonly time: string | null;
 }
 
-/** Every value is sent as text, so that no driver re-encodes it. */
+/** Every value is sent as text, so that no driver re-encodes it. The Python SDK has the same statement. */
 const RECORD_ONE =
   "select weir.record_event_bytes($1::text, $2::text, decode($3::text, 'base64'), $4::text, $5::text, $6::text, " +
   "$7::text::jsonb, $8::text::timestamptz) as name";

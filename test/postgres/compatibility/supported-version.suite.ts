@@ -9,7 +9,7 @@ import { findFoldingErrors } from "./case-folding.ts";
 import { renderSchema } from "./catalog.ts";
 import { diagnose } from "../../support/postgres/diagnose.ts";
 import { describeNetworkCut } from "./network-cut.suite.ts";
-import { startOtherServer } from "./other-server.ts";
+import { startOtherServer } from "../../support/postgres/other-server.ts";
 import {
   createOwnedDatabase,
   type OwnedDatabase,

@@ -11,7 +11,7 @@ import { PARTITIONS, readEvents, startRelay } from "../../support/outbox/relays.
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
 import { diagnose } from "../../support/postgres/diagnose.ts";
-import { startOtherServer } from "./other-server.ts";
+import { startOtherServer } from "../../support/postgres/other-server.ts";
 import { listSchemas, queryOnce, unusualDefaultsOf } from "../../support/postgres/owned-database.ts";
 import { describeVersion, SLOW_MS } from "./supported-version.suite.ts";
 

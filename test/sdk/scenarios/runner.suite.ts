@@ -40,8 +40,15 @@ export interface Variant {
   readonly scenarios: readonly Scenario[];
 }
 
-/** Adds a test for each scenario of each variant to the current suite, with one Weir for them all. */
-export function testScenarios(variants: readonly Variant[], concurrency: number = CONCURRENCY): void {
+/**
+ * Adds a test for each scenario of each variant to the current suite, with one Weir for them all. `serverUrl` returns the
+ * superuser URL of the handlers' PostgreSQL, if that is not the run's own.
+ */
+export function testScenarios(
+  variants: readonly Variant[],
+  concurrency: number = CONCURRENCY,
+  serverUrl?: () => string,
+): void {
   let stage: Stage;
   let drivers: Driver[];
   vi.setConfig({ maxConcurrency: concurrency });
@@ -49,7 +56,7 @@ export function testScenarios(variants: readonly Variant[], concurrency: number 
   beforeAll(async () => {
     await using stack = new AsyncDisposableStack();
     const fixture = stack.use(await startDeliveryFixture({ serve: true, workers: false }));
-    const application = stack.use(await createApplication());
+    const application = stack.use(await createApplication(serverUrl?.()));
     await application.owner.query(`
       ${WORK_TABLES};
       grant select, insert, update on work, counter to ${application.appRole};

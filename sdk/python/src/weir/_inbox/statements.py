@@ -1,4 +1,4 @@
-"""The inbox's SQL, which is that of sdk/inbox/. Each statement returns one text, whatever a driver's type parsers."""
+"""The inbox's SQL, as in sdk/inbox/shared-sql.ts. Each statement returns one text, whatever a driver's type parsers."""
 
 import json
 import math
@@ -54,10 +54,12 @@ def lower(setting: str, milliseconds: object) -> str:
 
 
 # Changes when the server starts, and when it recovers from a crash, which resets its statistics. In both cases, and on
-# another server, the number of a transaction that did not commit may be used again.
+# another server, the number of a transaction that did not commit may be used again. PostgreSQL 14 would read its
+# statistics file in every transaction, so there a recovery goes unnoticed.
 SERVER = """concat(extract(epoch from pg_postmaster_start_time()), '+',
-  extract(epoch from pg_stat_get_bgwriter_stat_reset_time()))"""
-TRANSACTION_ID = f"txid_current()::text || '/' || {SERVER}"
+  case when current_setting('server_version_num')::int >= 150000
+  then extract(epoch from pg_stat_get_bgwriter_stat_reset_time()) end)"""
+TRANSACTION_ID = f"concat_ws('/', txid_current(), {SERVER}, pg_backend_pid())"
 # Whether the whole session is read-only, and not just a transaction that the application has made so.
 IS_READ_ONLY = """(pg_is_in_recovery()
   or current_setting('default_transaction_read_only')::bool and current_setting('transaction_read_only')::bool)"""
@@ -105,12 +107,13 @@ GIVEN_ID = """(select split_part(id, '/', 1)::bigint as number, split_part(id, '
 STATUS = f"""select case when txid_current_if_assigned() = number then 'open' when server <> {SERVER} then 'unknown'
   when txid_status(number) = 'committed' then 'committed' when {IS_READ_ONLY} then 'read-only' else 'aborted' end,
   {COMMIT_DURABLY} from {GIVEN_ID}"""
-CANCEL = f"""select count(pg_cancel_backend(pid))::text from pg_stat_activity, {GIVEN_ID}
-where server = {SERVER} and backend_xid::text = mod(number, 4294967296)::text"""
+CANCEL = f"""select count(pg_cancel_backend(pid))::text from pg_stat_activity, (select $1::text as id) as given
+  where split_part(id, '/', 2) = {SERVER} and pid::text = split_part(id, '/', 3)
+  and backend_xid::text = mod(split_part(id, '/', 1)::bigint, 4294967296)::text"""
 # A session stays read-only after the database accepts writes again. Only the server can end one that a pooler keeps.
 END_IF_READ_ONLY = f"case when {IS_READ_ONLY} then pg_terminate_backend(pg_backend_pid()) end"
 RECORD = """select weir.record_event_bytes($1::text, $2::text,
-  decode($3::text, 'base64'), $4::text, $5::text, $6::text, $7::text::jsonb, $8::text::timestamptz)"""
+  decode($3::text, 'base64'), $4::text, $5::text, $6::text, $7::text::jsonb, $8::text::timestamptz) as name"""
 
 
 def begin_statement(consumer: str, events: Sequence[Event], timeout: float) -> Statement:
