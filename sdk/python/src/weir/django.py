@@ -1,14 +1,13 @@
 """Weir for Django's ORM. Only this module of the package needs Django."""
 
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import DEFAULT_DB_ALIAS
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from ._admission import Limits
-from ._inbox.django_loan import DjangoLender
+from ._inbox.adapters.django import DjangoLender, write
 from ._inbox.inbox import Inbox
-from ._inbox.statements import for_dbapi
 from ._new_event import NewEvent
-from ._outbox import NO_TRANSACTION, to_entry
+from ._outbox import to_entry
 
 __all__ = ["create_inbox", "record"]
 
@@ -29,10 +28,6 @@ def record(event: NewEvent, using: str = DEFAULT_DB_ALIAS, *, limits: Limits | N
     Call it inside `transaction.atomic(using)`, or it raises a TypeError. It has the rules of `weir.record`, so an event
     that Weir would reject raises a TypeError or ValueError before anything is written.
     """
-    entry, connection = to_entry(event, limits), connections[using]
-    if connection.get_autocommit():
-        advice = f"Make your change and record its event inside one `transaction.atomic(using={using!r})`."
-        raise TypeError(NO_TRANSACTION % advice)
-    with connection.cursor() as cursor:
-        cursor.execute(*for_dbapi(entry.statement))
+    entry = to_entry(event, limits)
+    write(using, entry.statement)
     return entry.name

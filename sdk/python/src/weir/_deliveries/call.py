@@ -11,8 +11,9 @@ from typing import Any, NamedTuple
 from opentelemetry.trace import INVALID_SPAN
 
 from .._event import Event, to_event
+from .._inbox.adapters import follows_failure
 from .._inbox.base_transaction import BaseTransaction
-from .._inbox.errors import INVALID_DATA, InboxError, MarkedWithoutWork, follows_failure, sqlstate_of
+from .._inbox.errors import INVALID_DATA, InboxError, MarkedWithoutWork, sqlstate_of
 from .._inbox.own_marks import OwnMarks
 from .callbacks import Callbacks
 from .django_connections import with_working_pools

@@ -4,13 +4,16 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, Literal
 
 from .._event import Event
 from .._new_event import NewEvent
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 from .guard import Gate
 from .statements import effect_of
+
+Phase = Literal["waiting", "connecting", "marking", "handling", "checking", "committing"]
+"""How far a transaction has come. transaction.py draws the phases."""
 
 Work = Callable[[list[int]], Coroutine[None, None, BaseException | None]]
 """Calls the handler with the events at these positions, and returns its error."""
@@ -21,6 +24,7 @@ class BaseTransaction(ABC):
 
     def __init__(self, name: str) -> None:
         self.name, self.gate = name, Gate(name)
+        self.phase: Phase = "connecting"
         self.id: str | None = None
         """It is set once the events are marked."""
         self.tx: Any = None
@@ -28,12 +32,20 @@ class BaseTransaction(ABC):
         self.failure = asyncio.get_running_loop().create_future()
         """Its result is the first reason to roll back."""
         self.aborted = asyncio.get_running_loop().create_future()
-        self.is_queued = False
-        """Whether it is waiting for a permit, or has ended that wait without a use for one."""
         self.wait_ended = 0.0
         """When it got the permit for which it had to wait, by time.monotonic."""
         self.is_database_at_fault = False
         """Whether the call should use no attempt, although its handler has run."""
+
+    @property
+    def is_queued(self) -> bool:
+        """Whether it is waiting for a permit, or has ended that wait without a use for one."""
+        return self.phase == "waiting"
+
+    def enter(self, phase: Phase) -> None:
+        """A transaction that has failed stays in the phase in which it failed."""
+        if not self.failure.done():
+            self.phase = phase
 
     def abort(self, reason: BaseException) -> None:
         """Like `fail`, for a consumer that no longer wants to wait for anything."""

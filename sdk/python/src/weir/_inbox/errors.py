@@ -3,7 +3,6 @@
 from typing import Literal
 
 from .._deliveries.handler import RejectDelivery
-from .._libraries import is_a
 
 Reason = Literal[
     "CONNECTION_TIMEOUT", "EVENT_LOCKED", "DATABASE_ERROR", "CONNECTION_LOST", "NOT_COMMITTED", "TRANSACTION_ENDED"
@@ -15,6 +14,8 @@ IN_FAILED_TRANSACTION = "25P02"
 READ_ONLY = "25006"
 # Its codes for an event that cannot be marked, such as one whose id has a character that the database's encoding lacks.
 INVALID_DATA = ("22008", "22021", "22P05")
+
+NO_TRANSACTION = "The outbox needs a transaction, but none is open, so the event would commit on its own. %s"
 
 
 class InboxError(Exception):
@@ -37,6 +38,15 @@ class MarkedWithoutWork(RejectDelivery):
         self.__cause__ = cause
 
 
+def rolled_back_by_handler(savepoint: str) -> InboxError:
+    return InboxError(
+        "NOT_COMMITTED",
+        "The handler rolled back the inbox's transaction, or closed its session. "
+        f"To go on after an SQL error, catch it around a savepoint, which {savepoint} makes. "
+        "Otherwise raise an error to roll back, or return to commit.",
+    )
+
+
 def marked_twice(name: str) -> TypeError:
     return TypeError(
         f"The option inbox has already marked this event for {name!r}, so marking it again would report a repeat, "
@@ -45,15 +55,6 @@ def marked_twice(name: str) -> TypeError:
 
 
 def sqlstate_of(error: BaseException | None) -> str | None:
-    """psycopg2 has its own name for it. Django and SQLAlchemy raise their own errors from those of the driver."""
+    """Drivers have two names for it, and an ORM raises its own error from that of its driver."""
     errors = (error, getattr(error, "__cause__", None))
     return next(filter(None, (getattr(each, name, None) for each in errors for name in ("sqlstate", "pgcode"))), None)
-
-
-def follows_failure(error: BaseException) -> bool:
-    """Whether the error only says that an earlier statement of the transaction has failed."""
-    return (
-        sqlstate_of(error) == IN_FAILED_TRANSACTION
-        or is_a(error, "django.db.transaction", "TransactionManagementError")
-        or is_a(error, "sqlalchemy.exc", "PendingRollbackError")
-    )

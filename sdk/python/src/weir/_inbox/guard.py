@@ -2,13 +2,14 @@
 
 import asyncio
 import inspect
-from collections.abc import Callable, Coroutine
+import re
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from types import MethodType
-from typing import Any, TypeVar, cast
+from typing import Any, ClassVar, Literal, Protocol, TypeVar, cast
 
 from .._libraries import is_a
-from .errors import InboxError, marked_twice
+from .errors import InboxError, marked_twice, rolled_back_by_handler
 
 T = TypeVar("T")
 
@@ -16,14 +17,16 @@ ENDED = (
     "The handler used tx or record after its call had ended. "
     "Wait for all of its work before it returns, and do not keep either for later."
 )
-# The results of `tx` that can write through coroutines of their own. `cursor.copy` returns an AsyncContextDecorator.
-RESOURCES = (
-    ("psycopg", "AsyncCursor"),
-    ("psycopg", "AsyncCopy"),
-    ("contextlib", "AsyncContextDecorator"),
-    ("asyncpg.prepared_stmt", "PreparedStatement"),
-    ("sqlalchemy.ext.asyncio", "AsyncConnection"),
-)
+ROLLBACK = re.compile(r"(^|;)\s*(rollback|abort)(\s+(work|transaction))?\s*(;|$)", re.IGNORECASE)
+
+
+class Watched(Protocol):
+    """What a gate needs of a `Loan`."""
+
+    savepoint: ClassVar[str]
+    resources: ClassVar[Sequence[tuple[str, str]]]
+
+    def is_idle(self) -> bool: ...
 
 
 class Gate:
@@ -39,6 +42,9 @@ class Gate:
         """An event for each coroutine that has passed the gate, which is set when the coroutine ends."""
         self.on_lost_work: Callable[[InboxError], None] | None = None
         """It is set once it is too late to roll back."""
+        self.loan: Watched | None = None
+        self.ended_with: Literal["rollback", "other"] | None = None
+        """How the handler has ended the transaction itself. Only its first time counts."""
 
     def check(self) -> None:
         if not self.is_open:
@@ -77,26 +83,39 @@ class Gate:
 
     def call(self, method: Callable[..., object], /, *arguments: object, **options: object) -> object:
         self.check()
-        if arguments:
-            self.check_query(arguments[0], arguments[1:])
+        # A library calls its private methods in the middle of a statement.
+        if not getattr(method, "__name__", "").startswith("_"):
+            self.check_query(arguments[0] if arguments else None, arguments[1:])
         return self.guard(method(*arguments, **options))
 
     def check_query(self, sql: object, values: object) -> None:
-        """A handler that has moved to the option inbox may still call the SQL function."""
-        if (
-            isinstance(sql, str)
-            and "mark_handled" in sql
-            and (f"'{self.name}'" in sql or repr(self.name) in repr(values))
-        ):
+        """Refuses a statement that would run outside the transaction, or mark its events again."""
+        if self.loan is not None and self.loan.is_idle():
+            self.ended_with = self.ended_with or "other"
+            # After its own commit, a handler may go on, because its event is marked and will not come again.
+            if self.ended_with == "rollback":
+                error = rolled_back_by_handler(self.loan.savepoint)
+                self.failure = self.failure or error
+                raise error
+        if not isinstance(sql, str):
+            return
+        if ROLLBACK.search(sql):
+            self.note_rollback()
+        # A handler that has moved to the option inbox may still call the SQL function.
+        if "mark_handled" in sql and (f"'{self.name}'" in sql or repr(self.name) in repr(values)):
             raise marked_twice(self.name)
 
+    def note_rollback(self) -> None:
+        if self.ended_with is None and self.loan is not None:
+            self.ended_with = "other" if self.loan.is_idle() else "rollback"
+
     def guard(self, result: object) -> object:
-        """Puts coroutines and RESOURCES behind the gate. Returns anything else, such as rows, unchanged."""
+        """Puts coroutines and the loan's resources behind the gate. Returns anything else, such as rows, unchanged."""
         if inspect.iscoroutine(result):
             return self.track(result)
         # Tracing libraries wrap cursors in proxies, which only isinstance sees through.
-        is_resource = any(is_a(result, *each) for each in RESOURCES) and not isinstance(result, Proxy)
-        return InboxResource(result, self) if is_resource else result
+        is_resource = self.loan is not None and any(is_a(result, *each) for each in self.loan.resources)
+        return InboxResource(result, self) if is_resource and not isinstance(result, Proxy) else result
 
 
 class Proxy:
@@ -128,8 +147,7 @@ class InboxConnection(Proxy):
         value = getattr(self._weir_target, name)
         if not (inspect.ismethod(value) and value.__self__ is self._weir_target):
             return value
-        # With this object as their `self`, psycopg's methods make cursors that pass the gate too. asyncpg's cursors
-        # work only inside a transaction, and only until their connection returns to the pool.
+        # With this object as their `self`, the methods make cursors that pass the gate too.
         return partial(self._weir_gate.call, MethodType(value.__func__, self))
 
 
@@ -153,5 +171,5 @@ class InboxResource(Proxy):
         return anext(self._weir_target)
 
     def __call__(self, function: object) -> object:
-        """psycopg's `tx.transaction()` is also a decorator."""
+        """A context manager may also be a decorator."""
         return self._weir_target(function)

@@ -7,8 +7,8 @@ from typing import Any, Generic, Protocol, TypeVar, overload
 
 from .._deliveries.handler import Tx
 from .._log import Log
+from .adapters import lender_of
 from .loan import Lender
-from .pools import lender_of
 
 SHARED_NAME = (
     "Two subscriptions share the inbox name %s. Of an event that matches both, only one will do its work. "
@@ -105,7 +105,8 @@ def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
     is an AsyncConnectionPool, a pool of asyncpg, or an async_sessionmaker. The inbox leaves one of the pool's
     connections free for other queries. With Django, call `weir.django.create_inbox` instead.
 
-    With SQLAlchemy, the handler's `tx` is a session. Its `commit` only flushes, and its `begin` makes a savepoint.
+    With SQLAlchemy, the handler's `tx` is a session. Its `commit` flushes and expires the session's objects without
+    ending the transaction, and its `begin` makes a savepoint.
     """
     lender = lender_of(pool)
     return AsyncInbox(name, lender) if lender.kind.is_async else Inbox(name, lender)

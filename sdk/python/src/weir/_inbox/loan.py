@@ -1,10 +1,11 @@
-"""What the inbox needs of each database library."""
+"""What the inbox needs of each database library. The adapters implement it."""
 
 import asyncio
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from contextvars import Context
 from typing import Any, ClassVar, Literal
 
 from .._deliveries.threads import DaemonThreads
@@ -13,6 +14,31 @@ from .permits import permits_of
 from .statements import Statement
 
 Command = Literal["commit", "rollback"]
+
+# In seconds. It is for each step of closing a connection.
+CLOSE_TIMEOUT = 1
+
+
+class Driver(ABC):
+    """A connection of a database driver, which may be behind an ORM."""
+
+    def __init__(self, connection: Any, threads: DaemonThreads) -> None:  # noqa: ANN401
+        self.connection, self.threads = connection, threads
+
+    @abstractmethod
+    def is_closed(self) -> bool: ...
+    @abstractmethod
+    def is_idle(self) -> bool:
+        """Whether it is open, and has no transaction."""
+
+    @abstractmethod
+    def can_cancel(self) -> bool: ...
+    @abstractmethod
+    async def force_close(self) -> None:
+        """Closes it although a handler may be using it, and whether or not the database answers.
+
+        It also cancels the running statement, if `can_cancel`.
+        """
 
 
 class Lender:
@@ -33,7 +59,15 @@ class Loan(ABC):
     is_async: ClassVar[bool] = True
     can_roll_back_under_handler: ClassVar[bool] = True
     """False if a handler that is still running could go on outside the transaction."""
+    savepoint: ClassVar[str]
+    """How a handler makes a savepoint, for error messages."""
+    resources: ClassVar[Sequence[tuple[str, str]]] = ()
+    """The module and the class of each result of `tx` that can write through coroutines of its own."""
     connection: Any = None
+    driver: Driver | None = None
+    """`begin` sets it."""
+    handlers_context: Context | None = None
+    """The context variables as the handler has left them."""
     has_ended = False
     callbacks: Sequence[Callable[[], object]] = ()
     """The blocking functions that the handler wants to be called after the commit."""
@@ -45,7 +79,7 @@ class Loan(ABC):
     async def borrow(self, timeout: float) -> None:
         """To end the wait, call `give_back` and cancel it. `timeout` only ends what cannot be cancelled."""
         self.connection = await self.take(timeout)
-        # psycopg's pool can swallow a cancellation while it checks a connection.
+        # A pool can swallow a cancellation while it checks a connection.
         if self.has_ended:
             await self.give_back(is_clean=True)
             raise asyncio.CancelledError
@@ -69,7 +103,18 @@ class Loan(ABC):
 
     def can_cancel(self) -> bool:
         """Whether `give_back` can cancel a running statement."""
-        return True
+        return self.driver is None or self.driver.can_cancel()
+
+    def is_closed(self) -> bool:
+        return self.driver is not None and self.driver.is_closed()
+
+    def is_idle(self) -> bool:
+        return self.driver is not None and self.driver.is_idle()
+
+    def in_handlers_context(self, function: Callable[..., object], *arguments: object) -> object:
+        """Hooks that run after the handler may read what it has set, such as the current user or language."""
+        context = self.handlers_context
+        return function(*arguments) if context is None else context.copy().run(function, *arguments)
 
     def for_handler(self, gate: Gate) -> object:
         """Returns the handler's `tx`."""
@@ -86,8 +131,6 @@ class Loan(ABC):
         """Like `query`, for a handler's thread."""
         raise NotImplementedError
 
-    @abstractmethod
-    def is_closed(self) -> bool: ...
     @abstractmethod
     async def take(self, timeout: float) -> object: ...
     @abstractmethod

@@ -1,15 +1,14 @@
 """Marks events as handled in the application's own PostgreSQL transaction."""
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, Protocol
 
 from .._event import Event
-from .._libraries import is_a
-from .errors import INVALID_DATA, InboxError, follows_failure, marked_twice, sqlstate_of
+from .adapters import Row, fetch_row, fetch_row_async, follows_failure, is_async, on_silent_rollback
+from .errors import INVALID_DATA, InboxError, marked_twice, sqlstate_of
 from .own_marks import Mark, note, note_rollback, running
-from .silent_rollback import on_silent_rollback
 from .statements import (
     END_IF_READ_ONLY,
     IS_READ_ONLY,
@@ -17,8 +16,6 @@ from .statements import (
     SERVER,
     TRANSACTION_ID,
     Statement,
-    for_dbapi,
-    for_sqlalchemy,
     identities,
     marking_sql,
 )
@@ -55,7 +52,7 @@ def mark_all_handled(connection: Connection | SqlAlchemyTx, consumer: str, event
     With `consume` or `consume_batch`, prefer `create_inbox`, which runs the transaction for you.
     """
     marking = Marking(connection, consumer, events)
-    if hasattr(connection, "__aenter__") or is_a(connection, "asyncpg", "Connection"):
+    if hasattr(connection, "__aenter__") or is_async(connection):
         raise TypeError("The connection is asynchronous. Use mark_all_handled_async.")
     for statement in marking.statements():
         with marking.watching():
@@ -69,37 +66,13 @@ async def mark_all_handled_async(
     connection: Connection | SqlAlchemyTx, consumer: str, events: Iterable[Event]
 ) -> list[Event]:
     """Like `mark_all_handled`, for psycopg's AsyncConnection, a connection of asyncpg, or SQLAlchemy's AsyncSession."""
-    tx: Any = connection() if is_a(connection, "sqlalchemy.ext.asyncio", "async_scoped_session") else connection  # type: ignore[operator]
-    if is_a(tx, "sqlalchemy.ext.asyncio", "AsyncSession", "AsyncConnection"):
-        return list(await tx.run_sync(mark_all_handled, consumer, events))
-    marking = Marking(tx, consumer, events)
-    if not (hasattr(tx, "__aenter__") or is_a(tx, "asyncpg", "Connection")):
+    marking = Marking(connection, consumer, events)
+    if not (hasattr(connection, "__aenter__") or is_async(connection)):
         raise TypeError("The connection is not asynchronous. Use mark_all_handled.")
     for statement in marking.statements():
         with marking.watching():
-            marking.row = await fetch_row_async(tx, statement)
+            marking.row = await fetch_row_async(connection, statement)
     return marking.new
-
-
-Row = Mapping[str, Any] | Sequence[Any]
-
-
-def fetch_row(tx: Any, statement: Statement) -> Row:  # noqa: ANN401
-    if is_a(tx, "sqlalchemy.orm", "Session", "scoped_session"):
-        tx = tx.connection()
-    if is_a(tx, "sqlalchemy", "Connection"):
-        return [tx.scalar(*for_sqlalchemy(statement))]
-    with closing(tx.cursor()) as cursor:
-        cursor.execute(*for_dbapi(statement))
-        return cursor.fetchone()  # type: ignore[no-any-return]
-
-
-async def fetch_row_async(tx: Any, statement: Statement) -> Row:  # noqa: ANN401
-    if is_a(tx, "asyncpg", "Connection"):
-        return [await tx.fetchval(statement[0], *statement[1])]
-    async with tx.cursor() as cursor:
-        await cursor.execute(*for_dbapi(statement))
-        return await cursor.fetchone()  # type: ignore[no-any-return]
 
 
 class Marking:

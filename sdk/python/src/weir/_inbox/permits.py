@@ -62,7 +62,7 @@ class Permits:
             request.set_result(None)
 
 
-# By the id of the pool, because a pool of asyncpg cannot be a weak key. Each value keeps its pool's id in use.
+# By the id of the pool, because not every pool can be a weak key. Each value keeps its pool's id in use.
 shared = WeakValueDictionary[int, Permits]()
 
 

@@ -3,10 +3,8 @@
 import json
 import math
 import re
-import sys
 from base64 import b64encode
 from collections.abc import Sequence
-from typing import Any
 
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
@@ -25,14 +23,8 @@ MAX_TIMEOUT_MS = 2**31 - 1
 
 
 def for_dbapi(statement: Statement) -> Statement:
-    """With the placeholders of psycopg and Django."""
+    """With the placeholder %s of Python's database API."""
     return re.sub(r"\$\d+", "%s", statement[0]), statement[1]
-
-
-def for_sqlalchemy(statement: Statement) -> tuple[Any, dict[str, str | None]]:
-    # Without the parentheses, SQLAlchemy would overlook a placeholder that is followed by a cast.
-    sql = sys.modules["sqlalchemy"].text(re.sub(r"\$(\d+)", r"(:p\1)", statement[0]))
-    return sql, {f"p{number}": value for number, value in enumerate(statement[1], 1)}
 
 
 def identities(events: Sequence[Event]) -> str:

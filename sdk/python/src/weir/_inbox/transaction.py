@@ -1,10 +1,27 @@
-"""Runs one call of a handler in a transaction that marks its events. All durations are in seconds."""
+"""Runs one call of a handler in a transaction that marks its events. All durations are in seconds.
+
+                                     ┌──── only duplicates ────────────────┐
+                                     │                                     ▼
+    waiting ──▶ connecting ◀──▶ marking ──▶ handling ──▶ checking ──▶ committing
+
+    waiting      for a permit of the connection limit, unless one is free
+    connecting   The adapter takes a connection from the pool. If that turns out to be closed, it takes another.
+    marking      One statement sets the timeouts and inserts the inbox rows.
+    handling     The handler runs, and may use `tx` and `record`. Then the adapter flushes what it has left in memory.
+    checking     One statement asks whether the transaction is still open.
+    committing   The adapter sends COMMIT. The handler's callbacks run afterwards, without the permit.
+
+`fail` can come in any phase. The transaction then stays in that phase and rolls back, or closes its connection if the
+rollback takes too long. Once it has an id, it asks the database whether it has committed nevertheless: the handler may
+have sent its own COMMIT, and in "committing" the outcome is unknown.
+"""
 
 import asyncio
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import copy_context
 from typing import Any, NamedTuple
 
 from .._deliveries.django_connections import like_a_request
@@ -15,11 +32,11 @@ from .._event import Event
 from .._log import Log
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 from .base_transaction import BaseTransaction, Work
-from .errors import READ_ONLY, InboxError, MarkedWithoutWork, Reason, follows_failure, sqlstate_of
+from .errors import READ_ONLY, InboxError, MarkedWithoutWork, Reason, rolled_back_by_handler, sqlstate_of
+from .explanations import explained_begin, explained_caught_error
 from .inbox import BaseInbox
 from .statements import (
     END_IF_READ_ONLY,
-    MARK_WAIT_MS,
     Statement,
     begin_statement,
     cancel_statement,
@@ -47,18 +64,9 @@ NO_REPLY = f"The database did not answer within {REPLY_WAIT} s %s. Check the dat
 NO_BEGIN = NO_REPLY % "when the inbox tried to begin, so the handler was not called"
 NO_COMMIT = NO_REPLY % "when the inbox tried to commit. If the work was committed, the retry will skip it"
 CONNECTION_LOST = "The database connection failed during the transaction. The cause or PostgreSQL's log says why."
-CAUGHT_ERROR = (
-    "Catch an SQL error only around a savepoint: tx.transaction(), SQLAlchemy's begin_nested() or Django's atomic(). "
-    "The transaction was rolled back, because one of its statements failed and the handler went on."
-)
 SERVER_CHANGED = (
     "The database went down, became read-only or moved to another server during the transaction. "
     "The event will be delivered again, which uses no attempt."
-)
-OWN_ROLLBACK = (
-    "The handler rolled back the inbox's transaction, or closed its session. "
-    "To go on after an SQL error, catch it around a savepoint: SQLAlchemy's begin_nested(), tx.transaction() "
-    "or Django's atomic(). Otherwise raise an error to roll back, or return to commit."
 )
 FAILED_AFTER_COMMIT = "the handler committed the inbox's transaction itself, and then failed. Remove its COMMIT."
 OWN_COMMIT = (
@@ -70,7 +78,7 @@ LOST_WORK = (
     "The handler's earlier work was committed, so running the handler again would repeat it. Do only the missing work."
 )
 CALLBACK_FAILED = (
-    "An on_commit callback or after_commit listener failed for %s, or for another event of its batch. "
+    "A callback or listener that runs after the commit failed for %s, or for another event of its batch. "
     "The handler's work was committed, so nothing is tried again. "
     "For work that must happen, record an event with delivery.record, and consume that."
 )
@@ -94,11 +102,17 @@ class Transaction(BaseTransaction):
         self.user, self.lender, self.log = user, user.inbox.lender, user.log
         self.loan = self.handlers_loan = self.lender.kind(self.lender, user.threads)
         """The latest loan, and the one behind `tx`. An abandoned handler may outlive its own."""
-        self.is_checked = False
-        """Whether the handler is known to have left the transaction open."""
+        self.has_handler_committed = False
+
+    def has_sent_commit(self) -> bool:
+        """Whether a transaction that turns out to have committed did so through the inbox, with all of its work."""
+        return self.phase == "committing" and not self.has_handler_committed
 
     def call_handler(self, handler: Callable[[], object]) -> object:
-        return self.handlers_loan.call_handler(handler)
+        try:
+            return self.handlers_loan.call_handler(handler)
+        finally:
+            self.handlers_loan.handlers_context = copy_context()
 
     def write(self, event: CloudEvent) -> str:
         return self.handlers_loan.query_blocking(record_statement(event), self.tx)
@@ -109,14 +123,16 @@ class Transaction(BaseTransaction):
     async def run(self, events: Sequence[Event], work: Work) -> BaseException | None:
         with self.lender.permits.request(self.user.key) as permit:
             if not permit.done():
-                self.is_queued = True
+                self.phase = "waiting"
                 await first_of(asyncio.wrap_future(permit), self.failure, timeout=PERMIT_WAIT)
                 if not permit.done() or self.failure.done() or self.user.should_stop():
                     return RuntimeError("The inbox did not begin its transaction.")
-                self.is_queued, self.wait_ended = False, time.monotonic()
+                self.phase, self.wait_ended = "connecting", time.monotonic()
             error = await self.run_with_permit(events, work)
         if error is None and self.loan.callbacks:
-            calling = self.user.threads.run(like_a_request, self.run_callbacks, events[0].name)
+            calling = self.user.threads.run(
+                self.loan.in_handlers_context, like_a_request, self.run_callbacks, events[0].name
+            )
             await first_of(asyncio.ensure_future(calling), self.aborted)
         return error
 
@@ -161,7 +177,7 @@ class Transaction(BaseTransaction):
     async def explain_loss(self, transaction_id: str, lost: InboxError) -> BaseException:
         """A session that ends on a healthy server may be the handler's fault, and must not be retried without limit."""
         status = await self.ask_elsewhere(status_statement(transaction_id), CONNECTION_WAIT, self.aborted)
-        if status == "committed" and not self.is_checked:
+        if status == "committed" and not self.has_sent_commit():
             return MarkedWithoutWork(FAILED_AFTER_COMMIT, lost)
         if status in ("committed", "aborted"):
             return lost
@@ -193,8 +209,10 @@ class Transaction(BaseTransaction):
         spare_tries = min(self.lender.permits.limit + 1, MAX_CLOSED_CONNECTIONS)
         while True:
             loan = self.loan = self.lender.kind(self.lender, self.user.threads)
+            self.enter("connecting")
             with self.time_limit(CONNECTION_WAIT, "CONNECTION_TIMEOUT", NO_CONNECTION):
                 await loan.borrow(CONNECTION_WAIT + TIMEOUT_MARGIN)
+            self.enter("marking")
             with self.time_limit(REPLY_WAIT, "DATABASE_ERROR", NO_BEGIN):
                 try:
                     await loan.begin()
@@ -219,11 +237,12 @@ class Transaction(BaseTransaction):
         try:
             await self.mark_and_handle(events, work)
             with self.time_limit(REPLY_WAIT, "CONNECTION_LOST", NO_COMMIT):
-                if self.id is not None and self.handling is not None and not self.failure.done():
+                if self.id is not None and self.phase == "handling" and not self.failure.done():
                     await self.check_open(self.id)
                 if self.gate.failure is not None:
                     self.fail(self.gate.failure)
                 if not self.failure.done():
+                    self.enter("committing")
                     self.gate.on_lost_work = lambda late: self.log.error(LOST_WORK, events[0].name, error=late)
                     await self.loan.end("commit")
                     return None
@@ -234,7 +253,7 @@ class Transaction(BaseTransaction):
 
     @contextmanager
     def time_limit(self, seconds: float, reason: Reason, message: str) -> Iterator[None]:
-        """Unlike asyncio.timeout, it does not rely on a cancellation, after which psycopg waits for the database."""
+        """Unlike asyncio.timeout, it does not rely on a cancellation, after which a driver may wait for an answer."""
         timer = asyncio.get_running_loop().call_later(seconds, self.fail, InboxError(reason, message))
         try:
             yield
@@ -242,7 +261,7 @@ class Transaction(BaseTransaction):
             timer.cancel()
 
     def explain(self, error: BaseException) -> BaseException:
-        """Names the database if the connection has closed. asyncpg says only that it was released to the pool."""
+        """Names the database if the connection has closed. A driver's own error may not say so."""
         is_explained = isinstance(error, (InboxError, *OUTCOMES)) or is_fatal(error)
         if is_explained or self.loan.connection is None or not self.loan.is_closed():
             return error
@@ -259,7 +278,9 @@ class Transaction(BaseTransaction):
         self.id = begun["transactionId"]
         if not begun["positions"]:
             return
-        self.tx, self.handlers_loan = self.loan.for_handler(self.gate), self.loan
+        self.enter("handling")
+        self.handlers_loan = self.gate.loan = self.loan
+        self.tx = self.loan.for_handler(self.gate)
         self.handling = asyncio.create_task(self.handle(work, begun["positions"]))
         await first_of(self.handling, self.failure)
         self.gate.close()
@@ -273,9 +294,11 @@ class Transaction(BaseTransaction):
         """The flush counts as the handler's work, so it may take as long as that."""
         error = await work(positions)
         self.gate.close()
+        if self.loan.is_async:
+            self.loan.handlers_context = copy_context()
         if error is None and self.gate.failure is None and not self.failure.done():
             try:
-                with explained_caught_error():
+                with explained_caught_error(self.loan.savepoint):
                     await self.loan.flush()
             except Exception as failure:  # noqa: BLE001
                 return failure
@@ -283,13 +306,14 @@ class Transaction(BaseTransaction):
 
     async def check_open(self, transaction_id: str) -> None:
         """After an SQL error, even one that the handler has caught, COMMIT would roll back and report success."""
-        with explained_caught_error():
+        self.enter("checking")
+        with explained_caught_error(self.loan.savepoint):
             status = await self.loan.query(status_statement(transaction_id))
-        self.is_checked = status == "open"
         if status == "committed":
+            self.has_handler_committed = True
             self.log.warn_once(OWN_COMMIT, self.name)
         elif status != "open":
-            raise InboxError("NOT_COMMITTED", OWN_ROLLBACK)
+            raise rolled_back_by_handler(self.loan.savepoint)
 
     async def roll_back(self, error: BaseException, event_name: str) -> BaseException | None:
         """Returns None if the error came after a successful commit. Raises if the connection must be closed instead."""
@@ -297,11 +321,11 @@ class Transaction(BaseTransaction):
             await asyncio.wait([self.handling], timeout=ROLLBACK_WAIT / 2)
         if self.handling is not None and not self.handling.done() and not self.loan.can_roll_back_under_handler:
             raise ConnectionAbortedError
-        # A call of asyncpg can have several steps, and a step after the rollback would commit by itself.
+        # A call of a driver can have several steps, and a step after the rollback would commit by itself.
         for ended in [*self.gate.running]:
             await ended.wait()
         if self.loan.connection is not None:
-            # SQLAlchemy would reconnect.
+            # An ORM would reconnect.
             if self.loan.is_closed():
                 raise ConnectionAbortedError
             await self.loan.end("rollback")
@@ -312,7 +336,7 @@ class Transaction(BaseTransaction):
         await self.loan.end("rollback")
         if status != "committed":
             return error
-        if not self.is_checked:
+        if not self.has_sent_commit():
             return MarkedWithoutWork(FAILED_AFTER_COMMIT, error)
         self.log.error(CALLBACK_FAILED, event_name, error=error)
         return None
@@ -324,39 +348,3 @@ async def first_of(*futures: asyncio.Future[Any], timeout: float | None = None) 
 
 def has_returned(task: asyncio.Future[Any]) -> bool:
     return task.done() and not task.cancelled() and task.exception() is None
-
-
-@contextmanager
-def explained_caught_error() -> Iterator[None]:
-    try:
-        yield
-    except Exception as error:
-        if follows_failure(error):
-            raise InboxError("NOT_COMMITTED", CAUGHT_ERROR) from error
-        raise
-
-
-@contextmanager
-def explained_begin() -> Iterator[None]:
-    try:
-        yield
-    except TimeoutError as error:
-        message = "The pool's attempt to reach the database timed out. Check the database and the network."
-        raise InboxError("CONNECTION_TIMEOUT", message) from error
-    except Exception as error:
-        message = "The inbox could not begin its database transaction, so the handler was not called."
-        match sqlstate_of(error):
-            case "55P03":
-                message = (
-                    f"Another transaction is handling the same event, and did not end within {MARK_WAIT_MS / 1000:g} s."
-                )
-                raise InboxError(
-                    "EVENT_LOCKED", f"{message} If this goes on, look for a consumer that hangs."
-                ) from error
-            case "3F000" | "42883":
-                message += " Run `weir outbox install` on this database."
-            case "25006":
-                message += " The database is read-only."
-            case "42501":
-                message += " Grant its role usage on the schema weir, and execute on the function weir.mark_handled."
-        raise InboxError("DATABASE_ERROR", message) from error

@@ -1,33 +1,43 @@
-"""Borrows Django's connections. Only weir.django imports this module."""
+"""The adapter for Django. It is tested with 5.2 and 6.1."""
 
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from django.db import connections, transaction
+from ..errors import NO_TRANSACTION
+from ..guard import Gate, InboxConnection
+from ..loan import Command, Lender, Loan
+from ..statements import Statement, for_dbapi
+from .psycopg import IN_ERROR, PsycopgDriver
 
-from .force_close import can_cancel, force_close
-from .guard import Gate, InboxConnection
-from .loan import Command, Lender, Loan
-from .statements import Statement, for_dbapi
-
+AFTER_FAILURE = "django.db.transaction", "TransactionManagementError"
 # psycopg_pool's, which applies with `"pool": True`.
 DEFAULT_POOL_SIZE = 4
+DURABLE = (
+    "A handler cannot use atomic(durable=True), because the inbox commits only after the handler has returned. "
+    "Write atomic() instead, and move what must follow the commit into on_commit. "
+    "Or consume without the option inbox, and call weir.mark_all_handled inside the durable block."
+)
+
+
+def db() -> Any:  # noqa: ANN401
+    return sys.modules["django.db"]
 
 
 class DjangoLender(Lender):
     """Django keeps a connection for each thread, but a transaction of the inbox moves between threads."""
 
     def __init__(self, alias: str) -> None:
-        wrapper = connections.create_connection(alias) if alias in connections else None
+        wrapper = db().connections.create_connection(alias) if alias in db().connections else None
         if wrapper is None or wrapper.vendor != "postgresql":
             raise TypeError(f"create_inbox needs the alias of a PostgreSQL database in DATABASES, not {alias!r}.")
         size = 0
         if pool := wrapper.settings_dict["OPTIONS"].get("pool"):
             options = pool if isinstance(pool, dict) else {}
             size = options.get("max_size") or options.get("min_size", DEFAULT_POOL_SIZE)
-        super().__init__(DjangoLoan, alias, pool=connections.settings[alias], size=size)
+        super().__init__(DjangoLoan, alias, pool=db().connections.settings[alias], size=size)
         self.idle: list[Any] = []
         """The connections that CONN_MAX_AGE keeps open."""
 
@@ -48,29 +58,28 @@ class DjangoLoan(Loan):
 
     is_async, can_roll_back_under_handler = False, False
     lender: DjangoLender
-    atomic: transaction.Atomic | None = None
-    driver: Any = None
-    """The driver's own connection."""
+    savepoint = "a nested atomic()"
+    atomic: Any = None
 
     def using(self, wrapper: Any, function: Callable[[], object]) -> object:  # noqa: ANN401
         """Calls the function with `wrapper` as this thread's connection for the alias."""
-        own = connections.all(initialized_only=True)
-        connections[self.source] = wrapper
+        own = db().connections.all(initialized_only=True)
+        db().connections[self.source] = wrapper
         try:
             return function()
         finally:
-            del connections[self.source]
+            del db().connections[self.source]
             for each in own:
-                connections[each.alias] = each
+                db().connections[each.alias] = each
 
     async def call(self, function: Callable[[], object]) -> object:
         return await self.threads.run(self.using, self.connection, function)
 
     def is_closed(self) -> bool:
-        return self.driver is not None and (self.driver.closed or self.connection.connection is not self.driver)
-
-    def can_cancel(self) -> bool:
-        return can_cancel(self.driver)
+        # Django forgets a connection that it has closed, or returned to its pool.
+        return self.driver is not None and (
+            self.driver.is_closed() or self.connection.connection is not self.driver.connection
+        )
 
     async def take(self, timeout: float) -> object:
         def connect() -> object:
@@ -86,7 +95,7 @@ class DjangoLoan(Loan):
         try:
             wrapper = self.lender.idle.pop()
         except IndexError:
-            wrapper = connections.create_connection(self.source)
+            wrapper = db().connections.create_connection(self.source)
             wrapper.inc_thread_sharing()
         # The result may be there already, and then `undo` is called in the thread of the event loop.
         return await self.take_in_thread(partial(self.using, wrapper, connect), undo=self.close_in_thread)
@@ -95,7 +104,8 @@ class DjangoLoan(Loan):
         self.threads.submit(wrapper.close)
 
     async def begin(self) -> None:
-        self.driver, atomic = self.connection.connection, transaction.atomic(self.source)
+        self.driver = PsycopgDriver(self.connection.connection, self.threads)
+        atomic = db().transaction.atomic(self.source)
         await self.call(atomic.__enter__)
         self.atomic = atomic
 
@@ -108,8 +118,13 @@ class DjangoLoan(Loan):
             self.gate.check_query(sql, values)
             return execute(sql, values, *rest)
 
-        with self.wrapper.execute_wrapper(check_query):
-            return self.using(self.tx, handler)
+        try:
+            with self.wrapper.execute_wrapper(check_query):
+                return self.using(self.tx, handler)
+        except RuntimeError as error:
+            if "durable atomic block" in str(error):
+                raise RuntimeError(DURABLE) from error
+            raise
 
     def query_blocking(self, statement: Statement, tx: Any = None) -> str:  # noqa: ANN401
         with (tx or self.connection).cursor() as cursor:
@@ -126,11 +141,12 @@ class DjangoLoan(Loan):
             callbacks = [callback for _, callback, _ in wrapper.run_on_commit]
             # If the atomic block did this, it would hide a failed rollback, and reconnect after any failure.
             with wrapper.wrap_database_errors:
-                getattr(self.driver, command)()
+                getattr(driver.connection, command)()
             self.callbacks, wrapper.run_on_commit = callbacks, []
             if atomic is not None:
                 atomic.__exit__(None, None, None)
 
+        driver: Any = self.driver
         wrapper, atomic, self.atomic = self.connection, self.atomic, None
         await self.call(end)
 
@@ -141,6 +157,42 @@ class DjangoLoan(Loan):
                 self.lender.idle.append(connection)
         elif connection.connection is not None:
             try:
-                await force_close(connection.connection, self.threads)
+                await PsycopgDriver(connection.connection, self.threads).force_close()
             finally:
                 await self.threads.run(connection.close)
+
+
+def write(alias: str, statement: Statement) -> None:
+    connection = db().connections[alias]
+    if connection.get_autocommit():
+        advice = f"Make your change and record its event inside one `transaction.atomic(using={alias!r})`."
+        raise TypeError(NO_TRANSACTION % advice)
+    with connection.cursor() as cursor:
+        cursor.execute(*for_dbapi(statement))
+
+
+def on_silent_rollback(connection: Any, callback: Callable[[], object]) -> None:  # noqa: ANN401
+    """Calls back if the open transaction ends with a failed statement whose error was caught. Only Django can tell."""
+    if not getattr(connection, "in_atomic_block", False):
+        return
+    # `django.db.connection` is only a proxy for this thread's connection.
+    own = db().connections[connection.alias]
+    # The application may have replaced these methods too. An earlier call in this transaction has kept those.
+    replaced = {name: vars(own)[name] for name in ("commit", "rollback") if name in vars(own)}
+    replaced = getattr(own.commit, "__dict__", {}).get("weir_replaced", replaced)
+
+    def watch(method: str) -> None:
+        def end() -> None:
+            del own.commit, own.rollback
+            vars(own).update(replaced)
+            # While an exception leaves `atomic`, the handler knows about the rollback.
+            if sys.exception() is None and own.connection and own.connection.info.transaction_status == IN_ERROR:
+                callback()
+            getattr(own, method)()
+
+        vars(end)["weir_replaced"] = replaced
+        setattr(own, method, end)
+
+    # Django has a hook for a commit, but none for a rollback.
+    watch("commit")
+    watch("rollback")
