@@ -3,6 +3,7 @@ import { beforeAll, describe } from "vitest";
 
 import { need, offer } from "../support/programs/toolchains.ts";
 import { bash, installPackage, project, python, TIMEOUT_MS } from "./python.ts";
+import { testLibraryVersions } from "./python-differential.suite.ts";
 import { testPythonScenarios } from "./scenarios/python.suite.ts";
 
 const newerPython = await offer("the current Django", () =>
@@ -16,4 +17,5 @@ describe.skipIf("missing" in python || "missing" in newerPython)("the Python inb
   }, TIMEOUT_MS);
 
   testPythonScenarios(join(project, ".venv/bin/python"), "orms");
+  testLibraryVersions();
 });

@@ -6,11 +6,12 @@ import asyncpg
 import pytest
 import sqlalchemy
 from django.db import connections, transaction
-from sqlalchemy.orm import sessionmaker
+from sqlalchemy.orm import Session, sessionmaker
 from test_inbox import URL
 from test_orms import django_database, url_for
 
 import weir
+from weir._inbox.adapters.sqlalchemy_session import muted
 
 
 def test_django_lists_the_callbacks_of_a_transaction() -> None:
@@ -26,6 +27,18 @@ def test_sqlalchemy_reveals_the_size_of_its_pool_or_the_inbox_warns(caplog: pyte
     assert (vars(engine.pool).pop("_max_overflow"), caplog.text) == (7, "")
     weir.create_inbox(sessionmaker(engine), name="a")
     assert "cannot read the pool's size" in caplog.text
+
+
+def test_a_session_of_sqlalchemy_has_the_parts_that_are_replaced_for_a_moment() -> None:
+    session, other, commits = Session(), Session(), list[Session]()
+    for each in (session, other):
+        sqlalchemy.event.listen(each, "after_commit", commits.append)
+    with muted(session, "after_commit"):
+        session.commit()
+        other.commit()
+    with session.begin() as block:
+        assert (session._trans_context_manager, session._flushing, callable(session._autoflush)) == (block, False, True)
+    assert commits == [other, session]
 
 
 def test_asyncpg_reveals_the_transport_of_a_connection() -> None:
