@@ -19,8 +19,10 @@ interface Sql {
 
 const RULES: GuardRules = {
   ...DEFAULT_RULES,
-  sqlOf: (name, [query]) =>
-    name === "execute" && ((query as Sql | undefined)?.queryChunks?.[0]?.value?.toString() ?? query),
+  sqlOf(name, [query]) {
+    const chunks = (query as Sql | undefined)?.queryChunks;
+    return name === "execute" && (chunks?.length === 1 ? chunks[0]?.value?.toString() : query);
+  },
 };
 
 /** The driver for Drizzle on a pg pool, or undefined for anything else. Throws a TypeError if Drizzle has no transactions. */

@@ -11,8 +11,9 @@ import { DEFAULT_RULES, type GuardRules } from "../guard.ts";
 
 const RULES: GuardRules = {
   ...DEFAULT_RULES,
-  // The transaction is itself the function for a tagged template, whose call has no name.
-  sqlOf: (name, [text]) => (name === "unsafe" || (name === "" && Array.isArray(text))) && String(text),
+  // The transaction is itself the function for a tagged template, whose call has no name. An array without `raw` holds values.
+  sqlOf: (name, [text]) =>
+    (name === "unsafe" || (name === "" && Array.isArray(text) && "raw" in text)) && String(text),
 };
 
 /** The connection of a transaction of postgres.js, or undefined for another library's. */

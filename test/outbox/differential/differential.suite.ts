@@ -131,10 +131,10 @@ export function testDifferences(names: readonly string[], folder: string = impor
         error: "Error: no stock",
       }));
 
-    it("after the handler's own COMMIT, it may roll back a transaction of its own and go on", () =>
+    it("after the handler's own COMMIT, a ROLLBACK does not stop its writes", () =>
       expectOutcome(
         async (run) => {
-          for (const text of ["commit", "begin", "rollback", INSERT]) await run(text);
+          for (const text of ["commit", "rollback", INSERT]) await run(text);
         },
         { error: undefined, rows: { work: ["a"] } },
       ));

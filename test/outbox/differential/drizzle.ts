@@ -63,6 +63,12 @@ export function connectDrizzle(setting: Setting, driver: "node-postgres" | "post
         await undone.catch((error: unknown) => error instanceof TransactionRollbackError),
       );
     },
+    async "a savepoint in SQL"(tx) {
+      await tx.execute(sql`savepoint s`);
+      await tx.insert(carts).values({ name: "a" });
+      await tx.execute(sql`rollback ${sql.raw("to savepoint s")}`);
+      await note("left", await tx.select().from(carts));
+    },
     async "rollback()"(tx) {
       await note("cart", await tx.insert(carts).values({}).returning());
       tx.rollback();

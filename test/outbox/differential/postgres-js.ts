@@ -43,6 +43,10 @@ export function connectPlainPostgresJs(setting: Setting): Service<postgres.Trans
         await tx`select generate_series(1, 2) as n`.forEach((row) => log("row", row));
         await tx`do $$ begin raise notice 'cart added'; end $$`;
       },
+      async "values that look like statements"(tx) {
+        await tx`insert into carts ${tx([Object.assign(Object.create(null), { name: "abort" })])}`;
+        await note("found", (await tx`select from carts where name in ${tx(["abort"])}`).count);
+      },
       async "pipelined queries"(tx) {
         const added = ["a", "b"].map((name) => tx`insert into carts (name) values (${name}) returning id`);
         await note("ids", (await Promise.all(added)).flat());

@@ -1,3 +1,4 @@
+import { within } from "../../../sdk/timers.ts";
 import { generatePrismaClient } from "../../support/outbox/prisma-client.ts";
 import { giveUp, pgOptions, type Service, type Setting, template, type Untyped } from "./service.ts";
 
@@ -41,7 +42,8 @@ export function connectPrisma({ require, url, note }: Setting): Service {
     client: prisma,
     transact: (run) => prisma.$transaction(run),
     runners: [(tx, text) => tx.$executeRawUnsafe(text), (tx, text) => tx.$executeRaw(template(text))],
-    close: () => base.$disconnect(),
+    // Prisma 6 can keep the connection of a failed transaction, and then waits for it here.
+    close: () => within(2_000, base.$disconnect()),
     patterns: {
       async extensions(tx) {
         await note("computed", (await add(tx, "a")).label);
