@@ -22,10 +22,11 @@ beforeAll(async () => {
 
 test("the inbox does not read the statistics file", async () => {
   await using shop = await createApplication(server.url);
-  const pool = new pg.Pool({ connectionString: shop.ownerUrl, connectionTimeoutMillis: 10_000 });
-  // A session has no time for its statistics until it has read the file.
+  const pool = new pg.Pool({ connectionString: shop.superuserUrl, connectionTimeoutMillis: 10_000 });
+  // A transaction keeps what it has read of the file in a memory context.
   const hasRead = async (tx: pg.PoolClient): Promise<boolean> =>
-    (await tx.query("select pg_stat_get_snapshot_timestamp() > '2001-01-01' as read")).rows[0].read;
+    (await tx.query("select from pg_backend_memory_contexts where name = 'Statistics snapshot'")).rowCount ===
+    1;
   const answers: boolean[] = [];
   await runInbox(createInbox(pool, { name: "billing" }), async (tx) => {
     answers.push(await hasRead(tx));
