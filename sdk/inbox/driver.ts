@@ -18,10 +18,14 @@ export interface Driver {
   readonly noTransactionError?: string;
   /** Set if the pool can exceed its size. */
   readonly extraConnection?: ExtraConnection;
-  /** Commits if `work` resolves, and otherwise rolls back. */
+  /**
+   * Commits if `work` resolves, and otherwise rolls back. `mark` is the statement that `work` will run first, which a driver may
+   * send together with BEGIN.
+   */
   readonly transact: (
     work: (connection: Connection) => Promise<void>,
     limits: TransactionLimits,
+    mark?: Statement,
   ) => Promise<unknown>;
   /** Runs a statement on another connection, and returns its value. It may never settle, so limit the wait. */
   runElsewhere(statement: Statement): Promise<string>;
@@ -47,6 +51,8 @@ export interface Connection {
   /** For the inbox's own statements. */
   readonly own: Transaction;
   readonly rules: GuardRules;
+  /** Set if the driver runs the `mark` of `transact` itself. It returns that statement's value. */
+  readonly mark?: (() => Promise<string>) | undefined;
   /** Calls `handle` with the handler's `tx`, all of whose queries pass the guard. */
   callHandler(guard: Guard, handle: Run<unknown>): Promise<void>;
   /** The error with which the connection was closed, if the library reveals it. */

@@ -1,6 +1,6 @@
 import { hasSqlState } from "../deliveries/describe-error.ts";
 import { pause } from "../timers.ts";
-import type { Connection, Driver, TransactionLimits } from "./driver.ts";
+import type { Connection, Run } from "./driver.ts";
 
 /** The SQLSTATE with which `idle_session_timeout` ends a session. */
 const IDLE_SESSION_TIMEOUT = "57P05";
@@ -13,9 +13,8 @@ export const CLOSE_WAIT_MS = 100;
  * once `work` has been called, or if `isWanted` returns false.
  */
 export async function skipIdleTimeouts(
-  driver: Driver,
-  work: (connection: Connection) => Promise<void>,
-  limits: TransactionLimits,
+  transact: (work: Run<Connection>) => Promise<unknown>,
+  work: Run<Connection>,
   isWanted: () => boolean,
 ): Promise<unknown> {
   let hasBegun = false;
@@ -25,7 +24,7 @@ export async function skipIdleTimeouts(
   }
   for (let retries = 0; ; retries++) {
     try {
-      return await driver.transact(run, limits);
+      return await transact(run);
     } catch (error) {
       if (hasBegun || retries === MAX_RETRIES || !hasSqlState(error, IDLE_SESSION_TIMEOUT)) throw error;
       // Connections that fell idle together close together, and a library may never release one on which BEGIN fails.

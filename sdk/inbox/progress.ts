@@ -11,7 +11,7 @@ import type { Begun } from "./statements.ts";
 //                                    └──── a transaction function retries ──┘
 //
 //   waiting      for a permit of the connection limit
-//   connecting   The library takes a connection from its pool, and sends BEGIN.
+//   connecting   The library takes a connection from its pool, and sends BEGIN. An adapter may send the next statement with it.
 //   marking      One statement sets the timeouts and inserts the inbox rows.
 //   handling     Only in this phase may the handler use `tx` and `record`.
 //   checking     One statement asks whether the transaction is still open.

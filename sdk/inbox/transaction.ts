@@ -40,14 +40,16 @@ export function createTransactionRunner(
   const open = new Set<string>();
   const keyOf = ({ server, transactionId }: Begun): string => `${server}/${transactionId}`;
 
-  async function mark({ own }: Connection, { events, maxLeaseMs }: InboxCall): Promise<Begun> {
-    const query = (statement: Statement): Promise<string> => queryText(own, statement, "The inbox");
+  const markOf = ({ events, maxLeaseMs }: InboxCall): Statement =>
+    beginStatement(inboxName, events, maxLeaseMs + TIMEOUT_MARGIN_MS);
+
+  async function mark(connection: Connection, call: InboxCall): Promise<Begun> {
+    const query = (statement: Statement): Promise<string> =>
+      queryText(connection.own, statement, "The inbox");
     // Without a transaction, a mark would commit on its own, and the retry of a failed handler would skip its work.
     isTrusted ||= (await query(TRANSACTION_ID)) === (await query(TRANSACTION_ID));
     if (!isTrusted) throw new TypeError(driver.noTransactionError);
-    const begun = JSON.parse(
-      await query(beginStatement(inboxName, events, maxLeaseMs + TIMEOUT_MARGIN_MS)),
-    ) as Begun;
+    const begun = JSON.parse(await (connection.mark?.() ?? query(markOf(call)))) as Begun;
     if (open.has(keyOf(begun)))
       throw new TypeError(
         "The function that was passed to createInbox gives several handlers one connection. Use a pool.",
@@ -83,10 +85,10 @@ export function createTransactionRunner(
       if (progress.failure) return "failed";
       call.onPermit?.();
       progress.enter("connecting");
+      const timeoutMs = call.maxLeaseMs + TIMEOUT_MARGIN_MS + CONNECTION_WAIT_MS;
       await skipIdleTimeouts(
-        driver,
+        (work) => driver.transact(work, { timeoutMs, closing }, markOf(call)),
         (connection) => inTransaction(connection, attempt, holder),
-        { timeoutMs: call.maxLeaseMs + TIMEOUT_MARGIN_MS + CONNECTION_WAIT_MS, closing },
         () => !progress.failure,
       );
       if (progress.phase === "committing") return "committed";

@@ -4,6 +4,7 @@ import { within } from "../../timers.ts";
 import { type Connection, type Driver, type ExtraConnection, guardedConnection } from "../driver.ts";
 import { DEFAULT_RULES, type Guard, type GuardRules } from "../guard.ts";
 import { READ_ONLY } from "../statements.ts";
+import { begin } from "./pg-prepared.ts";
 
 // The adapter for pg. Tested with 8.16 and 8.23.
 
@@ -75,7 +76,7 @@ export function createPgDriver(
   if (!firstErrors.has(pool)) pool.on("acquire", listenForErrors);
   listenForErrors(pool);
 
-  const transact: Driver["transact"] = async (work, { closing }) => {
+  const transact: Driver["transact"] = async (work, { closing }, statement) => {
     const client = await pool.connect();
     listenForErrors(client);
     if (closing.aborted) return client.release();
@@ -83,9 +84,10 @@ export function createPgDriver(
     closing.addEventListener("abort", close);
     let isReusable = true;
     try {
-      await client.query("begin");
+      const mark = await begin(client, statement);
       await work({
         own: client,
+        mark,
         rules: PG_RULES,
         callHandler: async (guard, handle) =>
           handle(await toTx(withoutRelease(guard.protect(client)), guard)),
