@@ -195,6 +195,7 @@ class Consumer:
         finally:
             for task in self.scheduler.runs | self.callbacks.error_tasks:
                 task.cancel()
+            self.scheduler.django_thread.cancel_checks()
             self.threads.close()
 
     async def schedule(self, deadline: asyncio.Timeout) -> None:

@@ -13,6 +13,7 @@ from . import next_step as decision
 from .batch_size import BatchSizer
 from .call import Call
 from .callbacks import Callbacks, start
+from .django_connections import SharedThread
 from .leases import MAX_BATCH, Lease, Leases
 from .next_step import MAX_BATCH_BYTES, Snapshot, Step, next_step
 from .results import ACK, BACK_OFF, RELEASE, Result, Results, release_at_expiry, result_of
@@ -72,6 +73,7 @@ class Scheduler:
         # The user's code runs outside the consumer's task group, which would wait for it.
         self.runs: set[asyncio.Task[None]] = set()
         self.reported = asyncio.Event()
+        self.django_thread = SharedThread(is_used=self.callbacks.is_async)
         # What holds up pulls and new calls. Each ends when its time is up, or earlier.
         self.isolated: Task | None = None
         self.isolated_until, self.catch_up_until = 0.0, 0.0
@@ -208,6 +210,7 @@ class Scheduler:
         self.in_handler.update(task.name for task in batch)
         if batch[0].is_isolated:
             self.isolated, self.isolated_until = batch[0], call.began + decision.ISOLATION_WAIT
+        self.django_thread.before_call()
         start(self.run(call), self.runs)
 
     async def run(self, call: Call) -> None:
@@ -240,7 +243,8 @@ class Scheduler:
             ):
                 self.put_back(batch)
                 return None
-            result = await call.run()
+            with self.django_thread.during_call():
+                result = await call.run()
         except BaseException:
             for task in batch:
                 task.lease.lose()
