@@ -87,7 +87,6 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
         grant create on schema public to ${shop.appRole};
         grant execute on function weir.mark_handled to ${shop.appRole};
         grant select, insert on orders to ${shop.appRole}, ${shop.otherRole}`);
-      await bash(`pip install -c "$WEIR/test/sdk/python-examples.txt" pydantic`);
       const started = stack.move();
       return () => started.disposeAsync();
     }, TIMEOUT_MS);
@@ -108,7 +107,6 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     });
 
     test("the README publishes a pydantic model with the asynchronous client", async () => {
-      await bash("mypy --strict publish_async.py");
       const [, id] = /:(\S+)\n$/.exec(await bash("python publish_async.py"))!;
       await expect
         .poll(() => search(`id = "${id}"`))

@@ -124,12 +124,10 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     test("it passes ruff and mypy, and so do the README's programs with its types", async () => {
       const [generated] = globSync(join(project, ".venv/lib/*/site-packages/weir/gen"));
       cpSync(generated!, join(sources, "src/weir/gen"), { recursive: true });
-      // This program needs pydantic, which only python.release.test.ts installs.
-      const typed = programs.filter(({ name }) => name !== "publish_async.py");
       // With one cache, the second run does not check the libraries again.
       const output = await bash(`
         export MYPY_CACHE_DIR="$PWD/.mypy_cache"
-        mypy --strict ${typed.map(({ name }) => name).join(" ")}
+        mypy --strict ${programs.map(({ name }) => name).join(" ")}
         cd "${sources}"; ruff format --check; ruff check; mypy`);
       expect(output.match(/^Success/gm)).toHaveLength(2);
     });

@@ -19,6 +19,7 @@ from protobuf.wkt import Timestamp
 
 from ._causes import Cause, cause_extensions
 from ._log import Log
+from ._orm_rows import load_rows
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
 Attribute = CloudEvent.CloudEventAttributeValue
@@ -203,6 +204,7 @@ def simplified(path: str, value: object) -> object:
         return {field.name: getattr(value, field.name) for field in fields(value)}
     # pydantic is no dependency. A program that has a model has imported it.
     if (pydantic := sys.modules.get("pydantic")) and isinstance(value, pydantic.BaseModel):
+        load_rows(path, value, set())
         return value.model_dump(mode="json", by_alias=True)
     return value
 
