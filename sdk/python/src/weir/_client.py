@@ -1,6 +1,5 @@
 """The blocking client, with the three things that most programs do: publish, search and consume."""
 
-import asyncio
 import math
 import threading
 import time
@@ -17,6 +16,7 @@ from ._deliveries.handler import Delivery, Handlers, InboxDelivery, Tx
 from ._deliveries.threads import DaemonThreads
 from ._errors import WeirError, decoded_errors
 from ._event import Event, to_event
+from ._gevent import run_event_loop
 from ._inbox.inbox import Inbox
 from ._new_event import NewEvent
 from ._publish import Publication
@@ -125,7 +125,7 @@ class Client(BaseClient):
         ensuring = ensure(service, self._log, declaration, update=update, retry_for=retry_for)
         # The caller's thread may already run an event loop.
         with closing(DaemonThreads()) as threads:
-            return cast(Subscription, threads.submit(lambda: asyncio.run(ensuring)).result())
+            return cast(Subscription, threads.submit(lambda: run_event_loop(ensuring)).result())
 
     @overload
     def consume(
@@ -222,7 +222,7 @@ class Client(BaseClient):
     def _run(self, consumer: Consumer) -> None:
         running = None
         try:
-            running = consumer.threads.submit(lambda: asyncio.run(consumer.run()))
+            running = consumer.threads.submit(lambda: run_event_loop(consumer.run()))
             # Signal handlers run in this thread, so it holds no lock that `stop.set()` would wait for.
             while not running.done():
                 time.sleep(STOP_POLL)

@@ -11,12 +11,13 @@ from typing import Any, NamedTuple
 from opentelemetry.trace import INVALID_SPAN
 
 from .._event import Event, to_event
+from .._gevent import uses_gevent
 from .._inbox.adapters import follows_failure
 from .._inbox.base_transaction import BaseTransaction
 from .._inbox.errors import INVALID_DATA, InboxError, MarkedWithoutWork, sqlstate_of
 from .._inbox.own_marks import OwnMarks
 from .callbacks import Callbacks
-from .django_connections import with_working_pools
+from .django_connections import is_refused_in_event_loop, with_working_pools
 from .handler import (
     OUTCOMES,
     AsyncDelivery,
@@ -47,6 +48,10 @@ SILENT_ROLLBACK = (
 MARKED_AND_RETURNED = (
     "A handler of %s returned an error or a postponement after it called mark_all_handled. If its transaction has "
     "committed, the next attempt will skip the work. Raise instead, so that it rolls back, or use the option inbox."
+)
+DJANGO_UNDER_GEVENT = (
+    "Django refuses all queries while an event loop runs in a process that gevent has patched. "
+    "Use Client with ordinary functions instead of AsyncClient, or consume in a process without gevent."
 )
 SPLIT_WARNING = (
     "A batch from %s failed, and is split, so some of its work may be repeated. "
@@ -208,6 +213,8 @@ class Call:
         self.collect_failures()
         if error is not None and is_fatal(error):
             self.callbacks.fail(error)
+        if self.callbacks.is_async and uses_gevent() and is_refused_in_event_loop(error):
+            self.callbacks.fail(RuntimeError(DJANGO_UNDER_GEVENT))
         if isinstance(error, MarkedWithoutWork):
             return CallResult(dict.fromkeys(self.deliveries, error), "rolled_back")
         failed = dict[Task, BaseException]()

@@ -19,6 +19,7 @@ from .._deliveries.threads import DaemonThreads
 from .._deliveries.tracing import ProcessSpans
 from .._deliveries.verdicts import judge
 from .._event import Event
+from .._gevent import run_event_loop
 from .._log import Log
 from .._new_event import NewEvent, to_message, with_id_and_time
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
@@ -117,7 +118,7 @@ def run_blocking(
     running = run(
         handler, list(events), tx, is_last_attempt, takes_batches=takes_batches, is_async=False, threads=caller
     )
-    result = other.submit(partial(copy_context().run, asyncio.run, running))
+    result = other.submit(partial(copy_context().run, run_event_loop, running))
     other.close()
     result.add_done_callback(lambda _: caller.close())
     caller.work()
