@@ -42,6 +42,12 @@ interface Loss extends Readonly<Record<"startTime" | "endTime" | "acknowledgeTim
   readonly lostOffsets: readonly (OffsetRange & { readonly partition: number; readonly count: number })[];
 }
 
+/** An OpenSearch index that lacks stored events. */
+interface IndexLoss {
+  readonly index: string;
+  readonly missingEvents: number;
+}
+
 /** `to` is exclusive. */
 interface OffsetRange {
   readonly from: number;
@@ -55,13 +61,10 @@ export function define(command: WeirCommand): void {
       "Run the offset audit, which compares the event log with the event store. Every offset that the workers have processed must be a stored event, an expired " +
         "event, a duplicate, a dead letter or a recorded skip.\n\n" +
         "Prints one line per partition and the period that the log still covers, then any unaccounted or contradictory offset ranges, and any partitions that " +
-        "could not be audited. If the log has lost records, or the topic was recreated, it gives the period whose events may be lost.",
+        "could not be audited. If the log has lost records, or the topic was recreated, it gives the period whose events may be lost. It also names the OpenSearch indices that have lost events.",
     )
     .option("--json", "print the report as JSON")
-    .option(
-      "--acknowledge-loss",
-      "first record that you have dealt with the periods whose events may be lost",
-    )
+    .option("--acknowledge-loss", "first record that you have dealt with the events that may be lost")
     .option("--timeout <seconds>", "time limit for the audit", positiveNumber, 600)
     .connectionOptions("the scope admin.read, and admin.write for --acknowledge-loss")
     .exitCodes({
@@ -78,12 +81,20 @@ async function audit(options: Options): Promise<number> {
   const partitions: PartitionAudit[] = [];
   const subject = { group: "", topic: "" };
   let lossPeriods: readonly Loss[] = [];
-  let acknowledged: readonly LossPeriod[] = [];
+  let indexLosses: readonly IndexLoss[] = [];
+  let hasAcknowledged = false;
   try {
-    if (options.acknowledgeLoss) acknowledged = (await client.accounting.acknowledgeLoss({})).lossPeriods;
+    if (options.acknowledgeLoss) {
+      const acknowledged = await client.accounting.acknowledgeLoss({});
+      hasAcknowledged = acknowledged.lossPeriods.length + acknowledged.indexLosses.length > 0;
+    }
     for await (const each of client.accounting.auditLog({}, { timeoutMs: options.timeout * 1_000 })) {
       Object.assign(subject, { group: each.group, topic: each.topic });
       lossPeriods = each.lossPeriods.map(toLoss);
+      indexLosses = each.indexLosses.map(({ index, missingEvents }) => ({
+        index,
+        missingEvents: Number(missingEvents),
+      }));
       partitions.push({
         partition: each.partition,
         logStart: Number(each.logStart),
@@ -105,7 +116,7 @@ async function audit(options: Options): Promise<number> {
     }
   } catch (error) {
     reportFailure(error, `weir audit at ${url}`);
-    if (acknowledged.length > 0)
+    if (hasAcknowledged)
       process.stderr.write("The loss was acknowledged. Repeat the audit without --acknowledge-loss.\n");
     return 3;
   }
@@ -113,10 +124,11 @@ async function audit(options: Options): Promise<number> {
   const doubts = [
     ...partitions.flatMap(doubtsOf),
     ...lossPeriods.filter(({ acknowledgeTime }) => acknowledgeTime === null).map(describeLoss),
+    ...indexLosses.map(describeIndexLoss),
   ];
   const text = options.json
-    ? `${JSON.stringify({ ...subject, unaccounted, doubts, partitions, lossPeriods }, undefined, 2)}\n`
-    : formatReport(subject, partitions, unaccounted, doubts, lossPeriods);
+    ? `${JSON.stringify({ ...subject, unaccounted, doubts, partitions, lossPeriods, indexLosses }, undefined, 2)}\n`
+    : formatReport(subject, partitions, unaccounted, doubts, lossPeriods, indexLosses);
   await openOutput().write(text);
   return unaccounted === 0 && doubts.length === 0 ? 0 : 1;
 }
@@ -169,6 +181,11 @@ function describeLoss({ startTime, endTime, acknowledgeTime, summary }: Loss): s
     : `${loss}; have their producers send them again, then run: weir audit --acknowledge-loss`;
 }
 
+function describeIndexLoss({ index, missingEvents }: IndexLoss): string {
+  const loss = `OpenSearch has lost ${plural(missingEvents, "stored event")} from ${index}`;
+  return `${loss}; repair it (docs/operating/opensearch.md#repair), or else run: weir audit --acknowledge-loss`;
+}
+
 /** Returns the reasons why a partition's audit is inconclusive even if no offset is known to be missing. */
 function doubtsOf(each: PartitionAudit): string[] {
   const { partition, logStart, logEnd, highWater } = each;
@@ -217,6 +234,7 @@ function formatReport(
   unaccounted: number,
   doubts: readonly string[],
   lossPeriods: readonly Loss[],
+  indexLosses: readonly IndexLoss[],
 ): string {
   const table = toTable(
     COLUMNS.map(([title]) => title),
@@ -238,7 +256,7 @@ function formatReport(
   const verdict =
     unaccounted > 0
       ? `${plural(unaccounted, "offset is", "offsets are")} unaccounted for: events may be missing.`
-      : acknowledged.length < lossPeriods.length
+      : acknowledged.length < lossPeriods.length || indexLosses.length > 0
         ? "Events may be lost."
         : doubts.length > 0
           ? "The audit is inconclusive: some offsets could not be verified."

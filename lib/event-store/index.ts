@@ -10,8 +10,14 @@ import { type ClusterHealth, readHealth } from "./opensearch/health.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "./opensearch/index.ts";
 import { createEventStore, createStoreMaintenance } from "./postgres/index.ts";
 
+export {
+  acknowledgeIndexLosses,
+  type IndexLoss,
+  listIndexLosses,
+} from "./opensearch/catalog/event-counts.ts";
 export { describeUnerasedCopy } from "./opensearch/catalog/move.ts";
 export { type ClusterHealth } from "./opensearch/health.ts";
+export { describeIndexLosses } from "./opensearch/maintenance/losses.ts";
 export { SEARCH_SETTINGS } from "./postgres/index.ts";
 
 type MaintenanceOptions = Parameters<typeof createStoreMaintenance>[0];

@@ -5,10 +5,12 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { EventLogError, ignoreThrottling } from "#event-log/errors.ts";
 import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin } from "#event-log/log.ts";
+import { acknowledgeIndexLosses, type IndexLoss, listIndexLosses } from "#event-store/index.ts";
 import {
   type AccountingService,
   type AuditLogResponseSchema,
   type GetStorageResponseSchema,
+  type IndexLossSchema,
   type LossPeriodSchema,
 } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
@@ -63,7 +65,8 @@ export function createAccountingService(server: AccountingContext): ServiceImpl<
       server.adminLimiter(context, async () => {
         const { topic } = server.persist;
         const periods = await acknowledgeLossPeriods(server.adminDatabase, topic);
-        return { lossPeriods: periods.map((period) => toLossMessage(topic, period)) };
+        const indexLosses = (await acknowledgeIndexLosses(server.adminDatabase.pool)).map(toIndexLossMessage);
+        return { lossPeriods: periods.map((period) => toLossMessage(topic, period)), indexLosses };
       }),
     getStorage: (_request, { signal }) =>
       readStorage(server, signal).catch((error: unknown) => {
@@ -91,9 +94,10 @@ async function* auditLog(
   );
   const periods = await listLossPeriods(database, { topic, isLogGone }, signal);
   const lossPeriods = periods.map((period) => toLossMessage(topic, period));
+  const indexLosses = (await listIndexLosses(database.pool)).map(toIndexLossMessage);
   for (const [partition, { start, end, topicId }] of [...log].toSorted(([a], [b]) => a - b)) {
     const known = passed.get(partition);
-    const bounds = { group, topic, partition, logStart: start, logEnd: end, lossPeriods };
+    const bounds = { group, topic, partition, logStart: start, logEnd: end, lossPeriods, indexLosses };
     if (known === undefined || isDifferentLog(known.logId, topicId)) {
       const deleted =
         known === undefined ? deletedUnread(seen.get(partition), { start, topicId }) : undefined;
@@ -128,6 +132,10 @@ function toLossMessage(topic: string, period: LossPeriod): MessageInitShape<type
     ...(until !== undefined && { endTime: fromMicros(until) }),
     ...(acknowledgedAt !== undefined && { acknowledgeTime: fromMicros(acknowledgedAt) }),
   };
+}
+
+function toIndexLossMessage({ name, missing }: IndexLoss): MessageInitShape<typeof IndexLossSchema> {
+  return { index: name, missingEvents: BigInt(missing) };
 }
 
 function topicMissing(topic: string): ConnectError {

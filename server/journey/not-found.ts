@@ -2,6 +2,7 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
 import { type StoredLog } from "#core/store/log.ts";
+import { describeIndexLosses, listIndexLosses } from "#event-store/index.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { countUnread } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
@@ -69,7 +70,7 @@ export async function notFound(
     ([partition, { logId }]) =>
       ranges?.has(partition) && isDifferentLog(logId, ranges.get(partition)!.topicId),
   );
-  const [{ hasRemovedEvents, since }, unread, deletedUntil, losses, deleted] = await runRead(
+  const [{ hasRemovedEvents, since }, unread, deletedUntil, losses, deleted, indexLosses] = await runRead(
     { method: "journey", share: "operator", signal },
     async () =>
       [
@@ -78,6 +79,7 @@ export async function notFound(
         await accountingDeletedUntil(database, topic, signal),
         await listLossPeriods(database, { topic, isLogGone }, signal),
         await countDeletedUnread(database, topic, ranges, signal),
+        await listIndexLosses(database.pool),
       ] as const,
   );
   const day = since === undefined ? undefined : new Date(since).toISOString().slice(0, "YYYY-MM-DD".length);
@@ -95,9 +97,10 @@ export async function notFound(
     waiting === undefined
       ? `It is unknown how many events are not stored yet: ${ranges === undefined ? "the event log did not return the log end offsets" : "the consumer group has no checkpoint for some partitions"}.`
       : waiting === 0n
-        ? loss === undefined && "All records in the topic have been consumed."
+        ? loss === undefined && indexLosses.length === 0 && "All records in the topic have been consumed."
         : `${waiting === 1n ? "1 record has" : `${waiting} records have`} not been consumed yet, and ${mayBeAmong(waiting)}. Retry later, or pass the position from its receipt.`,
     loss,
+    indexLosses.length > 0 && `${describeIndexLosses(indexLosses).message} This event may be lost too.`,
     ...(unread === 0n
       ? []
       : [

@@ -2,7 +2,7 @@ import { StoreUnavailableError } from "#core/store/store.ts";
 import { rootCause, ThrottledError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
 import { within } from "#event-log/waiting.ts";
-import { type StoreProvider } from "#event-store/index.ts";
+import { describeIndexLosses, listIndexLosses, type StoreProvider } from "#event-store/index.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { weirCommand } from "#runtime/installation.ts";
@@ -24,15 +24,29 @@ const THROTTLED =
   "Raise the quota consumer_byte_rate of Weir's user or client id to at least a fifth of WEIR_TOPIC_EVENTS_MAX_SIZE.";
 const BLOCKED = "Another producer's open transaction holds the events back until it is committed or aborted.";
 
-/** Finds a deleted or replaced events topic, and partitions that store nothing although events wait. */
+/** Finds the losses of the event log and of OpenSearch, and partitions that store nothing although events wait. */
 export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Report> {
   const snapshot = await takeSnapshot(sources, sources.group, signal);
-  const losses = await findLosses(sources, snapshot, signal);
+  const losses = [
+    ...(await findLosses(sources, snapshot, signal)),
+    ...(await findStoreLosses(sources.database)),
+  ];
   const { findings, unchecked } = await findStalls(sources, snapshot, await sources.checkpointAges(signal));
   return { findings: [...losses, ...findings], summaries: [], unchecked };
 }
 
-/** Finds OpenSearch indices that are lost, reject writes or belong to another installation. */
+/** It reads only PostgreSQL, so that the problem lasts while OpenSearch is unavailable. */
+async function findStoreLosses(database: Database): Promise<Finding[]> {
+  const losses = await listIndexLosses(database.pool);
+  if (losses.length === 0) return [];
+  const { message, remedy } = describeIndexLosses(losses);
+  const [title, detail] = ["Stored events are lost", `${message} ${remedy}`];
+  return [
+    { code: "STORED_EVENTS_LOST", severity: "problem", resource: "", part: "event store", title, detail },
+  ];
+}
+
+/** Finds OpenSearch indices that are lost, closed, blocked or another installation's, or whose settings lose events. */
 export async function checkIndices(
   database: Database,
   find: StoreProvider["findIndexProblem"],

@@ -29,9 +29,18 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
     { has: "reindex", before: SETTINGS, prints: /^REINDEX$/m },
   ],
   "docs/operating/opensearch.md": [
-    {
-      notRun: "It needs a cluster. test/event-store/opensearch/move.release.test.ts runs the same commands.",
-    },
+    ...runBy(
+      "test/event-store/opensearch/repair.release.test.ts",
+      "subscriptions pause",
+      "consumers restart",
+      "subscriptions resume",
+    ),
+    ...notRun(
+      "It needs a cluster. test/event-store/opensearch/move.release.test.ts runs the same commands.",
+      "move --copy-only",
+      "move --yes",
+      "store clean",
+    ),
   ],
   "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operating/restore.md": [{ runBy: "test/docs/backup.slow.test.ts" }],

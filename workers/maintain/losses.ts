@@ -1,4 +1,5 @@
 import { type Task } from "#core/store/maintenance.ts";
+import { listIndexLosses } from "#event-store/index.ts";
 import { countDeletedUnread } from "#postgres/consumers/log-partitions.ts";
 import { listLossPeriods } from "#postgres/accounting/loss-periods.ts";
 
@@ -25,7 +26,9 @@ export function lossesTask({ db, telemetry, resources, eventLog }: WorkerContext
       // The group may be paused while Kafka deletes its backlog. That loss has no period yet.
       const ongoing = (await countDeletedUnread(db, topic, ranges, signal)) > 0n ? 1 : 0;
       const periods = await listLossPeriods(db, { topic, isLogGone: false }, signal);
-      unacknowledged = ongoing + periods.filter(({ acknowledgedAt }) => acknowledgedAt === undefined).length;
+      const indices = (await listIndexLosses(db.pool)).length;
+      unacknowledged =
+        ongoing + indices + periods.filter(({ acknowledgedAt }) => acknowledgedAt === undefined).length;
     },
   };
 }

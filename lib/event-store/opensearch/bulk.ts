@@ -1,5 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { weirCommand } from "#runtime/installation.ts";
+
 import { type Cluster } from "./cluster.ts";
 import { type Document, encodeDocument } from "./document.ts";
 import {
@@ -117,6 +119,11 @@ function actionOf({ index, id, replaces }: Write): object {
 function isWritten({ status, error, _shards: copies }: Item): boolean {
   if (status === 409) return false;
   if (copies === undefined) throw toError(status, error);
+  // OpenSearch reports success for a document that an ingest pipeline has dropped.
+  if (copies.total === 0)
+    throw new ClusterUnavailableError(
+      `An ingest pipeline of OpenSearch dropped an event. \`${weirCommand("doctor")}\` names the index, and says how to remove the pipeline.`,
+    );
   // `wait_for_active_shards` is checked only before the write, and a replica can fail during it.
   if (copies.successful < Math.min(2, copies.total))
     throw new ClusterUnavailableError(

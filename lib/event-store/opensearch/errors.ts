@@ -4,7 +4,7 @@ import { weirCommand } from "#runtime/installation.ts";
 /** How OpenSearch describes the failure of a request, a shard or a document. */
 export interface Failure {
   readonly type?: string;
-  readonly reason?: string;
+  readonly reason?: string | null;
   readonly index?: string;
   readonly root_cause?: readonly Failure[];
   readonly caused_by?: Failure;
@@ -65,7 +65,9 @@ const STATE_FAILURES: ReadonlySet<string> = new Set(["index_closed_exception", "
  * overload, a full disk, a missing shard or a refused login, is a StoreUnavailableError.
  */
 export function toError(status: number, failure: Failure = {}): Error {
-  const { type = `HTTP status ${status}`, reason = "", index } = failure.root_cause?.[0] ?? failure;
+  const cause = failure.root_cause?.[0] ?? failure;
+  const { type = `HTTP status ${status}`, index } = cause;
+  const reason = cause.reason ?? "";
   if (type === "index_not_found_exception") return new MissingIndexError(index ?? "for these events");
   if (status === 401)
     return new ClusterUnavailableError("OpenSearch refused the login. Check the WEIR_OPENSEARCH_ settings.");

@@ -42,3 +42,13 @@ export async function readHealth(
     return { status: "unreachable", reason: textOf(error) };
   }
 }
+
+/** Lists the installation's indices that lack a primary shard, by their own names instead of their aliases. */
+export async function listRedIndices(cluster: Cluster): Promise<readonly string[]> {
+  const { indices = {} } = await cluster.request<{ indices?: Record<string, { status: string }> }>({
+    method: "GET",
+    path: `/_cluster/health/${cluster.config.indexPrefix}-events-*`,
+    query: { level: "indices", filter_path: "status,indices.*.status" },
+  });
+  return Object.keys(indices).filter((index) => indices[index]!.status === "red");
+}

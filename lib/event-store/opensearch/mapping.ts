@@ -1,3 +1,4 @@
+import { createGlob } from "#core/filter/strings.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 /** The longest value, in UTF-8 bytes, that Lucene can index or aggregate. */
@@ -8,11 +9,22 @@ const TERMS = { type: "keyword", doc_values: false };
 const FACET = { type: "keyword", index: false, ignore_above: MAX_TERM_BYTES / 3 };
 const SOURCE_ONLY = { type: "keyword", index: false, doc_values: false };
 
+const SOURCE_FIELDS = ["attributes", "text", "base64"];
+
+/** Any other value of these settings can lose, change or hide events. An operator can set them on an open index. */
+const SAFE_SETTINGS = {
+  "index.translog.durability": "request",
+  "index.default_pipeline": "_none",
+  "index.final_pipeline": "_none",
+  "index.search.default_pipeline": "_none",
+};
+
 /** No field depends on an event's content, so events cannot make the mapping grow. document.ts fills them. */
 const MAPPINGS = {
   dynamic: "strict",
   // `_update` and `_reindex` would drop the other fields. Always write whole documents.
-  _source: { includes: ["attributes", "text", "base64"] },
+  // The defaults are spelled out, because an index template would otherwise replace them.
+  _source: { enabled: true, includes: SOURCE_FIELDS, excludes: [] },
   properties: {
     /** In microseconds since 1970, like `stored_at` and `log`. */
     time: { type: "long" },
@@ -57,7 +69,7 @@ export function indexDefinition({
       // A cluster or a template can have other defaults. With segment replication, a replica lags behind a refresh, so
       // a tail would pass over events.
       "replication.type": "DOCUMENT",
-      "translog.durability": "request",
+      ...SAFE_SETTINGS,
       codec: "best_compression",
       // Readers refresh when they need to. This only limits how much they find to do.
       refresh_interval: "10s",
@@ -69,4 +81,28 @@ export function indexDefinition({
     },
     mappings: MAPPINGS,
   };
+}
+
+/** Returns the safe value of each of an index's settings that has another value. */
+export function correctSettings(
+  settings: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    Object.entries(SAFE_SETTINGS).filter(([name, safe]) => (settings[name] ?? safe).toLowerCase() !== safe),
+  );
+}
+
+/** The part of an index's mapping that says what it keeps of each document. */
+export interface SourceMapping {
+  readonly enabled?: boolean;
+  readonly excludes?: readonly string[];
+}
+
+/** Whether an index keeps everything that Weir reads back. */
+export function keepsEvents({ enabled = true, excludes = [] }: SourceMapping = {}): boolean {
+  const excludesField = (pattern: string): boolean =>
+    pattern.includes("*")
+      ? SOURCE_FIELDS.some(createGlob(pattern.split("*")))
+      : SOURCE_FIELDS.includes(pattern);
+  return enabled && !excludes.some(excludesField);
 }

@@ -103,7 +103,7 @@ export async function markIndices(
 }
 
 /** Names the first few indices, for a message. */
-export function listNames(indices: readonly IndexRange[]): string {
+export function listNames(indices: readonly Pick<IndexRange, "name">[]): string {
   const names = indices.map(({ name }) => name).toSorted();
   const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : "";
   return names.slice(0, MAX_NAMED).join(", ") + more;

@@ -9,6 +9,7 @@ import { type IndexRange, listIndices } from "./catalog/indices.ts";
 import { chooseOpenSearch, describeMismatch, readStoreChoice } from "../installation.ts";
 import { readMove } from "./catalog/move.ts";
 import { type Cluster } from "./cluster.ts";
+import { findIndexProblem, findMissingShards } from "./diagnose.ts";
 import { ClusterUnavailableError } from "./errors.ts";
 import {
   compareIndices,
@@ -88,6 +89,11 @@ export async function setUpOpenSearch(
   // The first index claims the prefix, so that a second database is stopped before either has an event.
   if (found.length + lost.length === 0)
     await createUpcomingIndices(cluster, db, layoutOf(cluster, retention));
+  // Weir must still start, because it accepts events meanwhile, and because the repair needs it.
+  const problem = await findMissingShards(cluster)
+    .then((shards) => shards ?? findIndexProblem(cluster, db))
+    .catch((error: unknown) => void log.warn("The OpenSearch indices could not be checked", { error }));
+  if (problem !== undefined) return log.warn(`${problem.message} ${problem.remedy}`);
   log.info("OpenSearch is ready", {
     indexPrefix: config.indexPrefix,
     indices: (await listIndices(db.pool)).length,

@@ -2,8 +2,11 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { checkStore } from "#event-store/diagnose.ts";
+import { findLosses } from "../../../cli/deliveries/verify/doubts.ts";
+import { createWeirClient } from "../../../sdk/index.ts";
+import { runCli } from "../../support/cli/status.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
-import { useOpenSearch } from "./fixture.ts";
+import { checkLosses, loseEvents, useOpenSearch } from "./fixture.ts";
 import { logOf, type Product, startProduct } from "./product.ts";
 
 const suite = useOpenSearch();
@@ -127,6 +130,35 @@ test("while the disk is full, storing waits", async () => {
   await block(false);
   await expect.poll(() => search(queue)).toEqual(["no-room", "room"]);
   expect(await count("consumer.dead_letter")).toBe(0);
+});
+
+test("a lost event fails the status, the audit and the doctor, until the loss is acknowledged", async () => {
+  const { db, fixture } = product;
+  const cli = (...args: string[]) => runCli(fixture.weir, ...args);
+  const queue = await fixture.pull();
+  await queue.publish("vanished");
+  const alias = await loseEvents(suite.cluster, "vanished");
+  await checkLosses(suite.cluster, db);
+
+  const loss = `OpenSearch has lost 1 stored event from ${alias}`;
+  const client = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
+  const { findings } = await (await client.admin()).status.getStatus({});
+  expect(findings.filter(({ code }) => code === "STORED_EVENTS_LOST")).toMatchObject([
+    { detail: expect.stringContaining(loss) },
+  ]);
+  for (const command of ["status", "audit"])
+    expect(await cli(command)).toMatchObject({ code: 1, stdout: expect.stringContaining(loss) });
+  expect(await problems()).toEqual([`${loss}.`]);
+  const { stderr } = await cli("where", queue.source, "vanished");
+  expect(stderr).toContain(loss);
+  expect(stderr).not.toContain("All records");
+  expect(await findLosses(client)).toEqual([expect.stringContaining(loss)]);
+
+  const { stdout } = await cli("audit", "--acknowledge-loss", "--json");
+  // The record is still in Kafka, so its offset stays unaccounted for.
+  expect(JSON.parse(stdout)).toMatchObject({ doubts: [], indexLosses: [], unaccounted: 1 });
+  await checkLosses(suite.cluster, db);
+  expect([await findLosses(client), await problems()]).toEqual([[], []]);
 });
 
 test("after PostgreSQL is restored, lost deliveries are made again under the same webhook-id", async () => {

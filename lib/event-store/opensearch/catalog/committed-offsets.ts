@@ -9,7 +9,13 @@ export interface PartitionLog extends Omit<LogPosition, "offset"> {
   readonly log: bigint;
 }
 
-// Rows are locked in a fixed order.
+/** A log, and the offset after its last committed one. */
+export interface LogEnd extends PartitionLog {
+  readonly end: bigint;
+}
+
+// Rows are locked in a fixed order. The last subquery sees a row as it was when the statement began, and finds nothing if
+// another transaction has changed the row since.
 const COMMIT = `
 insert into events.committed_offsets as known (topic, partition, log, offsets, located, located_commits)
 select topic, partition, log, offsets, case when $6::boolean then offsets else '{}' end, $6::boolean::int
@@ -20,16 +26,23 @@ from (
 ) as batch order by topic, partition, log
 on conflict (topic, partition, log) do update
 set offsets = known.offsets + excluded.offsets, commits = known.commits + 1,
-  located = known.located + excluded.located, located_commits = known.located_commits + excluded.located_commits`;
+  located = known.located + excluded.located, located_commits = known.located_commits + excluded.located_commits
+returning topic, partition, log, case when commits = 1 then 0 else (
+  select upper(earlier.offsets) from events.committed_offsets as earlier
+  where (earlier.topic, earlier.partition, earlier.log, earlier.commits) = (known.topic, known.partition, known.log, known.commits - 1)
+) end as "end"`;
 
-/** Records that the events of these offsets are committed together with the transaction. See also `commitLocated`. */
+/**
+ * Records that the events of these offsets are committed together with the transaction. See also `commitLocated`.
+ * Returns where each log ended before, leaving out a log to which another transaction committed at the same time.
+ */
 export async function commitOffsets(
   tx: Tx,
   ranges: readonly (PartitionLog & OffsetRange)[],
   { isLocated = false } = {},
-): Promise<void> {
-  if (ranges.length === 0) return;
-  await tx.query({
+): Promise<readonly LogEnd[]> {
+  if (ranges.length === 0) return [];
+  const { rows } = await tx.query<{ topic: string; partition: number; log: string; end: string | null }>({
     name: "opensearch.commit",
     text: COMMIT,
     values: [
@@ -39,6 +52,9 @@ export async function commitOffsets(
       isLocated,
     ],
   });
+  return rows.flatMap((row) =>
+    row.end === null ? [] : { ...row, log: BigInt(row.log), end: BigInt(row.end) },
+  );
 }
 
 // A range includes its dead letters, and a later version may be able to store one when it reads it again.

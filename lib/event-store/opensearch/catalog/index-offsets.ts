@@ -12,38 +12,50 @@ import { type IndexRow } from "./indices.ts";
 /** A record, and the index that has its event. A duplicate counts too, because it may have written the original again. */
 export interface Located extends PartitionLog, LogPosition {
   readonly index: string;
+  /** The document has this record's position, so the record is not a duplicate. */
+  readonly isOriginal: boolean;
 }
 
-const RANGES = bulkRows<Located & Record<"first" | "last", bigint>>({
+const RANGES = bulkRows<Located & Record<"first" | "last" | "events", bigint>>({
   index_name: ["text", (row) => row.index],
   topic: ["text", (row) => row.topic],
   partition: ["int4", (row) => row.partition],
   log: ["int8", (row) => row.log],
   first: ["int8", (row) => row.first],
   last: ["int8", (row) => row.last],
+  events: ["int8", (row) => row.events],
 });
 
 const RECORD = `
-insert into events.opensearch_offsets as known (index_name, topic, partition, log, offsets, committed_at)
-select index_name, topic, partition, log, int8range(first, last, '[]'), clock_timestamp()
+insert into events.opensearch_offsets as known (index_name, topic, partition, log, offsets, committed_at, events)
+select index_name, topic, partition, log, int8range(first, last, '[]'), clock_timestamp(), events
 from ${RANGES.unnest} as batch (${RANGES.names})
 on conflict (index_name, topic, partition, log) do update
-set offsets = range_merge(known.offsets, excluded.offsets), committed_at = excluded.committed_at`;
+set offsets = range_merge(known.offsets, excluded.offsets), committed_at = excluded.committed_at,
+  events = known.events + excluded.events`;
 
-/** Like `commitOffsets`, and records where the events are. `records` must have every event of the ranges. */
+/** Like `commitOffsets`, and records how many events each index gets, and which. `records` must have every event of the ranges. */
 export async function commitLocated(
   tx: Tx,
   ranges: readonly (PartitionLog & OffsetRange)[],
   records: readonly Located[],
 ): Promise<void> {
   // First, because its locks keep other transactions from the same partitions' rows.
-  await commitOffsets(tx, ranges, { isLocated: true });
+  const ends = await commitOffsets(tx, ranges, { isLocated: true });
   if (records.length === 0) return;
   const groups = Map.groupBy(records, (each) => `${each.index} ${each.partition} ${each.log} ${each.topic}`);
   const rows = [...groups.values()].map((group) => {
+    const { topic, partition, log } = group[0]!;
+    const before = ends.find(
+      (each) => each.partition === partition && each.log === log && each.topic === topic,
+    );
+    // A document below the previous end may have been counted already, by a commit or by the check for losses. Counting it
+    // twice would report a loss, whereas that check adds any document that is left out here.
+    const added = before ? group.filter(({ isOriginal, offset }) => isOriginal && offset >= before.end) : [];
     const offsets = group.map(({ offset }) => offset);
     const first = offsets.reduce((a, b) => (a < b ? a : b));
-    return { ...group[0]!, first, last: offsets.reduce((a, b) => (a > b ? a : b)) };
+    const last = offsets.reduce((a, b) => (a > b ? a : b));
+    return { ...group[0]!, first, last, events: BigInt(added.length) };
   });
   await tx.query({ name: "opensearch.locate", text: RECORD, values: RANGES.values(rows) });
 }

@@ -14,6 +14,7 @@ import { createUpcomingIndices, finishRemovals } from "../indices.ts";
 import { markIndices, readClusterIndices } from "../marks.ts";
 import { layoutOf } from "../writer.ts";
 import { expunge } from "./expunge.ts";
+import { checkForLosses } from "./losses.ts";
 import { listOffsets, removePeriod, retentionTime } from "./retention.ts";
 
 /** Options for {@link createOpenSearchMaintenance}. */
@@ -34,7 +35,7 @@ const IDLE: Job = {
   run: async (signal) => void (signal.aborted || (await once(signal, "abort"))),
 };
 
-/** Creates the next index, and removes expired ones and the bytes of erased events. */
+/** Creates the next index, checks for lost events, and removes expired ones and the bytes of erased events. */
 export function createOpenSearchMaintenance({
   cluster,
   db,
@@ -67,6 +68,11 @@ export function createOpenSearchMaintenance({
         run: () => createUpcomingIndices(cluster, db, layoutOf(cluster, retention)),
       },
       { name: "marking indices", everyMs: 0, run: () => markListed(cluster, db) },
+      {
+        name: "checking for lost events",
+        everyMs: 0,
+        run: (_, signal) => checkForLosses(cluster, db, log.scope("maintain"), signal),
+      },
       { name: "counting indices", everyMs: 0, run: countIndices },
       { name: "finishing the removal of indices", everyMs: 0, run: () => finishRemovals(cluster, db) },
       { name: "expunging erased events", everyMs: HOUR_MS, run: (_, signal) => expunge(cluster, db, signal) },

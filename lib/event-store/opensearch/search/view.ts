@@ -22,6 +22,8 @@ export interface View extends Reader {
   /** Oldest first. */
   readonly indices: readonly IndexRow[];
   readonly signal: AbortSignal | undefined;
+  /** Leaves out the replicas, because one that has just failed can still answer, without the newest events. */
+  readonly onlyPrimaries?: boolean;
 }
 
 /** The event times that a read needs: a range, or single times. */
@@ -105,6 +107,7 @@ export async function searchEach<Hit = never, Aggregations = never>(
   const header = JSON.stringify({
     index: namesOf(view),
     allow_partial_search_results: false,
+    ...(view.onlyPrimaries && { preference: "_primary" }),
     cancel_after_time_interval: `${view.timeoutMs}ms`,
   });
   const lines = searches
@@ -119,13 +122,19 @@ export async function searchEach<Hit = never, Aggregations = never>(
   for (const { status, error, timed_out: isLate, _shards: shards } of responses) {
     if (error?.root_cause?.some(({ type }) => type === "task_cancelled_exception"))
       throw new StoreTimeoutError("The query exceeded the statement timeout.");
+    if (isLate || error?.root_cause?.some(isTimeExceeded))
+      throw new StoreTimeoutError("The search exceeded OpenSearch's own timeout.");
     if (error !== undefined) throw toError(status, error);
-    if (isLate) throw new StoreTimeoutError("The search exceeded OpenSearch's own timeout.");
     // A shard that is missing does not count as failed.
     if (shards.successful < shards.total)
       throw new ClusterUnavailableError("A shard of OpenSearch did not respond.");
   }
   return responses;
+}
+
+/** A shard reports `search.default_search_timeout` in one of two forms, depending on where it notices the timeout. */
+function isTimeExceeded({ type, reason }: Failure): boolean {
+  return type === "time_exceeded_exception" || reason?.includes("Time exceeded") === true;
 }
 
 /** Runs one search, like {@link searchEach}. */

@@ -14,7 +14,7 @@ import { documentId, logOf } from "../document.ts";
 import { dayOf, indexOfDay, type Layout } from "../index-ranges.ts";
 import { ensureIndices } from "../indices.ts";
 import { claimKeys } from "./idempotency-keys.ts";
-import { markRestored, type Offer, writeOriginals } from "./originals.ts";
+import { isSameRecord, markRestored, type Offer, writeOriginals } from "./originals.ts";
 import { outcomesOf } from "./outcomes.ts";
 import { assertStorable } from "./rejections.ts";
 
@@ -37,9 +37,11 @@ export async function writeEvents(
   if (isReread) await markRestored(db, originals, fromRanges);
 
   const outcomes = await outcomesOf(offered, originals);
-  const located = offered
-    .flat()
-    .map(({ index, document: { stored, log } }) => ({ ...stored.position, log, index }));
+  const located = offered.flat().map(({ index, id, document }) => {
+    const original = originals.get(id)!.document;
+    const isOriginal = isSameRecord(original, document) && original.log === document.log;
+    return { ...document.stored.position, log: document.log, index, isOriginal };
+  });
   return async (tx) => {
     // From here on retention waits for the transaction, which has locked a checkpoint.
     await assertNotRemoved(tx, expirable);

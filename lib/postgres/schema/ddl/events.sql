@@ -291,12 +291,16 @@ CREATE TABLE events.opensearch_index (
     name text NOT NULL COLLATE pg_catalog."C",
     days int4range NOT NULL,
     removed_index text,
-    is_dropped boolean DEFAULT false NOT NULL
+    is_dropped boolean DEFAULT false NOT NULL,
+    count_adjustment bigint DEFAULT 0 NOT NULL,
+    missing_events bigint DEFAULT 0 NOT NULL
 );
 COMMENT ON TABLE events.opensearch_index IS 'The OpenSearch indices that hold events.';
 COMMENT ON COLUMN events.opensearch_index.name IS 'The alias through which the index is read and written.';
 COMMENT ON COLUMN events.opensearch_index.days IS 'The event times that it holds, in days since 1970.';
 COMMENT ON COLUMN events.opensearch_index.removed_index IS 'Set once retention has removed its events: the index behind the alias, which is still to be dropped or detached.';
+COMMENT ON COLUMN events.opensearch_index.count_adjustment IS 'The index must have this many events more than opensearch_offsets counts. It rises for documents that no commit has counted, and falls when a loss is acknowledged.';
+COMMENT ON COLUMN events.opensearch_index.missing_events IS 'How many events the index lacked at the last check, unless that loss was acknowledged.';
 
 ALTER TABLE events.opensearch_index ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME events.opensearch_index_id_seq
@@ -324,12 +328,14 @@ CREATE TABLE events.opensearch_offsets (
     partition integer NOT NULL,
     index_name text NOT NULL COLLATE pg_catalog."C",
     topic text NOT NULL COLLATE pg_catalog."C",
-    offsets int8range NOT NULL
+    offsets int8range NOT NULL,
+    events bigint DEFAULT 0 NOT NULL
 )
 WITH (fillfactor='50');
 COMMENT ON TABLE events.opensearch_offsets IS 'What each partition has committed to each OpenSearch index.';
 COMMENT ON COLUMN events.opensearch_offsets.committed_at IS 'The time of the last commit. When it changes, readers refresh the index.';
 COMMENT ON COLUMN events.opensearch_offsets.offsets IS 'From the first offset to the last. Those in between can be in other indices.';
+COMMENT ON COLUMN events.opensearch_offsets.events IS 'How many documents the commits have added to the index. Weir 0.11 and earlier, a move and a reread do not count theirs.';
 
 CREATE TABLE events.opensearch_store (
     is_only boolean DEFAULT true NOT NULL,

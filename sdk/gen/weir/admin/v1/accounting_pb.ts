@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/accounting.proto.
  */
 export const file_weir_admin_v1_accounting: GenFile = /*@__PURE__*/
-  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3Qi0wEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDEhYKDmRhdGFiYXNlX2J5dGVzGAcgASgDIhEKD0F1ZGl0TG9nUmVxdWVzdCKQBAoQQXVkaXRMb2dSZXNwb25zZRINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKAUSEQoJbG9nX3N0YXJ0GAQgASgDEg8KB2xvZ19lbmQYBSABKAMSFwoKaGlnaF93YXRlchgGIAEoA0gAiAEBEg4KBnN0b3JlZBgHIAEoAxISCgpkdXBsaWNhdGVzGAggASgDEhQKDGRlYWRfbGV0dGVycxgJIAEoAxIPCgdza2lwcGVkGAogASgDEhMKC3VuYWNjb3VudGVkGAsgASgDEjYKEnVuYWNjb3VudGVkX3JhbmdlcxgMIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEwoLYW5vdGhlcl9sb2cYDSABKAgSFAoMY29udHJhZGljdGVkGA4gASgDEjcKE2NvbnRyYWRpY3RlZF9yYW5nZXMYDyADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhEKCXVuY2hlY2tlZBgQIAEoAxIPCgdleHBpcmVkGBEgASgDEi8KDGxvc3NfcGVyaW9kcxgSIAMoCzIZLndlaXIuYWRtaW4udjEuTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGBMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEINCgtfaGlnaF93YXRlciLjAQoKTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNAoQYWNrbm93bGVkZ2VfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMAoMbG9zdF9vZmZzZXRzGAQgAygLMhoud2Vpci5hZG1pbi52MS5Mb3N0T2Zmc2V0cxIPCgdzdW1tYXJ5GAUgASgJIkkKC0xvc3RPZmZzZXRzEhEKCXBhcnRpdGlvbhgBIAEoBRIMCgRmcm9tGAIgASgDEgoKAnRvGAMgASgDEg0KBWNvdW50GAQgASgDIhgKFkFja25vd2xlZGdlTG9zc1JlcXVlc3QiSgoXQWNrbm93bGVkZ2VMb3NzUmVzcG9uc2USLwoMbG9zc19wZXJpb2RzGAEgAygLMhkud2Vpci5hZG1pbi52MS5Mb3NzUGVyaW9kIicKC09mZnNldFJhbmdlEgwKBGZyb20YASABKAMSCgoCdG8YAiABKAMyzgIKEUFjY291bnRpbmdTZXJ2aWNlEmAKCEF1ZGl0TG9nEh4ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1JlcXVlc3QaHy53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkMAEScQoPQWNrbm93bGVkZ2VMb3NzEiUud2Vpci5hZG1pbi52MS5BY2tub3dsZWRnZUxvc3NSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5BY2tub3dsZWRnZUxvc3NSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmQKCkdldFN0b3JhZ2USIC53ZWlyLmFkbWluLnYxLkdldFN0b3JhZ2VSZXF1ZXN0GiEud2Vpci5hZG1pbi52MS5HZXRTdG9yYWdlUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3Qi0wEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDEhYKDmRhdGFiYXNlX2J5dGVzGAcgASgDIhEKD0F1ZGl0TG9nUmVxdWVzdCLABAoQQXVkaXRMb2dSZXNwb25zZRINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKAUSEQoJbG9nX3N0YXJ0GAQgASgDEg8KB2xvZ19lbmQYBSABKAMSFwoKaGlnaF93YXRlchgGIAEoA0gAiAEBEg4KBnN0b3JlZBgHIAEoAxISCgpkdXBsaWNhdGVzGAggASgDEhQKDGRlYWRfbGV0dGVycxgJIAEoAxIPCgdza2lwcGVkGAogASgDEhMKC3VuYWNjb3VudGVkGAsgASgDEjYKEnVuYWNjb3VudGVkX3JhbmdlcxgMIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEwoLYW5vdGhlcl9sb2cYDSABKAgSFAoMY29udHJhZGljdGVkGA4gASgDEjcKE2NvbnRyYWRpY3RlZF9yYW5nZXMYDyADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhEKCXVuY2hlY2tlZBgQIAEoAxIPCgdleHBpcmVkGBEgASgDEi8KDGxvc3NfcGVyaW9kcxgSIAMoCzIZLndlaXIuYWRtaW4udjEuTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGBMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgxpbmRleF9sb3NzZXMYFCADKAsyGC53ZWlyLmFkbWluLnYxLkluZGV4TG9zc0INCgtfaGlnaF93YXRlciIyCglJbmRleExvc3MSDQoFaW5kZXgYASABKAkSFgoObWlzc2luZ19ldmVudHMYAiABKAMi4wEKCkxvc3NQZXJpb2QSLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjQKEGFja25vd2xlZGdlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjAKDGxvc3Rfb2Zmc2V0cxgEIAMoCzIaLndlaXIuYWRtaW4udjEuTG9zdE9mZnNldHMSDwoHc3VtbWFyeRgFIAEoCSJJCgtMb3N0T2Zmc2V0cxIRCglwYXJ0aXRpb24YASABKAUSDAoEZnJvbRgCIAEoAxIKCgJ0bxgDIAEoAxINCgVjb3VudBgEIAEoAyIYChZBY2tub3dsZWRnZUxvc3NSZXF1ZXN0InoKF0Fja25vd2xlZGdlTG9zc1Jlc3BvbnNlEi8KDGxvc3NfcGVyaW9kcxgBIAMoCzIZLndlaXIuYWRtaW4udjEuTG9zc1BlcmlvZBIuCgxpbmRleF9sb3NzZXMYAiADKAsyGC53ZWlyLmFkbWluLnYxLkluZGV4TG9zcyInCgtPZmZzZXRSYW5nZRIMCgRmcm9tGAEgASgDEgoKAnRvGAIgASgDMs4CChFBY2NvdW50aW5nU2VydmljZRJgCghBdWRpdExvZxIeLndlaXIuYWRtaW4udjEuQXVkaXRMb2dSZXF1ZXN0Gh8ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZDABEnEKD0Fja25vd2xlZGdlTG9zcxIlLndlaXIuYWRtaW4udjEuQWNrbm93bGVkZ2VMb3NzUmVxdWVzdBomLndlaXIuYWRtaW4udjEuQWNrbm93bGVkZ2VMb3NzUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRJkCgpHZXRTdG9yYWdlEiAud2Vpci5hZG1pbi52MS5HZXRTdG9yYWdlUmVxdWVzdBohLndlaXIuYWRtaW4udjEuR2V0U3RvcmFnZVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of GetStorage.
@@ -257,6 +257,14 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
    * @generated from field: google.protobuf.Timestamp start_time = 19;
    */
   startTime?: Timestamp | undefined;
+
+  /**
+   * The OpenSearch indices that have lost events, unless the loss was repaired or acknowledged. It includes events whose
+   * records have left the log. Every response of a stream has the same list.
+   *
+   * @generated from field: repeated weir.admin.v1.IndexLoss index_losses = 20;
+   */
+  indexLosses: IndexLoss[];
 };
 
 /**
@@ -265,6 +273,34 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
  */
 export const AuditLogResponseSchema: GenMessage<AuditLogResponse> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_accounting, 3);
+
+/**
+ * An OpenSearch index that lacks events which Weir has stored. Workers check the indices once a minute.
+ *
+ * @generated from message weir.admin.v1.IndexLoss
+ */
+export type IndexLoss = Message<"weir.admin.v1.IndexLoss"> & {
+  /**
+   * The index's alias, which names the days of its events.
+   *
+   * @generated from field: string index = 1;
+   */
+  index: string;
+
+  /**
+   * How many events it lacks.
+   *
+   * @generated from field: int64 missing_events = 2;
+   */
+  missingEvents: bigint;
+};
+
+/**
+ * Describes the message weir.admin.v1.IndexLoss.
+ * Use `create(IndexLossSchema)` to create a new message.
+ */
+export const IndexLossSchema: GenMessage<IndexLoss> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 4);
 
 /**
  * Events that were accepted in this period may have left the log before they were stored. Either the log deleted
@@ -314,7 +350,7 @@ export type LossPeriod = Message<"weir.admin.v1.LossPeriod"> & {
  * Use `create(LossPeriodSchema)` to create a new message.
  */
 export const LossPeriodSchema: GenMessage<LossPeriod> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 4);
+  messageDesc(file_weir_admin_v1_accounting, 5);
 
 /**
  * The offsets that one partition has lost in a period.
@@ -356,7 +392,7 @@ export type LostOffsets = Message<"weir.admin.v1.LostOffsets"> & {
  * Use `create(LostOffsetsSchema)` to create a new message.
  */
 export const LostOffsetsSchema: GenMessage<LostOffsets> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 5);
+  messageDesc(file_weir_admin_v1_accounting, 6);
 
 /**
  * The request of AcknowledgeLoss.
@@ -371,7 +407,7 @@ export type AcknowledgeLossRequest = Message<"weir.admin.v1.AcknowledgeLossReque
  * Use `create(AcknowledgeLossRequestSchema)` to create a new message.
  */
 export const AcknowledgeLossRequestSchema: GenMessage<AcknowledgeLossRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 6);
+  messageDesc(file_weir_admin_v1_accounting, 7);
 
 /**
  * The response of AcknowledgeLoss.
@@ -385,6 +421,13 @@ export type AcknowledgeLossResponse = Message<"weir.admin.v1.AcknowledgeLossResp
    * @generated from field: repeated weir.admin.v1.LossPeriod loss_periods = 1;
    */
   lossPeriods: LossPeriod[];
+
+  /**
+   * The losses of OpenSearch that this call has acknowledged.
+   *
+   * @generated from field: repeated weir.admin.v1.IndexLoss index_losses = 2;
+   */
+  indexLosses: IndexLoss[];
 };
 
 /**
@@ -392,7 +435,7 @@ export type AcknowledgeLossResponse = Message<"weir.admin.v1.AcknowledgeLossResp
  * Use `create(AcknowledgeLossResponseSchema)` to create a new message.
  */
 export const AcknowledgeLossResponseSchema: GenMessage<AcknowledgeLossResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 7);
+  messageDesc(file_weir_admin_v1_accounting, 8);
 
 /**
  * A range of offsets.
@@ -420,7 +463,7 @@ export type OffsetRange = Message<"weir.admin.v1.OffsetRange"> & {
  * Use `create(OffsetRangeSchema)` to create a new message.
  */
 export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 8);
+  messageDesc(file_weir_admin_v1_accounting, 9);
 
 /**
  * Proves that every event is accounted for.
@@ -462,6 +505,7 @@ export const AccountingService: GenService<{
   /**
    * Records that an operator has dealt with the periods whose events may be lost, so that they no longer count as a
    * problem. AuditLog keeps listing them. A period that has not ended stays a problem: restart the consumer group first.
+   * It also acknowledges the events that OpenSearch has lost, which AuditLog then no longer lists.
    *
    * Errors:
    * - UNAVAILABLE with RetryInfo if PostgreSQL is unavailable (DATABASE_UNAVAILABLE) or there are too many concurrent

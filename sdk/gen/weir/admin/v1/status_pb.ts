@@ -322,7 +322,9 @@ export const StatusService: GenService<{
    * - The event log or OpenSearch has not answered one of these checks for a minute.
    * - A partition has an event that has waited for a minute, and has stored nothing in that time. A paused or stopped
    *   group does not count.
-   * - An OpenSearch index is lost, rejects writes, or is marked as another installation's.
+   * - An OpenSearch index is lost or closed, rejects writes, has settings that lose events, or is marked as another
+   *   installation's.
+   * - OpenSearch has lost stored events, until they are stored again or AccountingService.AcknowledgeLoss is called.
    * - Webhooks have been due for a minute, and no worker is sending them. Paused, failing and throttled endpoints, pull
    *   subscriptions and tenants' subscriptions do not count.
    * - A worker that sends webhooks lacks a key in WEIR_SECRET_KEYS, or its clock is over 30 s from PostgreSQL's.

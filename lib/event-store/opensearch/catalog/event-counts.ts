@@ -1,0 +1,96 @@
+import { type Tx } from "#postgres/db/tx.ts";
+
+import { type LogEnd } from "./committed-offsets.ts";
+import { type IndexRow } from "./indices.ts";
+
+// Weir never deletes a document from a listed index, and a document keeps its offset. So an index has lost events if it
+// has fewer documents below the committed offsets than the commits have added. Newer events cannot make up for them.
+
+/** What PostgreSQL knows about the number of events in an index. */
+export interface CountedIndex extends IndexRow {
+  /** How many documents the commits have counted. */
+  readonly counted: number;
+  /** How many documents it must have. That includes those that were found although no commit had counted them. */
+  readonly expected: number;
+  /** How many of those it lacked at the last check. */
+  readonly missing: number;
+}
+
+/** The state of all indices at one moment. */
+export interface EventCounts {
+  /** Newest first. */
+  readonly indices: readonly CountedIndex[];
+  /** The counts cover only the documents below these offsets. */
+  readonly ends: readonly LogEnd[];
+}
+
+// One statement, so that the counts and the offsets are from the same moment.
+const READ_COUNTS = `
+select array(
+  select json_build_object('id', id, 'name', name, 'firstDay', lower(days), 'endDay', upper(days),
+    'counted', counted, 'expected', counted + count_adjustment, 'missing', missing_events)
+  from events.opensearch_index,
+    lateral (select coalesce(sum(events), 0) as counted from events.opensearch_offsets where index_name = name) as commits
+  where removed_index is null order by days desc
+) as indices, array(
+  select json_build_array(topic, partition, log::text, upper(offsets)::text) from events.committed_offsets
+) as ends`;
+
+/** See {@link EventCounts}. */
+export async function readEventCounts(db: Pick<Tx, "query">): Promise<EventCounts> {
+  type Row = Pick<EventCounts, "indices"> & { ends: readonly (readonly [string, number, string, string])[] };
+  const { indices, ends } = (await db.query<Row>({ text: READ_COUNTS })).rows[0]!;
+  return {
+    indices,
+    ends: ends.map(([topic, partition, log, end]) => ({
+      topic,
+      partition,
+      log: BigInt(log),
+      end: BigInt(end),
+    })),
+  };
+}
+
+const RECORD_COUNT = `
+update events.opensearch_index set count_adjustment = $3, missing_events = $4
+where id = $1 and removed_index is null and count_adjustment = $2`;
+
+/**
+ * Records how many documents an index has below the `ends` that were read with it, and returns how many it lacks. Records
+ * nothing, and returns undefined, if another worker's count or an acknowledgement has changed what is expected meanwhile.
+ */
+export async function recordCount(
+  db: Pick<Tx, "query">,
+  { id, counted, expected }: CountedIndex,
+  found: number,
+): Promise<number | undefined> {
+  const missing = Math.max(0, expected - found);
+  const values = [id, expected - counted, Math.max(expected, found) - counted, missing];
+  return (await db.query({ text: RECORD_COUNT, values })).rowCount === 1 ? missing : undefined;
+}
+
+/** An OpenSearch index that lacks events which Weir has stored. */
+export interface IndexLoss {
+  /** The index's alias. */
+  readonly name: string;
+  readonly missing: number;
+}
+
+const LOSSES = `
+select id, name, missing_events::float8 as missing from events.opensearch_index
+where missing_events > 0 and removed_index is null order by days`;
+
+/** Lists the losses that are neither repaired nor acknowledged, oldest index first. It does not ask the cluster. */
+export async function listIndexLosses(db: Pick<Tx, "query">): Promise<readonly IndexLoss[]> {
+  return (await db.query<IndexLoss>({ text: LOSSES })).rows;
+}
+
+const ACKNOWLEDGE = `
+with lost as (${LOSSES} for no key update)
+update events.opensearch_index as known set count_adjustment = count_adjustment - missing_events, missing_events = 0
+from lost where known.id = lost.id returning lost.name, lost.missing`;
+
+/** Stops expecting the events of every loss that {@link listIndexLosses} lists, and returns those losses. */
+export async function acknowledgeIndexLosses(db: Pick<Tx, "query">): Promise<readonly IndexLoss[]> {
+  return (await db.query<IndexLoss>({ text: ACKNOWLEDGE })).rows;
+}
