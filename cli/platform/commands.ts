@@ -1,4 +1,4 @@
-import { Option } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 
 import { type WeirCommand } from "../command/command.ts";
 import { type CommandEntry, under } from "../command/program.ts";
@@ -11,6 +11,15 @@ const STOPPING = "SIGTERM or Ctrl-C starts a graceful shutdown, and a second Ctr
 /** The commands that run Weir itself. Each starts a script, which reads its settings from the environment. */
 export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   ...under("Run Weir:", [
+    scriptCommand("init", "Create a starter project with two services", "dev/init.ts", (command) =>
+      command
+        .description(
+          "Create a small TypeScript project in which one service publishes an event and another handles it, and print the " +
+            "commands that run it. The project includes the SDK. No file is ever overwritten. See docs/getting-started/first-event.md.",
+        )
+        .argument("<folder>", "the project's folder, which is created if it is missing", parseFolder)
+        .exitCodes({ 0: "the project was created", 1: "one of its files already exists, or a failure" }),
+    ),
     scriptCommand("start", "Run all of Weir on this machine", "dev/start.ts", (command) =>
       command
         .description(
@@ -130,6 +139,12 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
     ["log", "Move the event log to Kafka, or decompress it", () => Promise.resolve({ define: defineLog })],
   ]),
 ];
+
+/** An empty shell variable would otherwise select the current folder. */
+function parseFolder(text: string): string {
+  if (text === "") throw new InvalidArgumentError("Name a folder, such as shop.");
+  return text;
+}
 
 function defineServe(serve: WeirCommand): void {
   serve

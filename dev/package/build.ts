@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
+import { packSdk } from "./pack-sdk.ts";
 import { toJavaScript } from "./to-javascript.ts";
 
 // Builds dist/, the content of the package. Node.js does not run TypeScript under node_modules, so dist/ is a copy of the
@@ -16,15 +17,18 @@ const NOT_SHIPPED = [
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,
   /^sdk\/python$/,
   /^lib\/postgres\/schema\/ddl$/,
-  // Of the scripts in dev/, only two are `weir` commands.
-  /^dev\/(package|site|broker\/older|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
+  // Of the scripts in dev/, only three are `weir` commands.
+  /^dev\/(package|site|broker\/older|(?!(init|start|token)\.ts)[\w.-]+\.(ts|mjs))$/,
 ];
 
 rmSync(dist, { recursive: true, force: true });
 copySources();
 writeManifest();
-// The SDK also needs type declarations, CommonJS, and syntax that Node.js 20 and browsers understand.
-tool(process.execPath, "dev/package/build-sdk.ts", dist);
+// `weir init` copies this project, which stays TypeScript, together with the SDK's tarball.
+cpSync(join(root, "examples/starter"), join(dist, "examples/starter"), { recursive: true });
+// The compiled SDK also replaces its copy in dist/, which lacks type declarations, CommonJS, and syntax that Node.js 20
+// and browsers understand.
+packSdk(join(dist, "examples/starter/vendor"), dist);
 tool(
   "vite",
   "build",

@@ -9,7 +9,10 @@ const PLACES: Readonly<Record<string, RegExp>> = {
   "sdk/version.ts": /VERSION = "/,
   "sdk/python/pyproject.toml": /^version = "/,
   "sdk/README.md": /weir-sdk-/,
+  "examples/starter/package.json": /weir-sdk-/,
   "deploy/helm/weir/Chart.yaml": /^(?:version|appVersion): /,
+  "README.md": /weir-platform-/,
+  "docs/getting-started/first-event.md": /weir-platform-/,
   "docs/operating/deploy.md": /\/weir:/,
   "docs/operating/running.md": /weir-platform-/,
 };

@@ -14,6 +14,7 @@ import { INSTALL_MS } from "../support/install-limit.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { expectEventually, start, START_MS, WEIR } from "../support/programs/installed.ts";
 import { copyRepository, install, ROOT, shell, USER_ENV } from "../support/programs/package.ts";
+import { expectStarter } from "./starter.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const [repository, project] = [join(folder, "repository"), join(folder, "git")];
@@ -98,4 +99,5 @@ it.for([
   const cwd = join(folder, randomUUID());
   await follow("Install globally from a git URL", "--prefix global", cwd, env);
   expect(await shell(cwd, "global/bin/weir help publish", env)).toContain("--source");
+  await expectStarter(cwd, "global/bin/weir", env);
 });

@@ -7,6 +7,7 @@ import { expectFirstWebhook } from "../support/deliveries/first-webhook.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { START_MS, WEIR } from "../support/programs/installed.ts";
 import { shell } from "../support/programs/package.ts";
+import { expectStarter } from "./starter.ts";
 import { pack, unpack } from "./tarball.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
@@ -31,6 +32,10 @@ describe("the package, unpacked beside only the dependencies that it declares", 
     expect(globSync("node_modules/@weir/platform/dist/{,cjs/}sdk/index.d.ts", { cwd: project })).toHaveLength(
       2,
     );
+  });
+
+  it("creates the starter project, with the SDK, outside a clone", async () => {
+    await expectStarter(project, WEIR);
   });
 
   it("has only the manual of the Python package", () => {
