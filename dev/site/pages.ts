@@ -87,7 +87,7 @@ export interface Group {
   readonly items: readonly (Link | Group)[];
 }
 
-/** The navigation, from the two levels of headings in docs/README.md and the "Page" column of their tables. */
+/** The navigation, from the two levels of headings in docs/README.md, their numbered lists and the "Page" column of their tables. */
 export function readContents(): Group[] {
   const [, ...parts] = readFileSync(join(ROOT, INDEX), "utf8").split(/^## /m);
   return parts.map((part) => {
@@ -108,7 +108,7 @@ export function readTopic(page: string): string {
 function readGroup(section: string): Group {
   return {
     text: section.slice(0, section.indexOf("\n")),
-    items: Array.from(section.matchAll(/^\| \[(.+?)\]\((.+?)\)/gm), ([, text, target]) => ({
+    items: Array.from(section.matchAll(/^(?:\||\d+\.) \[(.+?)\]\((.+?)\)/gm), ([, text, target]) => ({
       text: text!,
       link: `/${pageOf(resolve(INDEX, target!)).replace(/(\bindex)?\.md$/, "")}`,
     })),

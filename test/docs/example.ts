@@ -1,4 +1,10 @@
-import { type Block } from "../support/markdown.ts";
+import { type Block, read } from "../support/markdown.ts";
+
+/** The numbered pages under "Getting started", in their order. */
+export const GETTING_STARTED: readonly string[] = Array.from(
+  read("docs/README.md").matchAll(/^\d\. \[.+?\]\((.+?)\)/gm),
+  ([, page]) => `docs/${page}`,
+);
 
 /** How a block of the manual is tested. It has one of `prints`, `runBy` and `notRun`. */
 export interface Example {

@@ -1,8 +1,9 @@
 import { CLIENT_EXAMPLES } from "./client-examples.ts";
-import { type Example, notRun, runBy, stored } from "./example.ts";
+import { type Example, GETTING_STARTED, notRun, runBy, stored } from "./example.ts";
 import { INSTALLATION_EXAMPLES } from "./installation-examples.ts";
 import { PULL_EXAMPLES } from "./pull-examples.ts";
 
+const TUTORIALS = "test/docs/tutorials.release.test.ts";
 const STRIPE_SECRET = "export STRIPE_WEBHOOK_SECRET=whsec_only_for_this_guide";
 const ORDERS_TABLE = `psql "$DATABASE_URL" -c 'create table if not exists orders (id int primary key, status text, total int)'`;
 const UNPERSISTABLE = `
@@ -18,14 +19,15 @@ const UNPERSISTABLE = `
 export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "README.md": [
     ...notRun("CI runs npm test, and test/dev/start.slow.test.ts the launcher.", "npm start "),
-    { has: "alias weir", after: "weir search 'id = order-1'", prints: /order-1/ },
-    { has: "weir.publish", prints: /^Refunded 120$/m },
+    ...runBy(TUTORIALS, "npm pack", "weir init", "weir token", "weir.publish"),
     ...runBy("test/sdk/browser.release.test.ts", "weir.tail"),
     { has: "buf curl", prints: /"name":\s*"consumers\/weir\.persist\.v1"[^]*"partitions":/ },
   ],
-  "docs/getting-started/two-services.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
-  "docs/getting-started/customer-webhooks.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
-  "docs/getting-started/production.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
+  ...Object.fromEntries(
+    [...GETTING_STARTED, "docs/getting-started/customer-webhooks.md", "examples/starter/README.md"].map(
+      (page) => [page, [{ runBy: TUTORIALS }]],
+    ),
+  ),
   "docs/guides/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
   "docs/reference/api.md": [
     { has: "-o openapi.json", after: "head -c 100 openapi.json", prints: /"openapi":"3\.1/ },

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { unknownVariables } from "#runtime/config.ts";
 import { loadCommands } from "../support/cli/load-commands.ts";
-import { isExample } from "./example.ts";
+import { GETTING_STARTED, isExample } from "./example.ts";
 import { EXAMPLES } from "./examples.ts";
 import { blocksOf, FILES, PAGES, proseOf, read } from "../support/markdown.ts";
 
@@ -77,14 +77,24 @@ test("every weir command and flag in the manual exists", () => {
 });
 
 test("every npm script in the manual exists", () => {
-  const { scripts } = JSON.parse(read("package.json")) as { scripts: object };
+  const scriptsFor = (page: string): object => {
+    const isAboutStarter = [...GETTING_STARTED, "examples/starter/README.md"].includes(page);
+    return JSON.parse(read(isAboutStarter ? "examples/starter/package.json" : "package.json")).scripts;
+  };
   const uses = MANUAL.flatMap((page) =>
     Array.from(codeOf(page).matchAll(/\bnpm run (?:--silent )?([a-z][\w:]*)/g), ([, name]) => ({
       page,
       name,
     })),
   );
-  expect(uses.filter(({ name }) => !(name! in scripts))).toEqual([]);
+  expect(uses.filter(({ page, name }) => !(name! in scriptsFor(page)))).toEqual([]);
+});
+
+test("the quick starts in the READMEs have the commands of the first page of Getting started", () => {
+  const commandsOf = (page: string) => blocksOf(page).filter(({ language }) => language === "sh");
+  const commands = commandsOf(GETTING_STARTED[0]!);
+  expect(commandsOf("README.md").slice(1, 4)).toEqual(commands);
+  expect(commandsOf("examples/starter/README.md")).toEqual(commands.slice(-1));
 });
 
 test("every setting in the manual exists", () => {

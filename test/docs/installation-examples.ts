@@ -43,7 +43,10 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
     ),
   ],
   "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
-  "docs/operating/restore.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
+  "docs/operating/restore.md": [
+    // The short form is run by test/docs/tutorials.release.test.ts.
+    { runBy: "test/docs/backup.slow.test.ts" },
+  ],
   "docs/operating/runbook.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
   "docs/operating/consumer-groups.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
   "docs/operating/buf-curl.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],

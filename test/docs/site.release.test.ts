@@ -17,7 +17,7 @@ const addressOf = (path: string) => path.replace("README.md", "index.md").replac
 
 /** Queries that a language model wrote without seeing the manual, each with the model-labelled pages that answer it. The ranking is tuned on them. */
 const QUERIES: readonly (readonly [string, readonly string[]])[] = [
-  ["getting started", ["docs/getting-started/two-services.md", "docs/getting-started/local.md", "README.md"]],
+  ["getting started", ["docs/getting-started/first-event.md", "docs/getting-started/local.md", "README.md"]],
   ["docker compose", ["docs/operating/deploy.md"]],
   ["publish event python", ["sdk/python/README.md"]],
   ["transactional outbox", ["docs/guides/outbox.md"]],

@@ -117,13 +117,13 @@ test.skipIf(!HAS_CHROMIUM)("the README's page shows past and new events", { time
   files.set("/token", await weir.token({ scope: "events.read" }));
 
   const client = createWeirClient({ baseUrl: weir.baseUrl, token: await weir.token() });
-  const refund = { source: "/refunds", type: "com.acme.refund.issued" };
-  await client.publish({ ...refund, data: { amount: 120 } });
+  const order = { source: "/shop", type: "com.acme.order.placed" };
+  await client.publish({ ...order, data: { id: "A-17", total: 120 } });
   await using tab = await browser!.newPage();
   await tab.goto(`http://127.0.0.1:${String(port)}/dist/index.html`);
-  await expect.poll(() => tab.innerText("body")).toBe("Refunded 120.");
-  await client.publish({ ...refund, data: { amount: 80 } });
-  await expect.poll(() => tab.innerText("body")).toBe("Refunded 120. Refunded 80.");
+  await expect.poll(() => tab.innerText("body")).toBe("Order A-17.");
+  await client.publish({ ...order, data: { id: "A-18", total: 80 } });
+  await expect.poll(() => tab.innerText("body")).toBe("Order A-17. Order A-18.");
 });
 
 test.skipIf(!HAS_CHROMIUM)("the browser guide shows only a user's orders", { timeout: 60_000 }, async () => {
