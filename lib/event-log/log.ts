@@ -71,6 +71,8 @@ export interface OutgoingRecord extends RecordContent {
   readonly partition: number;
   /** The span of the request that brought the record, if the record has another trace context. It is not written. */
   readonly requestSpan?: TraceContext;
+  /** It comes from an outbox in Weir's own database, which publishes it again if a failover loses it. It is not written. */
+  readonly isFromOwnDatabase?: boolean;
 }
 
 /** A record as read from the log. */

@@ -6,7 +6,8 @@ import { formatTime } from "../status/problem.ts";
 const MAX_PARTITIONS = 3;
 
 /** Says what happened to a topic in a loss period, as a sentence without its full stop. */
-export function describeCause(topic: string, { isLogReplaced, offsets }: LossPeriod): string {
+export function describeCause(topic: string, { isFailover, isLogReplaced, offsets }: LossPeriod): string {
+  if (isFailover) return `${topic} lost its newest records in a failover or a restore of PostgreSQL`;
   if (isLogReplaced) return `${topic} was recreated or truncated`;
   const total = offsets.reduce((sum, { count }) => sum + count, 0n);
   const places = offsets

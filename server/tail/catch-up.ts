@@ -83,7 +83,8 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       return floor.known;
     },
     async read(tail, from, to, signal) {
-      const version = options.reader.erasureVersion;
+      // After a failover or a restore, the same offsets can have other events.
+      const version = `${options.reader.erasureVersion} ${to.since}`;
       for (const [key, entry] of cache) if (entry.version !== version) cache.delete(key);
       const known = cache.get(tail)?.chunk;
       cache.delete(tail);

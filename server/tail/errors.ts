@@ -9,7 +9,7 @@ const RETRY_AFTER_MS = 1_000;
 const WHY_EXPIRED = {
   RETENTION: "Retention has removed events after this position.",
   ANOTHER_LOG:
-    "The topic was recreated or restored after this cursor was issued, so events may have been missed.",
+    "The event log was recreated, restored, or lost its newest events in a failover after this cursor was issued, so events may have been missed.",
   MOVED: "The event log moved to Kafka after this cursor was issued.",
 };
 

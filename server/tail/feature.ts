@@ -17,6 +17,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
     store: hasReplica ? readingReplicas({ ...context.persist, store: live }) : live,
     progress: context.progress,
     topic,
+    hasReplica,
     readErasureVersion: () => erasureVersion(context.progressDatabase),
     ringBytes: config.tail.ringBytes,
     telemetry,

@@ -140,24 +140,25 @@ function createTail(
     return undefined;
   }
 
-  function gapTo(target: LogOffsets, reason: "LAG" | "EXPIRED"): TailMessage {
+  function gapTo(target: LogOffsets, reason: "LAG" | "EXPIRED", targetSince = since): TailMessage {
     telemetry.count("weir.tail.gaps", { reason });
     const [missed, fromCursor] = [isOperator ? distance(offsets, target) : 0n, cursor()];
-    ({ since } = reader.logs);
+    since = targetSince;
     offsets = target;
     sentFromStore = 0n;
     chunkNumber = undefined;
     return { message: { case: "gap", value: { missed, cursor: cursor(), reason, fromCursor } } };
   }
 
-  /** Handles a recreated topic: returns a gap or throws if this tail's offsets are affected. */
-  function onLogReset(): TailMessage | undefined {
-    const valid = validOffsets({ offsets, since }, reader.logs.began);
-    if (valid !== offsets && skips) return gapTo(valid, "EXPIRED");
+  /** Handles a recreated topic or another database server: returns a gap or throws if this tail's offsets are affected. */
+  function onLogReset(): TailMessage {
+    const valid = validOffsets({ offsets, since }, reader.logs);
+    if (valid !== offsets && skips) return gapTo(valid, "EXPIRED", reader.logs.since);
     ({ since } = reader.logs);
     chunkNumber = undefined;
     if (valid !== offsets) throw cursorExpired(cursorOf({ offsets: valid, since }), "ANOTHER_LOG");
-    return undefined;
+    // A client appends the positions of the next events to its cursor, so it needs a cursor from after the change.
+    return heartbeatAt(cursor());
   }
 
   /** The next batch from the ring, or undefined if there is nothing new or the tail is too far behind. */

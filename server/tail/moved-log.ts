@@ -48,11 +48,12 @@ export function createOpenTail(shared: CatchUpOptions, primary: Pick<StoredLog, 
     const opening = { cursor: options.cursorOf(from), earlier: [], from };
     const mayBeEarlier = start.at === "time" || start.at === "moved" || lacking > 0;
     if (options.topic === topic || !mayBeEarlier) return opening;
-    const { passed: end, began, since } = await primary.logProgress({ group: shared.group, topic });
+    const { passed: end, ...logs } = await primary.logProgress({ group: shared.group, topic });
+    const { since } = logs;
     const cursorOf = (position: TailPosition): string => viewer.encrypt(plainCursorOf(position));
 
     if (start.at === "moved" && start.expiredCursor !== undefined) {
-      const offsets = validOffsets(start.position, began);
+      const offsets = validOffsets(start.position, logs);
       const fromCursor = cursorOf({ offsets, since });
       if (!query.skips) throw cursorExpired(fromCursor, "MOVED");
       const missed = viewer.isOperator ? distance(offsets, end) : 0n;
@@ -68,7 +69,7 @@ export function createOpenTail(shared: CatchUpOptions, primary: Pick<StoredLog, 
       ...options,
       topic,
       catchUp,
-      reader: { ring, logs: { began, since } },
+      reader: { ring, logs },
       cursorOf,
     };
     const before: TailQuery["start"] =
@@ -79,7 +80,7 @@ export function createOpenTail(shared: CatchUpOptions, primary: Pick<StoredLog, 
           ? { at: "last", count: lacking }
           : start;
     const first = await findStart(ended, { ...query, start: before }, signal);
-    if (hasReached(validOffsets(first, began), end)) return opening;
+    if (hasReached(validOffsets(first, logs), end)) return opening;
     const until = { offsets: end, nextCursor: opening.cursor };
     const earlier = tailMessages(ended, { ...query, start: before, from: first, until }, signal);
     return { cursor: cursorOf(first), earlier, from };

@@ -1,3 +1,4 @@
+import { type LogProgress } from "#core/store/log.ts";
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 
 /** Whether `offsets` is at or past `other` in every partition. */
@@ -37,18 +38,20 @@ export function distance(from: LogOffsets, to: LogOffsets): bigint {
   return sum;
 }
 
+/** What decides whether a position is still valid. */
+export type LogHistory = Omit<LogProgress, "passed">;
+
 /**
- * Drops the offsets of partitions that were recreated after the position was issued, so that they restart at 0. Returns
- * the same map if there are none.
- *
- * @param began when each partition's current log started, in milliseconds since 1970.
+ * Moves a position back to where the log still has the records that were read before it. A partition that was recreated
+ * restarts at 0, and one that a failover has shortened restarts at its new end. Returns the same map if nothing moves.
  */
 export function validOffsets(
   { offsets, since }: TailPosition,
-  began: ReadonlyMap<number, number>,
+  { began, serverChanges = [] }: LogHistory,
 ): LogOffsets {
-  const isStale = ([partition, offset]: readonly [number, bigint]): boolean =>
-    offset > 0n && (began.get(partition) ?? 0) > since;
-  const entries = [...offsets];
-  return entries.some(isStale) ? new Map(entries.filter((entry) => !isStale(entry))) : offsets;
+  let valid: LogOffsets = new Map([...offsets].filter(([partition]) => (began.get(partition) ?? 0) <= since));
+  // A cursor of Weir 0.11 has the time at which the log began, so it does not tell which changes came after it.
+  if (since > Math.max(...began.values()))
+    for (const { at, passed } of serverChanges) if (at > since) valid = atMost(valid, passed);
+  return hasReached(valid, offsets) ? offsets : valid;
 }

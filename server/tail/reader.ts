@@ -5,7 +5,7 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { hasReached } from "./offsets.ts";
+import { hasReached, type LogHistory } from "./offsets.ts";
 import { createRing, type Ring } from "./ring.ts";
 import { createChunk } from "./chunk.ts";
 import { type LiveLog } from "./stored.ts";
@@ -13,8 +13,8 @@ import { type LiveLog } from "./stored.ts";
 /** Reads new events into the ring. All tails in a process share one reader. */
 export interface TailReader {
   readonly ring: Ring;
-  /** When each partition's current log started. */
-  readonly logs: Pick<LogProgress, "began" | "since">;
+  /** The history of the log whose events are in the ring. */
+  readonly logs: LogHistory;
   /** The number of open tails. */
   readonly tails: number;
   /** Changes when an erasure has outdated the events that were read before. */
@@ -32,6 +32,8 @@ export interface TailReaderOptions {
   readonly store: LiveLog;
   readonly progress: Pick<Progress, "follow">;
   readonly topic: string;
+  /** The progress comes from a read replica, or from several behind a load balancer. */
+  readonly hasReplica?: boolean;
   /** Returns a value that changes with every erasure, from the same database as the store reads. */
   readonly readErasureVersion: () => Promise<string>;
   /** The ring's capacity in bytes. */
@@ -68,10 +70,12 @@ export function createTailReader(options: TailReaderOptions): TailReader {
 
   const checkOnce = (): Promise<void> => (checking ??= checkErasures().finally(() => (checking = undefined)));
 
-  function onProgress({ passed, began, since }: LogProgress): void {
-    // If the topic was recreated, the old offsets are meaningless.
-    const isReset = ring.end === undefined || since !== logs.since;
-    logs = { began, since };
+  function onProgress({ passed, ...history }: LogProgress): void {
+    // This replica has yet to learn what another has reported, and may have events that a failover has lost.
+    if (options.hasReplica && ring.end !== undefined && history.since < logs.since) return;
+    // After a recreation of the topic or a failover, the offsets in the ring may belong to other events.
+    const isReset = ring.end === undefined || history.since !== logs.since;
+    logs = history;
     // It moves back after a database failover. Reading up to the old target would skip the rows that were lost.
     target = passed;
     if (isReset) ring.begin(target);

@@ -54,16 +54,17 @@ export async function findStart(
     await ring.wait(left, signal);
     signal.throwIfAborted();
   }
+  const ahead =
+    start.at === "cursor" ? await untilReached(reader, start.position, deadline, signal) : undefined;
   const { since } = reader.logs;
   if (start.at === "latest") return { offsets: ring.end, since };
   if (start.at === "cursor") {
     // With ON_LAG_SKIP, the stream itself reports the gap.
-    const valid = validOffsets(start.position, reader.logs.began);
+    const valid = validOffsets(start.position, reader.logs);
     if (valid !== start.position.offsets) {
       if (skips) return start.position;
       throw cursorExpired(cursorOf({ offsets: valid, since }), "ANOTHER_LOG");
     }
-    const ahead = await untilReached(ring, valid, deadline, signal);
     if (ahead !== undefined) throw cursorAhead(query.viewer.isOperator ? ahead : undefined);
     if (ring.numberFor(valid) !== undefined) return { offsets: valid, since };
   }
@@ -88,20 +89,23 @@ export async function findStart(
  * it returns where the cursor is still ahead: a cursor beyond the log's end would silently hide new events.
  */
 async function untilReached(
-  ring: TailReader["ring"],
-  offsets: LogOffsets,
+  reader: TailStartOptions["reader"],
+  position: TailPosition,
   deadline: number,
   signal: AbortSignal,
 ): Promise<Ahead | undefined> {
-  for (;;) {
+  const { ring } = reader;
+  // The database will never reach a cursor that has expired.
+  while (validOffsets(position, reader.logs) === position.offsets) {
     const end = ring.end ?? new Map<number, bigint>();
-    const ahead = [...offsets].find(([partition, offset]) => offset > (end.get(partition) ?? 0n));
+    const ahead = [...position.offsets].find(([partition, offset]) => offset > (end.get(partition) ?? 0n));
     if (ahead === undefined) return undefined;
     const left = deadline - performance.now();
     if (left <= 0) return { partition: ahead[0], offset: ahead[1], end: end.get(ahead[0]) ?? 0n };
     await ring.wait(left, signal);
     signal.throwIfAborted();
   }
+  return undefined;
 }
 
 async function search(

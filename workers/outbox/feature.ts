@@ -34,14 +34,14 @@ export function relayFeature(context: WorkerContext): Role {
       log,
       host,
     });
-    const listener =
-      url === config.database.url ? context.db.listener : createListener(url, log, config.database);
+    const isOwnDatabase = url === config.database.url;
+    const listener = isOwnDatabase ? context.db.listener : createListener(url, log, config.database);
     const { name: topic, partitions } = events;
     const producer = traceProducer(context.producer(), tracer);
     return createRelay({
       ...settings,
       db: resources.use(db),
-      target: { producer, topic, partitions, limits: config.limits, tracer },
+      target: { producer, topic, partitions, limits: config.limits, isOwnDatabase, tracer },
       listener: listen ? listener : undefined,
       workerId,
       telemetry,

@@ -15,6 +15,8 @@ export interface PublishTarget {
   readonly topic: string;
   readonly partitions: number;
   readonly limits: Limits;
+  /** The outbox is in Weir's own database. */
+  readonly isOwnDatabase?: boolean;
   readonly tracer?: Tracer | undefined;
 }
 
@@ -96,7 +98,7 @@ export async function publishEntries(
 
 /** Returns the entry's record, or why its event is invalid. */
 function toRecord(outbox: string, entry: ClaimedEntry, target: PublishTarget): OutgoingRecord | string {
-  const { limits, topic, partitions } = target;
+  const { limits, topic, partitions, isOwnDatabase = false } = target;
   if (entry.event === undefined)
     return `The event has ${entry.size} bytes; the limit is ${limits.eventBytes}.`;
   const admitted = admitRecordedEvent(entry.event, limits);
@@ -108,5 +110,5 @@ function toRecord(outbox: string, entry: ClaimedEntry, target: PublishTarget): O
   const trace = traceContextOf((name) => event.extensions.get(name));
   const principal = formatOutboxName(outbox);
   const accepted = { event, acceptTime: Date.now(), ageFrom: entry.recordTime, principal, ...trace };
-  return encodeRecord(accepted, topic, partitions);
+  return { ...encodeRecord(accepted, topic, partitions), isFromOwnDatabase: isOwnDatabase };
 }

@@ -93,5 +93,5 @@ function describeGap({ reason, missed }: TailGap): string {
   // A tenant is not told the number.
   const skipped = Number(missed) > 0 ? plural(missed, "record") : "some events";
   if (reason === "LAG") return `Skipped ${skipped} to catch up. Search to see them.`;
-  return "Skipped events that retention has removed.";
+  return "Events may be missing here, because retention removed them, or the event log was restored or failed over.";
 }

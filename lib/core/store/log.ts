@@ -160,8 +160,18 @@ export interface LogProgress {
    * earlier database are recognised.
    */
   readonly began: ReadonlyMap<number, number>;
-  /** The latest time in `began`, or the database's creation time if nothing is stored. */
+  /** Oldest first. Only a log in PostgreSQL has any, because only that log goes back in time with the database. */
+  readonly serverChanges?: readonly ServerChange[];
+  /** No earlier than any time in `began` and `serverChanges`, or than the database's creation. It changes when they do. */
   readonly since: number;
+}
+
+/** A restart, switchover or failover of the database. */
+export interface ServerChange {
+  /** In milliseconds since 1970. */
+  readonly at: number;
+  /** How far the topic was stored after the change. Any later offset that was read before the change has been lost. */
+  readonly passed: LogOffsets;
 }
 
 /** How far retention has advanced in a topic. */

@@ -14,8 +14,9 @@ export type LogOffsets = ReadonlyMap<number, bigint>;
 export interface TailPosition {
   readonly offsets: LogOffsets;
   /**
-   * When Weir started reading the newest of the partitions' logs, in milliseconds since 1970. If a partition's log
-   * started after this time, the topic was recreated and its offset no longer means anything.
+   * When Weir started reading the newest of the partitions' logs, or last found a log in PostgreSQL on another server, in
+   * milliseconds since 1970. If a partition's log started after this time, the topic was recreated and its offset no longer
+   * means anything. If the server changed after this time, the offset may have been lost and reused.
    */
   readonly since: number;
 }

@@ -12,6 +12,7 @@ import { type ProducerBackend } from "../producer/sender.ts";
 import { createPostgresAdmin } from "./admin.ts";
 import { compress } from "./compression.ts";
 import { openConnections, request } from "./connections.ts";
+import { createFailoverWatch } from "./failover-watch.ts";
 import { openMember } from "./member.ts";
 import { applyRetention } from "./retention.ts";
 import { createPostgresSender } from "./sender.ts";
@@ -29,12 +30,17 @@ export function openPostgresLog(
   const log = parentLog.scope("event-log");
   const connections = openConnections(config, log, budget);
   const admin = createPostgresAdmin(connections);
-  const [, deadLetters] = topics;
+  const [events, deadLetters] = topics;
+  const watch = createFailoverWatch(connections.requests, events.name, log);
   const producers: ProducerBackend = {
     name: "PostgreSQL",
-    // Dead letters are few and stay long, so they keep the format that every version reads.
-    createSender: (topic) =>
-      createPostgresSender(connections, topic, topic === deadLetters.name ? (plain) => plain : compress),
+    createSender(topic) {
+      // Dead letters are few and stay long, so they keep the format that every version reads.
+      if (topic === deadLetters.name) return createPostgresSender(connections, topic, (plain) => plain);
+      if (topic !== events.name) return createPostgresSender(connections, topic, compress);
+      watch.start();
+      return createPostgresSender(connections, topic, compress, watch);
+    },
   };
   return {
     name: "PostgreSQL",
@@ -69,6 +75,9 @@ export function openPostgresLog(
           applyRetention(connections.requests, topic, group, signal),
         );
     },
-    [Symbol.asyncDispose]: () => connections[Symbol.asyncDispose](),
+    [Symbol.asyncDispose]() {
+      watch[Symbol.dispose]();
+      return connections[Symbol.asyncDispose]();
+    },
   };
 }

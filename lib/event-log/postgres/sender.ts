@@ -11,14 +11,17 @@ import { encodeBatch } from "./batch-format.ts";
 import { type Compressor } from "./compression.ts";
 import { type Connections, describeError, describeMissing, SERVER_START } from "./connections.ts";
 import { createAnnouncer } from "./announcer.ts";
+import { type FailoverWatch } from "./failover-watch.ts";
 
 const APPEND = `
-select written_partition as partition, first_offset as first, ${SERVER_START}
+select written_partition as partition, first_offset as first, extract(epoch from now()) as at, pg_backend_pid() as pid, ${SERVER_START}
 from event_log.append($1, $2, $3, $4::int4[], $5::int4[], $6::int8[], $7::bytea[])`;
 
 interface AppendRow {
   readonly partition: number;
   readonly first: string;
+  readonly at: string;
+  readonly pid: number;
   readonly serverStart: string;
 }
 
@@ -33,7 +36,12 @@ const BUSY_INTERVAL_MS = 8;
  * if nobody waits for its records any more. Until then the lost attempt could still commit, after records that were
  * published later. So no record is written twice or out of order.
  */
-export function createPostgresSender(connections: Connections, topic: string, compress: Compressor): Sender {
+export function createPostgresSender(
+  connections: Connections,
+  topic: string,
+  compress: Compressor,
+  watch?: Pick<FailoverWatch, "remember">,
+): Sender {
   const { appends } = connections;
   const beginAnnouncement = createAnnouncer(topic, connections.readers, connections.notifier);
   const producer = randomBytes(8).readBigInt64BE();
@@ -49,6 +57,7 @@ export function createPostgresSender(connections: Connections, topic: string, co
   async function append(batch: Batch, onSending: () => void): Promise<ReadonlyMap<number, bigint>> {
     const partitions = [...batch.keys()];
     const contents = Array.from(batch.values(), (each) => encodeBatch(each.map(({ record }) => record)));
+    const identity = { producer, sequence };
     const values = [
       topic,
       producer,
@@ -78,6 +87,11 @@ export function createPostgresSender(connections: Connections, topic: string, co
       client.release(error as Error);
       throw error;
     }
+    const watched = rows.find(({ partition }) =>
+      batch.get(partition)!.some(({ record }) => !record.isFromOwnDatabase),
+    );
+    if (watched !== undefined)
+      watch?.remember(`${watched.serverStart} ${watched.pid}`, { ...watched, ...identity });
     for (const { partition, first, serverStart } of rows)
       announcement.complete(partition, {
         first: BigInt(first),

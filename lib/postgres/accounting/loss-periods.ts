@@ -20,6 +20,8 @@ export interface LossPeriod {
   readonly acknowledgedAt: bigint | undefined;
   /** The topic was recreated or truncated, so more may be lost than `offsets`. */
   readonly isLogReplaced: boolean;
+  /** The log is in PostgreSQL, and lost its newest records in a failover or a restore. */
+  readonly isFailover: boolean;
   /** In partition order. */
   readonly offsets: readonly LostOffsets[];
 }
@@ -70,7 +72,7 @@ export async function listLossPeriods(
   const offsets = extended?.offsets ?? [];
   return [
     ...ended.filter((each) => each !== extended),
-    { since, until: undefined, acknowledgedAt: undefined, isLogReplaced: true, offsets },
+    { since, until: undefined, acknowledgedAt: undefined, isLogReplaced: true, isFailover: false, offsets },
   ];
 }
 
@@ -85,12 +87,13 @@ export async function acknowledgeLossPeriods(db: Database, topic: string): Promi
 }
 
 function toLossPeriod(row: typeof lossPeriods.$inferSelect & { readonly offsets: OffsetsJson }): LossPeriod {
-  const { since, until, acknowledgedAt, isLogReplaced, offsets } = row;
+  const { since, until, acknowledgedAt, isLogReplaced, isFailover, offsets } = row;
   return {
     since: since > 0n ? since : undefined,
     until,
     acknowledgedAt: acknowledgedAt ?? undefined,
     isLogReplaced,
+    isFailover,
     offsets: offsets.map(([partition, from, to, count]) => ({
       partition,
       from: BigInt(from),

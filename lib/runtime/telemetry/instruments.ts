@@ -205,7 +205,7 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
   "weir.tail.gaps": {
     unit: "{gap}",
-    help: "Times a tail skipped ahead, as its request allowed. LAG: it was too far behind; EXPIRED: retention had removed the events.",
+    help: "Times a tail skipped ahead, as its request allowed. LAG: it was too far behind; EXPIRED: retention had removed the events, or the event log was replaced or had lost events.",
     labels: { reason: ["LAG", "EXPIRED"] },
   },
   "weir.trace.spans": {

@@ -48,3 +48,21 @@ test("logs repeated read failures once, and logs the recovery", async () => {
     "Reading new events for tails has recovered",
   ]);
 });
+
+test("ignores a read replica that has not seen the latest change of server", () => {
+  let notify: Follower | undefined;
+  const reader = createTailReader({
+    store: createEventStore(suite.db),
+    progress: { follow: (follower) => ((notify = follower), new DisposableStack()) },
+    topic: "events",
+    hasReplica: true,
+    readErasureVersion: async () => "",
+    ringBytes: 1_000,
+    telemetry: { count: () => {} },
+    log: silentLogger,
+  });
+  using _following = reader.follow();
+  notify!({ passed: new Map([[0, 5n]]), began: new Map(), since: 2 });
+  notify!({ passed: new Map([[0, 9n]]), began: new Map(), since: 1 });
+  expect([reader.logs.since, reader.ring.end]).toEqual([2, new Map([[0, 5n]])]);
+});

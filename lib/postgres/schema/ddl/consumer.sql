@@ -36,6 +36,29 @@ begin
   return start;
 end $$;
 
+CREATE FUNCTION consumer.record_failover_loss(lost_topic text, lost_at timestamp with time zone) RETURNS boolean
+    LANGUAGE plpgsql STRICT
+    AS $$
+declare
+  start timestamptz;
+begin
+  -- Every process that has lost a write reports the same failover.
+  perform from event_log.topic where name = lost_topic for no key update;
+  if exists (select from consumer.loss_period where topic = lost_topic and is_failover and until >= lost_at) then
+    return false;
+  end if;
+  start := consumer.open_loss_period(lost_topic, (
+    select max(appended_at) - interval '1 minute' from event_log.partition as p, lateral (
+      select appended_at from event_log.batch
+      where partition_id = p.id and appended_at < lost_at - interval '1 minute' order by end_offset desc limit 1
+    ) as survivor
+    where p.topic = lost_topic
+  ), true);
+  update consumer.loss_period set is_failover = true, until = greatest(until, lost_at) where topic = lost_topic and since = start;
+  return true;
+end $$;
+COMMENT ON FUNCTION consumer.record_failover_loss(lost_topic text, lost_at timestamp with time zone) IS 'Opens a loss period for an append that was made at lost_at and is missing. Returns false if a period already covers it.';
+
 CREATE FUNCTION consumer.record_loss(lost_topic text, lost_partition integer, lost_from bigint, lost_to bigint) RETURNS void
     LANGUAGE sql
     AS $$
@@ -70,6 +93,14 @@ begin
   elsif new.recorded_at >= now() then
     perform consumer.record_loss(new.topic, new.partition, new.from_offset, new.to_offset);
   end if;
+  return null;
+end $$;
+
+CREATE FUNCTION consumer.record_server_change() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  perform event_log.record_server_change();
   return null;
 end $$;
 
@@ -226,11 +257,13 @@ CREATE TABLE consumer.loss_period (
     since timestamp with time zone NOT NULL,
     until timestamp with time zone NOT NULL,
     acknowledged_at timestamp with time zone,
-    is_log_replaced boolean DEFAULT true NOT NULL
+    is_log_replaced boolean DEFAULT true NOT NULL,
+    is_failover boolean DEFAULT false NOT NULL
 );
 COMMENT ON TABLE consumer.loss_period IS 'Events that were accepted in this period may have left the event log before they were stored.';
 COMMENT ON COLUMN consumer.loss_period.since IS 'The watermark at the time. If there was none, -infinity or a time at the start of 1970.';
 COMMENT ON COLUMN consumer.loss_period.is_log_replaced IS 'The topic was recreated or truncated, so Weir cannot count the lost records.';
+COMMENT ON COLUMN consumer.loss_period.is_failover IS 'The log is in this database, and lost its newest records in a failover or a restore. is_log_replaced is then true as well, so that Weir 0.11 reports a truncated topic.';
 
 CREATE TABLE consumer.lost_offsets (
     from_offset bigint NOT NULL,
@@ -442,6 +475,8 @@ CREATE TRIGGER forget_last_record BEFORE UPDATE OF log_id, log_since ON consumer
 CREATE TRIGGER record_loss_period AFTER UPDATE OF log_id, log_since ON consumer.checkpoint FOR EACH ROW WHEN (((new.log_since <> old.log_since) OR (NULLIF(new.log_id, ''::text) <> NULLIF(old.log_id, ''::text)))) EXECUTE FUNCTION consumer.record_loss_period();
 
 CREATE TRIGGER record_lost_skip AFTER INSERT OR UPDATE OF to_offset ON consumer.skip FOR EACH ROW WHEN ((new.kind = 'LOST'::text)) EXECUTE FUNCTION consumer.record_lost_skip();
+
+CREATE TRIGGER record_server_change AFTER INSERT OR UPDATE OF epoch ON consumer.checkpoint FOR EACH ROW WHEN ((new.topic = 'postgres~events'::text)) EXECUTE FUNCTION consumer.record_server_change();
 
 CREATE TRIGGER reject_old_worker BEFORE UPDATE OF records ON consumer.checkpoint FOR EACH ROW WHEN ((new.records > old.records)) EXECUTE FUNCTION delivery.require_version();
 

@@ -36,6 +36,13 @@ begin
 end $$;
 COMMENT ON FUNCTION event_log.append(topic_name text, producer_id bigint, sequence_number bigint, partitions integer[], record_counts integer[], max_timestamps bigint[], contents bytea[]) IS 'Appends one batch to each of the partitions that exist, and returns their first offsets. A repeated call returns the same and writes nothing.';
 
+CREATE FUNCTION event_log.current_server() RETURNS text
+    LANGUAGE sql STABLE
+    AS $$
+  select concat(extract(epoch from pg_postmaster_start_time()), ' ', oid) from pg_database where datname = current_database()
+$$;
+COMMENT ON FUNCTION event_log.current_server() IS 'Changes when the server restarts, and when another server or a copy of the database takes its place.';
+
 CREATE FUNCTION event_log.delete_dead_letter_copy() RETURNS trigger
     LANGUAGE plpgsql
     SET enable_seqscan TO 'off'
@@ -60,6 +67,25 @@ begin
   end if;
   return new;
 end $$;
+
+CREATE FUNCTION event_log.record_server_change() RETURNS void
+    LANGUAGE sql
+    AS $$
+  insert into event_log.server_change (server, changed_at, passed)
+  select event_log.current_server(),
+    greatest(clock_timestamp(), (select max(changed_at) + interval '1 ms' from event_log.server_change)),
+    (
+      select coalesce(jsonb_object_agg(partition, passed::text), '{}') from (
+        select c.partition, max(greatest(c.high_water, era.end_offset, 0)) as passed
+        from consumer.checkpoint as c
+        left join events.rollup_era as era on era.topic = c.topic and era.partition = c.partition and era.since >= c.log_since
+        where c.topic = 'postgres~events' group by c.partition
+      ) as partitions
+    )
+  where not exists (select from event_log.server_change where server = event_log.current_server())
+  on conflict do nothing
+$$;
+COMMENT ON FUNCTION event_log.record_server_change() IS 'Adds the row of the current server, unless it exists.';
 
 CREATE TABLE event_log.assignment (
     id integer NOT NULL,
@@ -156,6 +182,16 @@ CREATE VIEW event_log.partition_range AS
          LIMIT 1) last ON (true));
 COMMENT ON VIEW event_log.partition_range IS 'Each partition with its first offset, and the offset that its next record gets.';
 
+CREATE TABLE event_log.server_change (
+    changed_at timestamp with time zone NOT NULL,
+    server text NOT NULL COLLATE pg_catalog."C",
+    passed jsonb NOT NULL
+);
+COMMENT ON TABLE event_log.server_change IS 'How far the events topic had been stored each time that Weir found its database restarted, or on another server. A tail that had read further has read events that were lost.';
+COMMENT ON COLUMN event_log.server_change.changed_at IS 'When Weir noticed the change. It is at least a millisecond later than the change before.';
+COMMENT ON COLUMN event_log.server_change.server IS 'What event_log.current_server() returned after the change.';
+COMMENT ON COLUMN event_log.server_change.passed IS 'For each partition, the offset below which every record had been processed, as text.';
+
 CREATE TABLE event_log.topic (
     name text NOT NULL,
     id uuid DEFAULT gen_random_uuid() NOT NULL,
@@ -187,6 +223,9 @@ ALTER TABLE ONLY event_log.partition
 ALTER TABLE ONLY event_log.partition
     ADD CONSTRAINT partition_topic_partition_key UNIQUE (topic, partition);
 
+ALTER TABLE ONLY event_log.server_change
+    ADD CONSTRAINT server_change_pkey PRIMARY KEY (server);
+
 ALTER TABLE ONLY event_log.topic
     ADD CONSTRAINT topic_pkey PRIMARY KEY (name);
 COMMENT ON INDEX event_log.assignment_group_id_topic_partition_key IS 'Lists the partitions of a consumer group, and allows only one row for each partition.';
@@ -202,6 +241,10 @@ COMMENT ON INDEX event_log.dead_letter_copy_pkey IS 'Reads the copies from a pos
 COMMENT ON INDEX event_log.member_pkey IS 'Finds a member''s row for its heartbeat.';
 COMMENT ON INDEX event_log.partition_pkey IS 'Finds a partition by its id, by which batches refer to it.';
 COMMENT ON INDEX event_log.partition_topic_partition_key IS 'Finds a topic''s partitions, in the order in which an append locks them.';
+COMMENT ON INDEX event_log.server_change_pkey IS 'Finds whether the current server has a row, and allows it only one.';
+
+CREATE INDEX server_change_time_idx ON event_log.server_change USING btree (changed_at);
+COMMENT ON INDEX event_log.server_change_time_idx IS 'Finds the latest change, for each lookup of the consumer group''s progress.';
 COMMENT ON INDEX event_log.topic_pkey IS 'Finds a topic by name.';
 
 CREATE TRIGGER guard_unresolved BEFORE UPDATE OF start_offset ON event_log.partition FOR EACH ROW WHEN ((current_setting('weir.feature_level'::text, true) = '13'::text)) EXECUTE FUNCTION event_log.guard_unresolved();

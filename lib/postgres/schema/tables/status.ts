@@ -36,7 +36,7 @@ export const watermarks = pgSchema("consumer").table("watermark", {
   verifiedUntil: timestampMicros("verified_until"),
 });
 
-/** The periods whose events may have left the log before they were stored. Triggers on the checkpoints and skips add them. */
+/** The periods whose events may have left the log before they were stored. Functions in the database add them. */
 export const lossPeriods = pgSchema("consumer").table(
   "loss_period",
   {
@@ -45,6 +45,7 @@ export const lossPeriods = pgSchema("consumer").table(
     until: timestampMicros().notNull(),
     acknowledgedAt: timestampMicros("acknowledged_at"),
     isLogReplaced: boolean("is_log_replaced").notNull().default(true),
+    isFailover: boolean("is_failover").notNull().default(false),
   },
   (table) => [primaryKey({ columns: [table.topic, table.since] })],
 );

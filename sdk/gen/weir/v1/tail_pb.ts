@@ -263,8 +263,8 @@ export type TailGap = Message<"weir.v1.TailGap"> & {
   cursor: string;
 
   /**
-   * "LAG" if the client fell behind. "EXPIRED" if retention removed events or the topic was recreated or moved;
-   * after a recreation, the number of missed events is unknown.
+   * "LAG" if the client fell behind. "EXPIRED" if retention removed events or the topic was recreated, restored or
+   * moved, or lost events in a failover. Only retention and a move have a known number of missed events.
    *
    * @generated from field: string reason = 3;
    */
@@ -353,8 +353,8 @@ export const TailService: GenService<{
    * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER), the cursor does not belong to this topic
    *   (INVALID_CURSOR), or another field is out of range (INVALID_REQUEST).
    * - OUT_OF_RANGE (CURSOR_EXPIRED) if retention has removed events after the cursor or time, or if the topic was
-   *   recreated or moved to Kafka. This can also end an open stream. The metadata has the oldest valid cursor as
-   *   oldest_cursor. With ON_LAG_SKIP, a gap is sent instead.
+   *   recreated, restored or moved to Kafka, or if a failover has lost events before the cursor. This can also end an
+   *   open stream. The metadata has the oldest valid cursor as oldest_cursor. With ON_LAG_SKIP, a gap is sent instead.
    * - UNAVAILABLE, with RetryInfo, if too many tails are open or starting (TAIL_CAPACITY), too many streams of any kind
    *   are open (STREAM_CAPACITY), or PostgreSQL is unavailable or behind the cursor when the stream opens
    *   (DATABASE_UNAVAILABLE).

@@ -304,7 +304,8 @@ export const IndexLossSchema: GenMessage<IndexLoss> = /*@__PURE__*/
 
 /**
  * Events that were accepted in this period may have left the log before they were stored. Either the log deleted
- * unread records, or the events topic was deleted, recreated or truncated.
+ * unread records, or the events topic was deleted, recreated or truncated. If the log is in PostgreSQL, a failover or a
+ * restore can also have removed events that were already stored.
  *
  * @generated from message weir.admin.v1.LossPeriod
  */
