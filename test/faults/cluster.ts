@@ -15,7 +15,7 @@ import {
   watchDeliveries,
 } from "./deliver.ts";
 import { createKiller, type KillOptions, runTogether } from "../support/kills.ts";
-import { createLedger, rowsOf, type Verdict } from "./ledger.ts";
+import { createLedger, rowsOf, type Verdict } from "../support/ledger.ts";
 import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
 import { createPoison, type PoisonVerdict } from "./poison.ts";
 import { startPullReceiver } from "./pull-receiver.ts";

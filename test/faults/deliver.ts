@@ -15,7 +15,7 @@ import {
   runTogether,
   watchProgress,
 } from "../support/kills.ts";
-import { nameOf, SOURCE } from "./ledger.ts";
+import { nameOf, SOURCE } from "../support/ledger.ts";
 import { type Part, type Platform } from "./platform.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import {

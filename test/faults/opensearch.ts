@@ -7,7 +7,7 @@ import { type CloudEvent } from "../../sdk/index.ts";
 import { createTestCluster } from "../support/opensearch.ts";
 import { createEvent, DELIVER_SETTINGS, type DeliverResult, tortureDelivery } from "./deliver.ts";
 import { type KillOptions } from "../support/kills.ts";
-import { createLedger, type EventName, type Row, type Verdict } from "./ledger.ts";
+import { createLedger, type EventName, type Row, type Verdict } from "../support/ledger.ts";
 import { NODES, type Part, startPlatform } from "./platform.ts";
 import { openPool } from "../support/postgres/query.ts";
 import { type Audit, auditLog, untilStored } from "./audit.ts";

@@ -2,7 +2,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { createWeirClient, type PlainEvent } from "../../sdk/index.ts";
 import { RETRY } from "./deliver.ts";
-import { indexOf } from "./ledger.ts";
+import { indexOf } from "../support/ledger.ts";
 import { type Platform } from "./platform.ts";
 import { dataOf, type Senders } from "./senders.ts";
 import { MAX_EXAMPLES, type Receiver } from "./webhook-receiver.ts";

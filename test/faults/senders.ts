@@ -10,7 +10,7 @@ import {
 } from "../../sdk/index.ts";
 import { createRandom } from "../support/random.ts";
 import { type Killer, pause } from "../support/kills.ts";
-import { type Ledger, nameOf } from "./ledger.ts";
+import { type Ledger, nameOf } from "../support/ledger.ts";
 import { type Part, type Platform } from "./platform.ts";
 import { payloadOf } from "./webhook-receiver.ts";
 

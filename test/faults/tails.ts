@@ -2,7 +2,7 @@ import pg from "pg";
 
 import { createWeirTailClient } from "../../sdk/tail.ts";
 import { createRandom } from "../support/random.ts";
-import { indexOf, SOURCE } from "./ledger.ts";
+import { indexOf, SOURCE } from "../support/ledger.ts";
 
 /** What the tails have seen, which follow a run from its start. */
 export interface TailsVerdict {

@@ -5,7 +5,7 @@ import { partitionForKey } from "#core/partition-key.ts";
 
 import { isOutcomeUnknown } from "../../../sdk/rpc/retry.ts";
 import { cloudEvent, createWeirClient, Stage, weirErrorOf } from "../../../sdk/index.ts";
-import { createLedger, nameOf, rowsOf, SOURCE, type Verdict } from "../../faults/ledger.ts";
+import { createLedger, nameOf, rowsOf, SOURCE, type Verdict } from "../ledger.ts";
 import { queryOnce } from "../postgres/query.ts";
 import { type Weir } from "../weir.ts";
 
