@@ -1,5 +1,6 @@
 import { createWeirClient as createFetchClient, type WeirClient } from "./client.ts";
 import type { TokenCallListener, TokenFunction } from "./ingest/caller-token.ts";
+import { requireSameUser } from "./ingest/jwt-claims.ts";
 import { shareMintedTokens } from "./ingest/minted-tokens.ts";
 import { nodeFeatures } from "./ingest/sender.ts";
 import { createTimerBackup } from "./ingest/timer-backup.ts";
@@ -39,6 +40,10 @@ function listenToTokenCalls(getToken: TokenFunction, options: ClientOptions): To
   const [watch, share] = [warnOfRepeatedFetches(options), shareMintedTokens(getToken)];
   return (result) => {
     watch(result);
-    return share?.(result);
+    const choose = share?.(result);
+    return (ownToken, expired) => {
+      if (expired !== undefined) requireSameUser(expired, ownToken);
+      return choose?.(ownToken) ?? ownToken;
+    };
   };
 }

@@ -5,7 +5,7 @@ import { type Timers } from "../timers.ts";
 import { type Entry } from "./pending-events.ts";
 
 // One client can publish for many users, and only its token function knows whose event this is. So `weir.publish` calls the
-// function for each event and for each retry, always in the async context of the code that published the event.
+// function for each event, and again if that token expires, always in the async context of the code that published the event.
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 /** Less than the 30 seconds of `publish`, so that an event whose token never arrives fails with that error. */
@@ -17,14 +17,17 @@ export type TokenFunction = () => string | Promise<string>;
 /** What a token function returns. */
 export type TokenResult = ReturnType<TokenFunction>;
 
-/** Given an event's own token, returns the token to send: either that one, or an equivalent token of the same user. */
-export type ChooseToken = (ownToken: string) => TokenResult;
+/**
+ * Given an event's own token, returns the token to send: either that one, or an equivalent token of the same user. `expired` is the
+ * token that it replaces, if there is one. It throws if the event must not be sent.
+ */
+export type ChooseToken = (ownToken: string, expired?: string) => TokenResult;
 
 /**
  * Is told of each call of the token function as soon as the call returns, and says how to choose that event's token once it
  * has arrived. Both steps run in the async context of the event's caller.
  */
-export type TokenCallListener = (result: TokenResult) => ChooseToken | undefined;
+export type TokenCallListener = (result: TokenResult) => ChooseToken;
 
 /** Options of {@link createTokenSupplier}. */
 export interface TokenSupplierOptions {
@@ -73,14 +76,15 @@ export function createTokenSupplier(options: TokenSupplierOptions): (entry: Entr
   }
 
   return async (entry) => {
+    let token: string | undefined;
     for (let failures = 1; ;) {
       try {
         const result = getToken();
         const chooseToken = onCall?.(result);
         const ownToken = (typeof result === "string" ? result : await waitFor(result, entry)) ?? "";
         timers.clear(entry.timer);
-        const chosen = chooseToken?.(ownToken) ?? ownToken;
-        const token = typeof chosen === "string" ? chosen : await waitFor(chosen, entry);
+        const chosen = chooseToken?.(ownToken, token) ?? ownToken;
+        token = typeof chosen === "string" ? chosen : await waitFor(chosen, entry);
         timers.clear(entry.timer);
         onToken(entry, token!);
         // An `await` restores the async context, so the next call is also the caller's, whichever code starts the retry.

@@ -91,7 +91,7 @@ export interface Publisher<Events = any> extends AsyncDisposable {
 /** With the 30 seconds of `weir.publish`, an event waits for at most ten minutes. */
 const MAX_RESTARTS = 19;
 const BACKLOG_ADVICE =
-  "events are waiting in publish behind others whose tokens differ, are slow or fail. Only events with the same token share a request, so cache your tokens, or use weir.publisher().";
+  "events are waiting in publish behind others whose tokens differ, are slow or fail. Only events with the same token share a request, so cache your tokens.";
 
 /**
  * Creates a publisher. The transport of `ingest` must use binary protobuf. An event that does not fit its schema is

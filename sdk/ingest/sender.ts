@@ -162,7 +162,9 @@ export function createSender(options: SenderOptions): Sender {
     });
 
   const requeue = (retries: readonly Entry[]): void => {
-    for (const entry of supplyTokens ? retries : []) {
+    // A retry keeps a token that is still valid, because by now the token function may be reading another user.
+    for (const entry of retries) {
+      if (!supplyTokens || entry.lastError?.reason !== "TOKEN_EXPIRED") continue;
       entry.token = undefined;
       entry.renewToken!();
     }
@@ -264,8 +266,8 @@ export function createSender(options: SenderOptions): Sender {
       return recordError(entry, error, wasUnsent, mayRenewToken);
     });
     if (hasShrunk || retries.length === 0) return retryAfter(0, batch, retries);
-    // A retry may get another token, which is not paused, so its key must wait too. The exception is a token that has expired
-    // while its event was queued, because a new token is all that the retry needs.
+    // Only one token is paused at a time, so the events' keys must wait too. The exception is a token that has expired while its
+    // event was queued, because a new token is all that the retry needs.
     const attempts = Math.min(...retries.map((entry) => entry.attempts));
     const keysMustWait = supplyTokens && (attempts > 1 || error.reason !== "TOKEN_EXPIRED");
     retryAfter(keysMustWait ? backoffMs(attempts, error.retryAfterMs) : 0, batch, retries);

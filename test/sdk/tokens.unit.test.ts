@@ -252,6 +252,31 @@ describe("publish", () => {
     expect(requests.flatMap(({ token, ids }) => ids.map(() => owners.get(token)))).toEqual(users);
   });
 
+  test("a retry keeps its user's token, although the loop has moved on to another user", async () => {
+    let [user, calls] = ["", 0];
+    const { weir, requests } = setUp(
+      () => user,
+      () => calls++ === 0 && fail(failureWithRetry()),
+    );
+    await after(5_000, outcomes(["ann", "bob"].map((each) => weir.publish(eventOf((user = each))))));
+    expect(requests).toEqual(["ann", "ann", "bob"].map((each) => ({ token: each, ids: [each] })));
+  });
+
+  test("an expired JWT is replaced only by one of the same user", async () => {
+    let [user, isOld] = ["", true];
+    const { weir, requests } = setUp(
+      () => jwtOf({ sub: user, isOld }),
+      (token) => claimsIn(token).isOld && fail(failure(Code.Unauthenticated, "TOKEN_EXPIRED")),
+    );
+    const receipts = ["ann", "bob"].map((each) => weir.publish(eventOf((user = each))).catch(String));
+    isOld = false;
+    expect(await after(5_000, Promise.all(receipts))).toMatchObject([
+      expect.stringContaining("another user's token"),
+      { name: "bob" },
+    ]);
+    for (const { token, ids } of requests) expect(ids).toEqual([claimsIn(token).sub]);
+  });
+
   test("a function that takes each JWT from a list of users never has one replace another", async () => {
     const given: string[] = [];
     const { weir, requests } = setUp(() => given[given.push(jwtOf({ sub: `user${minted++}` })) - 1]!);
