@@ -1,3 +1,5 @@
+import { explainTlsError } from "../../sdk/rpc/tls-error.ts";
+
 interface CallError {
   readonly message: string;
   readonly reason?: string | undefined;
@@ -7,14 +9,6 @@ interface CallError {
 export function describeRetry(url: string, { message, reason }: CallError, ifUnanswered: string): string {
   const what = reason === undefined ? `${ifUnanswered} ${url}` : `${url} answered with an error`;
   return `${what}, retrying: ${explainTlsError(message)}\n`;
-}
-
-/** Replaces OpenSSL's text for an answer in plain HTTP with what to do. Any other message stays as it is. */
-export function explainTlsError(message: string): string {
-  return message.replace(
-    /\w+:error:\w+:SSL routines:\w*:(?:wrong version number|packet length too long).*\s*/,
-    "the server does not use TLS on this port, so begin the URL with http://",
-  );
 }
 
 /** Reports each outage on standard error: once when it starts and once when it ends. */

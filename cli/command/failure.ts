@@ -1,7 +1,7 @@
+import { explainTlsError } from "../../sdk/rpc/tls-error.ts";
 import { type WeirError, weirErrorOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { OutputError } from "../output/output.ts";
-import { explainTlsError } from "./connection-notices.ts";
 
 /** The gRPC status codes that commands act on. */
 export const Code = {

@@ -1,3 +1,5 @@
+import { explainTlsError } from "./tls-error.ts";
+
 // Node.js's `fetch` is a layer of web streams on top of undici's global dispatcher, and that layer takes most of the CPU time
 // of a small call. Proxies, private CAs, MockAgent and OpenTelemetry all work on the dispatcher, so they also apply here.
 // Node.js does not export the dispatcher. Its interface is described at https://undici.nodejs.org.
@@ -89,7 +91,7 @@ export function post(
       onError(cause) {
         signal?.removeEventListener("abort", onAbort);
         // The error of `fetch`, so that callers see no difference.
-        reject(new TypeError("fetch failed", { cause }));
+        reject(new TypeError("fetch failed", { cause: withAdvice(cause) }));
       },
     });
     const path = url.pathname + url.search;
@@ -98,6 +100,12 @@ export function post(
       handler,
     );
   });
+}
+
+function withAdvice(cause: unknown): unknown {
+  const { message = "", code } = Object(cause) as { message?: string; code?: unknown };
+  const explained = explainTlsError(message);
+  return explained === message ? cause : Object.assign(new Error(explained, { cause }), { code });
 }
 
 interface Listener {
