@@ -100,8 +100,11 @@ export interface Platform {
 export async function startPlatform(options: PlatformOptions): Promise<Platform> {
   const { supervisor, progress, ports, external, eventLog } = options;
   const env = { ...options.env };
-  for (const service of external)
+  for (const service of external) {
     await untilReached(service, { say: progress.say, signal: supervisor.signal });
+    // The terminal may still have the settings of a production installation.
+    progress.say(`using the ${service.name} in ${service.setting}, and starting none of its own`);
+  }
 
   const services: ((signal: AbortSignal) => Promise<Child>)[] = [];
   let nodeParent = options.dataFolder;

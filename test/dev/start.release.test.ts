@@ -143,6 +143,7 @@ it("uses external Kafka and PostgreSQL if they are configured", { timeout: START
   });
   const output = await launcher.running;
   expect(output).not.toContain("one copy");
+  expect(output).toContain("using the PostgreSQL in WEIR_DATABASE_URL");
   // The env file is enough to run another process.
   const line = `set -a; . ${join(dataFolder, "env")}; exec "${process.execPath}" workers/setup.ts`;
   const topics = { WEIR_TOPIC_EVENTS: events, WEIR_TOPIC_DEAD_LETTERS: deadLetters };
