@@ -122,6 +122,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
 
 /** Prepares a migrated database for the events of the time around `now`. */
 export async function setUpStore(db: Database, now: Date, log: Logger, retention?: Age): Promise<void> {
-  for (const partition of await ensurePartitions(db, now, retention))
-    log.info("Table partition created", { partition });
+  const created = await ensurePartitions(db, now, retention);
+  for (const partition of created) log.debug("Table partition created", { partition });
+  if (created.length > 0) log.info("Table partitions created", { count: created.length });
 }
