@@ -91,7 +91,7 @@ export async function notFound(
     ...(unsearched.length > 0
       ? [`It may be in an outbox that is unavailable: ${unsearched.join(", ")}.`]
       : []),
-    "If it was recorded in an outbox, check that WEIR_OUTBOXES has that outbox, because Weir knows no others.",
+    "Check its source and id. If it was recorded in an outbox, check that WEIR_OUTBOXES has that outbox, because Weir knows no others.",
     ...(others > 0 ? [`Events with this name and a different time: ${others}.`] : []),
     ...(target.position === undefined ? [] : [atPosition(target.position, inLog, ranges)]),
     waiting === undefined
