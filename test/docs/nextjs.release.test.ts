@@ -37,14 +37,15 @@ const PACKAGES = [
 ];
 const NEXT = "../node_modules/next/dist/bin/next";
 
-/** The files that the guide leaves to the reader. Sending a receipt lasts until the standard input ends. */
+/** The files that the guide leaves to the reader. Sending a receipt lasts until the standard input ends, whatever its signal says. */
 const APPLICATION = {
   "lib/session.ts": `import { cookies } from "next/headers";
 export const currentUserId = async () => (await cookies()).get("user")?.value;`,
   "lib/orders.ts": `import { text } from "node:stream/consumers";
 let sending: Promise<string> | undefined;
 export async function markShipped(order: string) { console.log("Shipped", order); }
-export async function sendReceipt(order: string) {
+export async function sendReceipt(order: string, signal?: AbortSignal) {
+  signal?.addEventListener("abort", () => console.log("Aborted", order));
   process.once("SIGTERM", () => console.log("Stopping"));
   console.log("Sending", order);
   await (sending ??= text(process.stdin));
@@ -211,26 +212,38 @@ describe("the guide's shop, built with placeholders and the default tsconfig.jso
     expect((await fetch(`${site}/api/webhook`, { method: "POST", body: "{}" })).status).toBe(401);
   });
 
-  test("on SIGTERM, the consumer finishes its handler and uses no further attempt", async () => {
+  /** Starts the consumer, and sends it SIGTERM while it handles this order. */
+  async function stopDuring(order: string) {
     const consumer = spawn("sh", ["-c", `exec ${block("--import tsx")}`], { cwd: folder, env });
     onTestFinished(() => void consumer.kill("SIGKILL"));
     const closed = once(consumer, "close");
     let output = "";
     for (const stream of [consumer.stdout, consumer.stderr])
       stream.setEncoding("utf8").on("data", (text: string) => (output += text));
-    await placeOrder("eve", "order-6");
-    await expect.poll(() => output).toContain("Sending order-6");
+    await placeOrder("eve", order);
+    await expect.poll(() => output).toContain(`Sending ${order}`);
     consumer.kill("SIGTERM");
     await expect.poll(() => output).toContain("Stopping");
+    return { consumer, closed, output: () => output };
+  }
+
+  test("on SIGTERM, the consumer finishes its handler and uses no further attempt", async () => {
+    const { consumer, closed, output } = await stopDuring("order-6");
     consumer.stdin.end();
     expect(await closed).toEqual([0, null]);
-    expect(output).toContain("Sent order-6");
+    expect(output()).toContain("Sent order-6");
     const event = (await eventsOf("order-6"))[0]!.name;
     const { deliveries } = await client.deliveries.listDeliveries({
       parent: "subscriptions/receipts",
       event,
     });
     expect(deliveries).toMatchObject([{ state: DeliveryState.DELIVERED, attemptCount: 1 }]);
+  });
+
+  test("a handler that outlasts the timeout gets the signal, and the consumer exits", async () => {
+    const { closed, output } = await stopDuring("order-7");
+    expect(await closed).toEqual([0, null]);
+    expect(output()).toContain("Aborted order-7");
   });
 });
 
