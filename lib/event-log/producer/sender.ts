@@ -42,6 +42,8 @@ export interface SendResult {
 export interface SendFailure {
   readonly cause: "BROKER_AWAY" | "TOPIC_MISSING";
   readonly detail: string;
+  /** A partition's leader has changed, which is no outage. New records wait for the next attempt. */
+  readonly isLeaderChange?: boolean;
   /** For the process's log, because `detail` is public. */
   readonly error?: unknown;
 }

@@ -33,7 +33,7 @@ export interface TopicQueue {
   readonly failure: SendFailure | undefined;
   /** Why a reachable log is rejecting every record. Records are still sent. */
   readonly rejectionReason: string | undefined;
-  /** Whether new records should be rejected immediately because of `failure`. Brief failures are waited out. */
+  /** Whether new records should be rejected immediately because of `failure`. Brief failures and leader changes are waited out. */
   readonly failsFast: boolean;
   /** Stops sending immediately and fails all queued records. */
   close(): Promise<void>;
@@ -63,7 +63,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     failures: 0,
   };
 
-  function fail({ cause, detail, error }: SendFailure): void {
+  function fail({ cause, detail, error, isLeaderChange = false }: SendFailure): void {
     if (stop.signal.aborted) return;
     if (reported !== cause)
       log.warn("Publishing failed; retrying", {
@@ -76,6 +76,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     failure = {
       cause,
       detail,
+      isLeaderChange,
       since: isFirst ? performance.now() : failure!.since,
       failures: (failure?.failures ?? 0) + 1,
     };
@@ -190,6 +191,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       return (
         failure !== undefined &&
         failure.failures > 0 &&
+        failure.isLeaderChange !== true &&
         (isUnreachable || performance.now() - failure.since > FAIL_FAST_AFTER_MS)
       );
     },

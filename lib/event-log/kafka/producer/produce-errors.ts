@@ -10,6 +10,8 @@ export interface ProduceError {
   readonly isRecordSpecific: boolean;
   /** The topic or partition does not exist (yet). */
   readonly missing: boolean;
+  /** The broker does not lead the partition, or not yet. */
+  readonly isLeaderChange: boolean;
 }
 
 /**
@@ -20,7 +22,7 @@ const ERRORS: ReadonlyMap<number, ProduceError> = new Map([
   [2, transient("CORRUPT_MESSAGE")],
   [3, { ...transient("UNKNOWN_TOPIC_OR_PARTITION"), missing: true }],
   [5, transient("LEADER_NOT_AVAILABLE")],
-  [6, transient("NOT_LEADER_OR_FOLLOWER")],
+  [6, { ...transient("NOT_LEADER_OR_FOLLOWER"), isLeaderChange: true }],
   [7, maybeWritten("REQUEST_TIMED_OUT")],
   [10, recordSpecific("MESSAGE_TOO_LARGE", "TOO_LARGE")],
   [17, permanent("INVALID_TOPIC_EXCEPTION")],
@@ -45,7 +47,14 @@ export function produceError(code: number): ProduceError {
 }
 
 function transient(name: string): ProduceError {
-  return { name, written: "no", rejection: undefined, isRecordSpecific: false, missing: false };
+  return {
+    name,
+    written: "no",
+    rejection: undefined,
+    isRecordSpecific: false,
+    missing: false,
+    isLeaderChange: false,
+  };
 }
 
 function maybeWritten(name: string): ProduceError {

@@ -71,8 +71,10 @@ export function createKafkaSender(
           finishAsFailed(each, error.rejection, detail, error.isRecordSpecific);
         else if (error?.missing) rejectIfMissingTooLong(each, detail);
       }
-      if (error?.rejection === undefined)
-        failure = { cause: error?.missing ? "TOPIC_MISSING" : "BROKER_AWAY", detail };
+      // Another partition's failure may be an outage, which a leader change must not hide.
+      const isLeaderChange = error?.isLeaderChange ?? true;
+      if (error?.rejection === undefined && (failure === undefined || !isLeaderChange))
+        failure = { cause: error?.missing ? "TOPIC_MISSING" : "BROKER_AWAY", detail, isLeaderChange };
     }
     // The session's sequence numbers have advanced past records that were not written.
     if (written.size < batch.size) disconnect();
