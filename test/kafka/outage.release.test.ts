@@ -1,4 +1,8 @@
 /** @module-tag kafka */
+import { describeBootstrapping } from "./hung-broker.suite.ts";
 import { describeOutages, useOwnBroker } from "./outages.suite.ts";
 
-describeOutages("kafkajs", useOwnBroker());
+const ownBroker = useOwnBroker();
+
+describeOutages("kafkajs", ownBroker);
+describeBootstrapping("kafkajs", ownBroker);

@@ -1,6 +1,7 @@
 /** @module-tag kafka */
 import { describe } from "vitest";
 
+import { describeBootstrapping } from "./hung-broker.suite.ts";
 import { describeOutages, useOwnBroker } from "./outages.suite.ts";
 import { describeSilentLoss } from "./silent-loss.suite.ts";
 
@@ -11,4 +12,5 @@ describe("silent losses", () => {
 });
 describe("platformatic", () => {
   describeOutages("platformatic", ownBroker);
+  describeBootstrapping("platformatic", ownBroker);
 });

@@ -17,6 +17,8 @@ export interface OwnBroker extends AsyncDisposable {
   readonly proxy: Proxy;
   /** Kills the broker and resolves when it has exited. */
   kill(): Promise<void>;
+  /** Shuts it down in an orderly way, so that it first hands over its partitions. */
+  stop(): Promise<void>;
   /** Restarts it with the same data. */
   start(): Promise<void>;
   /** Stops its process with SIGSTOP. Its ports still accept connections. Disposing of the result thaws it. */
@@ -246,6 +248,11 @@ async function prepareNode(
       isDown = true;
       child?.kill();
       await Promise.all([child?.exited, wasDown || proxy.down()]);
+    },
+    async stop() {
+      process.kill(broker.pid, "SIGTERM");
+      await child!.exited;
+      await broker.kill();
     },
     freeze() {
       const frozen = child!;

@@ -15,6 +15,8 @@ export interface Proxy extends AsyncDisposable {
    * - "refuse": closes new connections.
    */
   mode: "pass" | "swallow" | "sever" | "stall" | "refuse";
+  /** How long each response is held back, in milliseconds. */
+  delayMs: number;
   /** Closes every connection. */
   cut(): void;
   /** Stops listening, as if the target were down, until `up` is called. */
@@ -57,7 +59,9 @@ export async function startProxy(target: number): Promise<Proxy> {
     });
     broker.on("data", (chunk: Buffer) => {
       if (proxy.mode === "swallow") withhold();
-      else if (proxy.mode !== "stall") client.write(chunk);
+      else if (proxy.mode === "stall") return;
+      else if (proxy.delayMs > 0) setTimeout(() => client.write(chunk), proxy.delayMs);
+      else client.write(chunk);
     });
     return undefined;
   });
@@ -68,6 +72,7 @@ export async function startProxy(target: number): Promise<Proxy> {
   const proxy: Proxy = {
     address: `127.0.0.1:${port}`,
     mode: "pass",
+    delayMs: 0,
     cut() {
       for (const socket of connections) socket.destroy();
     },

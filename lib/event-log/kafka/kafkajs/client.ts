@@ -52,7 +52,7 @@ export function createClient(options: ConnectionOptions, retries: number, log: L
   };
 
   const kafka = new kafkajs.Kafka({
-    brokers: [...options.brokers],
+    brokers: [...new Set(options.brokers)],
     clientId: options.clientId,
     ...(options.sasl && { sasl: saslOptions(options.sasl, options.requestTimeoutMs) }),
     reauthenticationThreshold: REAUTHENTICATION_MS,

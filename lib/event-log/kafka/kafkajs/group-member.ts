@@ -7,6 +7,7 @@ import { within } from "../../waiting.ts";
 import { createClient } from "./client.ts";
 import { protocolError } from "./errors.ts";
 import { toFetched } from "./fetched.ts";
+import { superviseMembership } from "./supervise.ts";
 
 /** Creates a group member backed by a kafkajs consumer. It joins when `consume` is called. */
 export function openMember(options: MemberOptions): Member {
@@ -58,6 +59,7 @@ export function openMember(options: MemberOptions): Member {
     const limit = connection.connectTimeoutMs + connection.requestTimeoutMs;
     failed.promise.catch(() => {});
     watch();
+    using _supervision = superviseMembership(consumer, fail);
     using _watchdog = createWatchdog(consumer, stuckMs, () => {
       failed.reject(new KafkaError(`the consumer has been unresponsive for ${stuckMs} ms`));
     });

@@ -7,6 +7,8 @@ import { type OutgoingHeader } from "../../log.ts";
 import { addCodecs } from "./codecs.ts";
 import { type CoordinatorFinder, keepGroupDenials } from "./coordinator.ts";
 import { adaptFetchSize, type FetchingBroker } from "./fetch-size.ts";
+import { tolerateHungBrokers } from "./hung-brokers.ts";
+import { exposeGroupClient, type GroupClient } from "./supervise.ts";
 
 const VERSION = "2.2.4";
 const PATCHED = Symbol.for("weir.kafkajs.patched");
@@ -44,6 +46,8 @@ function loadPatched(): typeof import("kafkajs") {
     deliverFilteredBatches();
     adaptFetchSize(load<PatchedClass<FetchingBroker>>("broker/index.js").prototype);
     keepGroupDenials(load<PatchedClass<CoordinatorFinder>>("cluster/index.js").prototype);
+    exposeGroupClient(load<PatchedClass<GroupClient>>("consumer/consumerGroup.js").prototype);
+    tolerateHungBrokers(load);
     queue[PATCHED] = true;
   }
   const library = require("kafkajs") as typeof import("kafkajs");

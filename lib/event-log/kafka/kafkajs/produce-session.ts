@@ -12,6 +12,9 @@ import { type Client, createClient } from "./client.ts";
 import { protocolError } from "./errors.ts";
 import { kafkajs } from "./library.ts";
 
+/** With the default of five minutes, the first batch after a quiet time could go to a broker that hung long ago. */
+const METADATA_MAX_AGE_MS = 5_000;
+
 /** Counts how many times kafkajs sends the current batch. */
 interface SendState {
   /** kafkajs passes this message to the partitioner once per attempt. */
@@ -72,6 +75,7 @@ function createProducer({ kafka }: Client, sending: SendState): Producer {
   return kafka.producer({
     idempotent: true,
     allowAutoTopicCreation: false,
+    metadataMaxAge: METADATA_MAX_AGE_MS,
     retry: { retries: 2, initialRetryTime: 100, maxRetryTime: 500 },
     createPartitioner:
       () =>

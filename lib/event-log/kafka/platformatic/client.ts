@@ -16,6 +16,7 @@ import { type ConnectionOptions, tlsOptions } from "../connection.ts";
 import { bearerToken, extensionsOf, rejectionOf } from "../login/bearer.ts";
 import { countProduceRequests } from "../producer/request-counter.ts";
 import { isProtocolError } from "./errors.ts";
+import { hedgeRequests } from "./hedging.ts";
 
 /** A handle for closing a client's sockets from outside. */
 export interface Sockets {
@@ -31,7 +32,7 @@ export interface Sockets {
 export function clientOptions(options: ConnectionOptions, retries: number): BaseOptions {
   const { brokers, clientId, tls, sasl, connectTimeoutMs, requestTimeoutMs } = options;
   return {
-    // The library always tries the first broker first. Shuffling keeps one unhealthy broker from blocking every client.
+    // The library always tries the first broker first. Shuffling spreads the clients over the brokers.
     bootstrapBrokers: shuffled(brokers),
     clientId,
     connectTimeout: connectTimeoutMs,
@@ -63,8 +64,9 @@ function retryDelay(_client: object, _what: string, attempt: number, _retries: n
   return Math.min(100 * 2 ** (attempt - 1), 1_000);
 }
 
-/** Tracks a client's sockets. Call it before the client is used. */
+/** Tracks a client's sockets, and hedges the requests that any broker can answer. Call it before the client is used. */
 export function ownSockets(client: Base): Sockets {
+  hedgeRequests(client.connections);
   return watchPool(client.connections);
 }
 

@@ -2,6 +2,7 @@ import { Consumer, type offsetCommitV9 } from "@platformatic/kafka";
 
 import { type Member } from "../../consumer/member.ts";
 import { inconsistentGroup, MEMBERSHIP, type MemberOptions, TopicMissingError } from "../adapter.ts";
+import { watchCoordinator } from "../coordinator-watch.ts";
 import { KafkaError } from "../errors.ts";
 import { within } from "../../waiting.ts";
 import { clientOptions, ownSockets } from "./client.ts";
@@ -104,6 +105,15 @@ export function openMember(options: MemberOptions): Member {
     async consume(signal) {
       failed.promise.catch(() => {});
       watch();
+      using coordinator = watchCoordinator({
+        coordinatorId: () => consumer.coordinatorId ?? undefined,
+        brokerIds: async () => [
+          ...(await consumer.metadata({ topics: [], forceUpdate: true })).brokers.keys(),
+        ],
+        fail,
+      });
+      consumer.on("consumer:group:join", coordinator.answered);
+      consumer.on("consumer:heartbeat:end", coordinator.answered);
       consumer.topics.track(topic.name);
       const aborted = new Promise<void>((resolve) => {
         if (signal.aborted) resolve();

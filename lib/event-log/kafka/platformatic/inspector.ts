@@ -5,6 +5,7 @@ import { type NewTopic } from "../admin/kafka-admin.ts";
 import { type ConnectionOptions } from "../connection.ts";
 import { clientOptions, ownSockets, shuffled } from "./client.ts";
 import { isProtocolError } from "./errors.ts";
+import { connectToAny } from "./hedging.ts";
 import { getApi } from "./library.ts";
 
 /** The ACL operations that Weir uses, with their codes in the Kafka protocol. */
@@ -36,7 +37,7 @@ export function openInspector(connection: ConnectionOptions): Inspector {
   const sockets = ownSockets(admin);
   const anyBroker = async () => {
     const { brokers } = await admin.metadata({ topics: [] });
-    return admin.connections.getFirstAvailable(shuffled(brokers.values()));
+    return connectToAny(admin.connections, shuffled(brokers.values()));
   };
   return {
     apiVersions: async () =>

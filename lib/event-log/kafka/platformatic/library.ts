@@ -29,7 +29,7 @@ export function getApi<A extends API<never, unknown>>(client: Base, name: string
   });
 }
 
-/** The library only moves on from an unhealthy broker by retrying the metadata request. */
+/** Each retry asks another broker first, which may already know a new topic or leader. */
 export const METADATA_RETRIES = 2;
 
 /** The placeholder topic id from brokers older than Kafka 2.8. */

@@ -21,6 +21,7 @@ import {
 import { type OutgoingRecord } from "../../log.ts";
 import { clientOptions, ownSockets, shuffled } from "./client.ts";
 import { isProtocolError } from "./errors.ts";
+import { connectToAny } from "./hedging.ts";
 import { METADATA_RETRIES, type Described, describeTopic, getApi } from "./library.ts";
 import { encodeRecordBatch } from "./record-batch.ts";
 
@@ -64,7 +65,7 @@ export function openProduceSession({
     const { brokers } = await client.metadata({ topics: [], forceUpdate: true, retries: METADATA_RETRIES });
     produce = await chooseProduce();
     const initProducerId = await getApi<typeof initProducerIdV5.api>(client, "InitProducerId");
-    const broker = await client.connections.getFirstAvailable(shuffled(brokers.values()));
+    const broker = await connectToAny(client.connections, shuffled(brokers.values()));
     while (id === undefined) {
       try {
         const { producerId, producerEpoch } = await initProducerId.async(
