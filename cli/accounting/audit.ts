@@ -87,6 +87,10 @@ async function audit(options: Options): Promise<number> {
     if (options.acknowledgeLoss) {
       const acknowledged = await client.accounting.acknowledgeLoss({});
       hasAcknowledged = acknowledged.lossPeriods.length + acknowledged.indexLosses.length > 0;
+      for (const { index, missingEvents } of acknowledged.indexLosses)
+        process.stderr.write(
+          `Acknowledged the loss of ${plural(missingEvents, "event")} from ${index}. While Kafka still has such an event, its offset is unaccounted for, and you can still repair the index.\n`,
+        );
     }
     for await (const each of client.accounting.auditLog({}, { timeoutMs: options.timeout * 1_000 })) {
       Object.assign(subject, { group: each.group, topic: each.topic });
@@ -183,7 +187,7 @@ function describeLoss({ startTime, endTime, acknowledgeTime, summary }: Loss): s
 
 function describeIndexLoss({ index, missingEvents }: IndexLoss): string {
   const loss = `OpenSearch has lost ${plural(missingEvents, "stored event")} from ${index}`;
-  return `${loss}; repair it (docs/operating/opensearch.md#repair), or else run: weir audit --acknowledge-loss`;
+  return `${loss}; repair it (docs/operating/opensearch.md#repair) and wait a minute for the next check, or else run: weir audit --acknowledge-loss`;
 }
 
 /** Returns the reasons why a partition's audit is inconclusive even if no offset is known to be missing. */

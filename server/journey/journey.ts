@@ -331,7 +331,7 @@ async function buildResponse(
         )
         .map(
           (candidate) =>
-            `The outcome of the record at ${describePosition(candidate)} is unknown: the consumer group has passed it, but the database has no trace of it. Either it has expired or the topic was recreated.`,
+            `The outcome of the record at ${describePosition(candidate)} is unknown: the consumer group has passed it, but the database has no trace of it. It has expired, the topic was recreated, or the event store has lost it, which \`weir status\` reports.`,
         ),
     ],
   };

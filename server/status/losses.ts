@@ -78,6 +78,9 @@ function describeLoss({ group, topic }: LossSources, period: LossPeriod, isDelet
       title: "Events may be lost",
       detail:
         `${describeCause(topic, period)}. ${loss} ` +
+        (period.isFailover
+          ? "Other recent changes may be undone too: see docs/operating/runbook.md#events-may-be-lost. "
+          : "") +
         `Have their producers send them again, then run: ${weirCommand("audit --acknowledge-loss")}`,
     };
   const restart = weirCommand(`consumers restart ${group} --to earliest`);
