@@ -154,8 +154,8 @@ test("a lost event fails the status, the audit and the doctor, until the loss is
   expect(stderr).not.toContain("All records");
   expect(await findLosses(client)).toEqual([expect.stringContaining(loss)]);
 
-  const { stdout, stderr } = await cli("audit", "--acknowledge-loss", "--json");
-  expect(stderr).toContain("Acknowledged the loss of 1 event from");
+  const { stdout, stderr: notice } = await cli("audit", "--acknowledge-loss", "--json");
+  expect(notice).toContain("Acknowledged the loss of 1 event from");
   // The record is still in Kafka, so its offset stays unaccounted for.
   expect(JSON.parse(stdout)).toMatchObject({ doubts: [], indexLosses: [], unaccounted: 1 });
   await checkLosses(suite.cluster, db);
