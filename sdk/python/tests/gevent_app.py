@@ -99,6 +99,21 @@ def beside_other_code() -> None:
     assert greenlet.gettrace() is trace
 
 
+def timeouts() -> None:
+    def time_out() -> None:
+        with gevent.Timeout(0.01):
+            threading.Event().wait()
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        if delivery.attempt == 1:
+            time_out()
+        stop.set()
+
+    stop = threading.Event()
+    logging.getLogger("weir").addHandler(DatabaseLog())
+    client.consume(name, handle, stop=stop, on_error=lambda *_: time_out())
+
+
 def async_client() -> None:
     with pytest.raises(RuntimeError, match="Use Client with ordinary functions"):
         asyncio.run(weir.AsyncClient(URL, TOKEN).consume(name, lambda *_: query(), on_error=lambda *_: None))

@@ -32,6 +32,12 @@ def test_a_consumer_works_and_leaves_the_other_greenlets_alone(client: weir.Clie
     ]
 
 
+def test_a_timeout_fails_only_its_attempt(client: weir.Client, source: str) -> None:
+    name = subscribe(client, source, "a")
+    assert run_app("timeouts", source) == "on_error failed\n"
+    assert [(each.state, each.attempt_count) for each in deliveries(client, name)] == [(DELIVERED, 2)]
+
+
 @pytest.mark.release
 def test_an_async_consumer_stops_when_django_refuses_its_queries(client: weir.Client, source: str) -> None:
     name = subscribe(client, source, "a")

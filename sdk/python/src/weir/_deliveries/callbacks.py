@@ -11,6 +11,7 @@ from .._log import Log
 from .django_connections import like_a_request
 from .handler import AsyncDelivery, Delivery
 from .leases import Lease
+from .returned import ordinary_errors
 from .threads import DaemonThreads
 from .tracing import ProcessSpans, within
 
@@ -74,7 +75,7 @@ class Callbacks:
                 )
                 if self.is_async and inspect.isawaitable(returned):
                     await returned
-            except Exception as failure:  # noqa: BLE001
+            except ordinary_errors() as failure:
                 self.log.error("on_error failed on %r of %s", error, lease.pulled.name, error=failure)
 
         if self.on_error is None or len(self.error_tasks) >= self.slots + MAX_ERROR_CALLS:

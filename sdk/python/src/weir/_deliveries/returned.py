@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Iterable, Iterator, Set, ValuesView
 from concurrent.futures import Future
 from typing import Any
 
+from .._libraries import classes
 from .handler import OUTCOMES, postpones_whole_batch
 from .threads import DaemonThreads
 
@@ -63,7 +64,7 @@ class Returned:
         try:
             for value in values:
                 self.add(value)
-        except Exception as error:  # noqa: BLE001
+        except ordinary_errors() as error:
             self.add_raised(error)
 
     def add_raised(self, error: BaseException) -> None:
@@ -104,4 +105,11 @@ def precedence(error: BaseException) -> tuple[bool, bool, bool]:
 
 def is_fatal(error: BaseException) -> bool:
     """Whether it stops the consumer, as SystemExit does. A CancelledError is from something that a handler awaited."""
-    return isinstance(error, CannotRunError) or not isinstance(error, Exception | asyncio.CancelledError)
+    if isinstance(error, BaseExceptionGroup) and not isinstance(error, Exception):
+        return any(map(is_fatal, error.exceptions))
+    return isinstance(error, CannotRunError) or not isinstance(error, (*ordinary_errors(), asyncio.CancelledError))
+
+
+def ordinary_errors() -> tuple[type[BaseException], ...]:
+    """What to catch around the application's code. gevent's Timeout is no Exception, but means only a failure."""
+    return Exception, *classes("gevent.timeout", "Timeout")

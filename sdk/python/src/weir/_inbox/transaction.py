@@ -26,7 +26,7 @@ from typing import Any, NamedTuple
 
 from .._deliveries.django_connections import like_a_request
 from .._deliveries.handler import OUTCOMES
-from .._deliveries.returned import is_fatal
+from .._deliveries.returned import is_fatal, ordinary_errors
 from .._deliveries.threads import DaemonThreads
 from .._event import Event
 from .._log import Log
@@ -141,7 +141,7 @@ class Transaction(BaseTransaction):
         for callback in self.loan.callbacks:
             try:
                 callback()
-            except Exception as error:  # noqa: BLE001
+            except ordinary_errors() as error:
                 self.log.error(CALLBACK_FAILED, event_name, error=error)
 
     async def run_with_permit(self, events: Sequence[Event], work: Work) -> BaseException | None:
@@ -246,7 +246,7 @@ class Transaction(BaseTransaction):
                     self.gate.on_lost_work = lambda late: self.log.error(LOST_WORK, events[0].name, error=late)
                     await self.loan.end("commit")
                     return None
-        except Exception as error:  # noqa: BLE001
+        except ordinary_errors() as error:
             self.gate.on_lost_work = None
             self.fail(self.explain(error))
         return await self.roll_back(self.failure.result(), events[0].name)
@@ -300,7 +300,7 @@ class Transaction(BaseTransaction):
             try:
                 with explained_caught_error(self.loan.savepoint):
                     await self.loan.flush()
-            except Exception as failure:  # noqa: BLE001
+            except ordinary_errors() as failure:
                 return failure
         return error
 
