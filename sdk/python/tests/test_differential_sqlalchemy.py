@@ -30,6 +30,7 @@ from test_inbox import consume_once
 from test_orms import attempts, url_for
 
 import weir
+from weir._log import Log
 
 Service = Callable[[Any, Run], Any]
 Compare = Callable[..., tuple[Run, Run]]
@@ -281,6 +282,47 @@ def a_session_is_closed_after_its_commit(session: Session, run: Run) -> None:
     assert (amount, added.id, added in session) == (10, 1, False)
 
 
+@same
+def a_query_after_a_commit_is_fresh(session: Session, run: Run) -> None:
+    query = select(Cart).options(selectinload(Cart.lines))
+    cart = session.scalars(query).one()
+    session.commit()
+    session.add(line(10))
+    run.read(session.scalars(query).one() is cart, amounts(cart.lines), cart.line_count)
+    # The query has loaded the object, so it is no longer expired.
+    session.add(line(20))
+    run.read(amounts(session.scalars(query).one().lines), cart.line_count)
+    session.commit()
+    session.add(line(30))
+    run.read(session.get_one(Cart, 1).line_count)
+    session.commit()
+    run.read(amounts(session.query(Line).filter(Line.cart == cart).order_by(Line.id).all()))
+
+
+@same
+def sql_after_a_commit_shows_in_the_objects(session: Session, run: Run) -> None:
+    cart = session.get_one(Cart, 1)
+    session.commit()
+    for _ in range(2):
+        run.read(session.execute(text("update carts set total = total + 5 returning total")).scalar())
+    cart.total += 1
+    session.commit()
+    session.execute(update(Cart).values(total=Cart.total + 5))
+    cart.total += 1
+
+
+@same
+def a_change_after_a_commit_survives_queries_and_sql(session: Session, run: Run) -> None:
+    cart = session.get_one(Cart, 1, options=[selectinload(Cart.lines)])
+    session.commit()
+    with session.no_autoflush:
+        cart.total = 7
+        cart.lines.append(Line(amount=10))
+        session.execute(text("update carts set total = 5"))
+        session.scalars(select(Cart).options(selectinload(Cart.lines))).one()
+        run.read(cart.total, amounts(cart.lines))
+
+
 @pytest.mark.parametrize("service", same)
 def test_the_same_as_in_its_own_session(compare: Compare, service: Service) -> None:
     own, inbox = compare(service)
@@ -290,6 +332,126 @@ def test_the_same_as_in_its_own_session(compare: Compare, service: Service) -> N
 def test_the_same_without_expire_on_commit(compare: Compare) -> None:
     own, inbox = compare(a_commit_refreshes_relationships_and_columns, expire_on_commit=False)
     assert inbox == own
+
+
+class Jobs:
+    """Listeners that send the queued jobs after a commit, and discard them after a rollback."""
+
+    def __init__(self, session: Session, run: Run, style: str) -> None:
+        self.session, self.style = session, style
+        self.sent, self.discarded = list[str](), list[str]()
+        run.read(self.sent, self.discarded)
+        session.info["roles"] = ["admin"]
+        listen(session, "before_commit" if style == "before_commit" else "after_commit", self.send)
+        rollback = "after_soft_rollback" if style == "soft" else "after_rollback"
+        listen(session, rollback, lambda *_: self.discarded.extend(self.take()))
+
+    def place(self) -> Any:  # noqa: ANN401
+        if self.style == "nested":
+            return self.session.info.setdefault("shop", {})
+        return vars(self.session) if self.style == "attribute" else self.session.info
+
+    def send(self, session: Session) -> None:
+        assert session.info["roles"] == ["admin"]
+        self.sent.extend(self.take())
+
+    def take(self) -> list[str]:
+        queue = self.place().get("jobs", []) if self.style == "clear" else self.place().pop("jobs", [])
+        jobs = [*queue]
+        queue.clear()
+        return jobs
+
+    def add(self, amount: int, job: str) -> None:
+        self.session.add(line(amount))
+        if self.style == "assign":
+            self.place()["jobs"] = [job]
+        else:
+            self.place().setdefault("jobs", []).append(job)
+        self.session.flush()
+
+
+@pytest.mark.parametrize("style", ["pop", "clear", "assign", "nested", "attribute", "soft", "before_commit"])
+def test_a_rollback_discards_only_its_own_jobs(compare: Compare, style: str) -> None:
+    def service(session: Session, run: Run) -> None:
+        jobs = Jobs(session, run, style)
+        for amount, job in [(10, "mail"), (10, "duplicate"), (20, "mail"), (30, "text")]:
+            with suppress(IntegrityError), session.begin():
+                jobs.add(amount, job)
+        jobs.add(40, "commit")
+        session.commit()
+        with suppress(LookupError), session.begin():
+            jobs.add(50, "block")
+            raise LookupError
+        with suppress(IntegrityError), session.begin_nested():
+            jobs.add(10, "savepoint")
+        jobs.add(60, "last")
+
+    own, inbox = compare(service)
+    assert own.seen == [["mail", "mail", "text", "commit", "last"], ["duplicate", "block", "savepoint"]]
+    assert inbox == own
+
+
+def test_a_job_is_sent_once_and_after_the_commit_although_a_later_block_fails(compare: Compare) -> None:
+    def service(session: Session, run: Run) -> None:
+        jobs = Jobs(session, run, "pop")
+        watch(session, run, "after_commit")
+        for job in ("mail", "duplicate"):
+            with suppress(IntegrityError), session.begin():
+                jobs.add(10, job)
+
+    own, inbox = compare(service)
+    assert (inbox, own.seen) == (own, [["mail"], ["duplicate"], ("after_commit", [10])])
+
+
+def test_each_job_in_a_dictionary_is_sent_once(compare: Compare) -> None:
+    def service(session: Session, run: Run) -> None:
+        listen(session, "after_commit", lambda _: run.read(*session.info.pop("jobs", {}).values()))
+        for jobs in ({1: ("mail", 1), 2: ("text", 2)}, {1: ("mail", 3)}, {1: ("mail", 4)}):
+            with session.begin():
+                session.info.setdefault("jobs", {}).update(jobs)
+
+    own, inbox = compare(service)
+    assert (inbox, len(own.seen)) == (own, 4)
+
+
+def test_a_job_that_a_savepoints_listener_has_sent_is_not_sent_again(compare: Compare) -> None:
+    def service(session: Session, run: Run) -> None:
+        jobs = Jobs(session, run, "pop")
+        jobs.add(10, "mail")
+        session.commit()
+        with session.begin_nested():
+            jobs.add(20, "text")
+
+    own, inbox = compare(service)
+    assert inbox == own
+
+
+def test_a_commit_that_an_outer_block_undoes_sends_no_job(client: weir.Client, engine: sqlalchemy.Engine) -> None:
+    def service(session: Session, run: Run) -> None:
+        jobs = Jobs(session, run, "pop")
+        jobs.add(10, "mail")
+        session.commit()
+        with suppress(LookupError), session.begin():
+            with session.begin():
+                jobs.add(20, "undone")
+            raise LookupError
+
+    run = in_inbox(client, sessionmaker(engine), service)
+    assert (run.error, run.seen, run.rows) == ("", [["mail"], ["undone"]], (["{1,0,1}"], [10]))
+
+
+def test_jobs_outside_the_session_cause_a_warning(
+    client: weir.Client, engine: sqlalchemy.Engine, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def service(session: Session, run: Run) -> None:
+        watch(session, run, "after_commit", "after_rollback")
+        session.commit()
+        session.begin().rollback()
+
+    # The warning comes once in a process.
+    monkeypatch.setattr("weir._inbox.adapters.sqlalchemy_listeners.LOG", Log(None))
+    in_inbox(client, sessionmaker(engine), service)
+    assert caplog.text.count("queue those in a list in session.info") == 1
 
 
 same_async = Services()
@@ -376,14 +538,23 @@ def test_a_block_is_a_savepoint(compare: Compare) -> None:
     assert [each.seen for each in compare(service)] == [[False, False], [True, True]]
 
 
-def test_an_async_session_reloads_at_the_commit_instead_of_the_next_query(client: weir.Client) -> None:
+def test_an_async_session_sees_what_a_trigger_has_changed_only_after_a_query(client: weir.Client) -> None:
     async def service(session: AsyncSession, run: Run) -> None:
         cart = await session.get_one(Cart, 1)
         await session.commit()
-        await session.execute(text("update carts set total = 5"))
-        run.read(await cart.awaitable_attrs.total)
+        await session.execute(text("insert into lines (cart_id) values (1)"))
+        run.read(await cart.awaitable_attrs.line_count, (await session.get_one(Cart, 1)).line_count)
 
-    assert [each.seen for each in compare_async(client, "asyncpg", service)] == [[5], [0]]
+    assert [each.seen for each in compare_async(client, "asyncpg", service)] == [[1, 1], [0, 1]]
+
+
+def test_a_deleted_object_is_detached_only_by_the_real_commit(compare: Compare) -> None:
+    def service(session: Session, run: Run) -> None:
+        session.delete(cart := session.get_one(Cart, 1))
+        session.commit()
+        run.read(sqlalchemy.inspect(cart).detached, sqlalchemy.inspect(cart).deleted, cart in session)
+
+    assert [each.seen for each in compare(service)] == [[True, False, False], [False, True, False]]
 
 
 def test_closing_a_session_with_uncommitted_work_says_what_to_write(compare: Compare) -> None:
@@ -417,6 +588,9 @@ def test_an_async_handler_reads_fresh_values_without_await(client: weir.Client) 
         session.add(line(30))
         await session.commit()
         run.read(amounts(cart.lines), sorted(amounts(cart.strict_lines)), gone.amount)
+        await session.scalars(select(Line))
+        await session.get(Cart, 1)
+        await session.execute(text("update carts set total = 5"))
         run.read([each.cart.line_count for each in cart.lines])
         async with session.begin():
             session.add(line(40))
@@ -455,9 +629,14 @@ def test_a_model_that_dumps_its_loaded_attributes_keeps_them(client: weir.Client
         session.add(line(10))
         session.commit()
         run.read(cart.model_dump())
+        session.commit()
+        session.execute(text("update carts set total = total + 5"))
+        session.scalars(select(Line)).all()
+        run.read(cart.model_dump())
 
     engine = sqlalchemy.create_engine(url_for("psycopg"), poolclass=sqlalchemy.NullPool)
-    assert in_inbox(client, sessionmaker(engine), service).seen == [{"id": 1, "total": 0, "line_count": 1}]
+    expected = [{"id": 1, "total": total, "line_count": 1} for total in (0, 5)]
+    assert in_inbox(client, sessionmaker(engine), service).seen == expected
 
 
 def test_a_commit_does_not_reload_the_objects_that_async_code_has_dropped(client: weir.Client) -> None:

@@ -6,7 +6,7 @@ import asyncpg
 import pytest
 import sqlalchemy
 from django.db import connections, transaction
-from sqlalchemy.orm import Session, sessionmaker
+from sqlalchemy.orm import ORMExecuteState, Session, sessionmaker
 from test_inbox import URL
 from test_orms import django_database, url_for
 
@@ -39,6 +39,15 @@ def test_a_session_of_sqlalchemy_has_the_parts_that_are_replaced_for_a_moment() 
     with session.begin() as block:
         assert (session._trans_context_manager, session._flushing, callable(session._autoflush)) == (block, False, True)
     assert commits == [other, session]
+
+
+def test_a_query_of_sqlalchemy_says_whether_it_flushes_and_streams() -> None:
+    def check(execution: ORMExecuteState) -> None:
+        raise LookupError(execution.load_options._autoflush, execution.load_options._yield_per)
+
+    sqlalchemy.event.listen(session := Session(), "do_orm_execute", check)
+    with pytest.raises(LookupError, match="False, 7"):
+        session.query(sqlalchemy.literal(1)).autoflush(False).yield_per(7).all()
 
 
 def test_asyncpg_reveals_the_transport_of_a_connection() -> None:

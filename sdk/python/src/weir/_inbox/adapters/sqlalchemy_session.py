@@ -3,12 +3,14 @@
 import re
 import sys
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from ..errors import InboxError
 from ..guard import Gate
+from .sqlalchemy_listeners import CommittedJobs
 
 # As in SQLAlchemy's own commit. A listener can add work during each flush.
 MAX_FLUSHES = 100
@@ -26,18 +28,22 @@ class SingleCommit:
     """Replaces a session's `commit`, `begin` and `close` with methods that leave the inbox's transaction open.
 
     Service code calls them, and a real commit would split its work from the rest of the transaction. The listeners for
-    `before_commit` and `after_commit` run once, around the real commit.
+    `before_commit` and `after_commit` run around the real commit.
     """
 
     def __init__(self, session: Any, gate: Gate, *, is_async: bool) -> None:  # noqa: ANN401
         self.session, self.gate, self.is_async = session, gate, is_async
         self.expiry: Expiry | None = None
+        self.jobs = CommittedJobs(session)
         self.has_uncommitted_writes = False
         session.commit, session.begin, session.close = self.commit, self.begin, self.close
 
     def check_query(self, _connection: object, _cursor: object, sql: str, values: object, *_: object) -> None:
         self.gate.check_query(sql, values)
-        self.has_uncommitted_writes |= not NOT_A_WRITE.match(sql)
+        if not NOT_A_WRITE.match(sql):
+            self.has_uncommitted_writes = True
+            if self.expiry is not None:
+                self.expiry.preloaded.note_write(sql)
 
     def is_clean(self) -> bool:
         return not (self.session.new or self.session.dirty or self.session.deleted)
@@ -55,9 +61,14 @@ class SingleCommit:
             # In async code, reading an expired attribute raises.
             if self.is_async:
                 self.expiry.reload()
+            self.expiry.preloaded.note_loaded()
 
     def commit(self) -> None:
+        self.commit_within(self.session.get_nested_transaction() or self.session.get_transaction())
+
+    def commit_within(self, transaction: object) -> None:
         self.flush()
+        self.jobs.note_commit(transaction)
         self.has_uncommitted_writes = False
         if self.session.expire_on_commit:
             self.expire()
@@ -66,7 +77,7 @@ class SingleCommit:
         """Without `nested`, the savepoint stands in for a transaction."""
 
         def commit(**options: object) -> None:
-            self.commit()
+            self.commit_within(savepoint.parent)
             vars(savepoint).pop("close", None)
             with muted(self.session, "before_commit", "after_commit"):
                 type(savepoint).commit(savepoint, **options)
@@ -99,6 +110,7 @@ class SingleCommit:
         self.session.dispatch.before_commit(self.session)
         self.flush()
         if self.expiry is not None:
+            self.expiry.preloaded.forget()
             # These listeners can read attributes, but not load them.
             if self.session.dispatch.after_commit:
                 self.expiry.reload()
@@ -113,10 +125,12 @@ class Expiry:
         # These are by identity key, and refer to no object, so that the session still forgets the unused objects.
         self.columns = defaultdict[object, dict[str, object]](dict)
         self.relationships = defaultdict[object, set[str]](set)
+        self.preloaded = Preloaded(session, self.load_columns)
         for name in ("persistent_to_deleted", "persistent_to_detached"):
             self.sqlalchemy.event.listen(session, name, lambda _, entity: self.restore(entity))
 
     def expire(self) -> None:
+        self.preloaded.forget()
         unloadable = []
         for state in self.session.identity_map.all_states():
             values, mapper = state.dict, state.mapper
@@ -170,6 +184,108 @@ class Expiry:
         """An object that can no longer be loaded keeps the last values of its columns."""
         for name, value in self.columns.get(self.sqlalchemy.inspect(entity).key, {}).items():
             vars(entity).setdefault(name, value)
+
+
+class Preloaded:
+    """The attributes that the inbox has loaded after a commit, and that an ordinary session would have left expired.
+
+    They count as expired while a query runs, so the query refreshes those that it finds. Code may also read them
+    without a query, so their columns are loaded again after a statement that writes to their table.
+    """
+
+    def __init__(self, session: Any, load_columns: Callable[[list[object]], None]) -> None:  # noqa: ANN401
+        self.session, self.load_columns, self.sqlalchemy = session, load_columns, sys.modules["sqlalchemy"]
+        self.names = WeakKeyDictionary[Any, set[str]]()
+        self.written_words = set[str]()
+        self.is_loading = False
+        self.sqlalchemy.event.listen(session, "do_orm_execute", self.execute)
+        self.own_get, session.get = session.get, self.get
+
+    def note_loaded(self) -> None:
+        for state in self.session.identity_map.all_states():
+            # A query would empty these instead of loading them.
+            skipped = {each.key for each in state.mapper.relationships if each.lazy in ("noload", None)}
+            if names := {name for name in state.dict if name in state.mapper.attrs} - skipped:
+                self.names[state] = names
+
+    def note_write(self, sql: str) -> None:
+        if self.names:
+            self.written_words.update(words_of(sql))
+
+    def forget(self) -> None:
+        self.names.clear()
+
+    def get(self, *arguments: object, **options: object) -> object:
+        """`get` runs no query for an object that is in the session, unless that has expired."""
+        entity = self.own_get(*arguments, **options)
+        state = self.sqlalchemy.inspect(entity, raiseerr=False)
+        if state is None or self.is_busy() or not self.columns_of(state):
+            return entity
+        self.session._autoflush()
+        with self.expired({state: self.names.get(state, set())}):
+            return self.own_get(*arguments, **options)
+
+    def execute(self, execution: Any) -> object:  # noqa: ANN401
+        if self.is_busy():
+            return None
+        if not execution.is_select:
+            self.written_words.clear()
+            result = execution.invoke_statement()
+            self.reload_written()
+            return result
+        options = execution.execution_options
+        is_streamed = options.get("yield_per") or options.get("stream_results") or execution.load_options._yield_per
+        if is_streamed or execution.is_column_load or execution.is_relationship_load or not execution.is_orm_statement:
+            return None
+        # A flush can change and expire attributes, so it must not happen while their values are set aside.
+        if options.get("autoflush", True) and execution.load_options._autoflush:
+            self.session._autoflush()
+        with self.expired(dict(self.names)):
+            return execution.invoke_statement(execution_options={"prebuffer_rows": True})
+
+    def is_busy(self) -> bool:
+        return not self.names or self.is_loading or self.session._flushing
+
+    def columns_of(self, state: Any) -> set[str]:  # noqa: ANN401
+        return {name for name in self.names.get(state, ()) if name in state.mapper.column_attrs}
+
+    def reload_written(self) -> None:
+        if not self.written_words:
+            return
+        mappers = {state.mapper for state in self.names}
+        written = {each for each in mappers if any(words_of(it.name) <= self.written_words for it in each.tables)}
+        columns = {state: self.columns_of(state) for state in self.names if state.mapper in written}
+        with self.session.no_autoflush, self.expired(columns):
+            self.load_columns([state.object for state in columns if state.persistent])
+        for state, names in columns.items():
+            self.names.setdefault(state, set()).update(names)
+
+    @contextmanager
+    def expired(self, attributes: dict[Any, set[str]]) -> Iterator[None]:
+        """Afterwards, an attribute that has not been loaded has its value again. The handler's changes stay."""
+        aside = []
+        for state, names in attributes.items():
+            entity, values = state.object, state.dict
+            if state.persistent and (unchanged := (names & values.keys()).difference(state.committed_state)):
+                aside.append((state, entity, {name: values.pop(name) for name in unchanged}))
+                state.expired_attributes.update(unchanged)
+                state.expired = True
+        self.is_loading = True
+        try:
+            yield
+        finally:
+            self.is_loading = False
+            for state, entity, old in aside:
+                self.names[state] -= old.keys() & vars(entity).keys()
+                if not self.names[state]:
+                    del self.names[state]
+                vars(entity).update(old | vars(entity))
+                state.expired_attributes.difference_update(old)
+                state.expired = False
+
+
+def words_of(text: str) -> set[str]:
+    return set(re.findall(r"\w+", text.lower()))
 
 
 def is_never_loaded_lazily(state: Any, name: str) -> bool:  # noqa: ANN401
