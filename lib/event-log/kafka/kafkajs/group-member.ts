@@ -22,6 +22,8 @@ export function openMember(options: MemberOptions): Member {
     maxBytes: MEMBERSHIP.fetchBytes,
     maxBytesPerPartition: topic.maxMessageBytes,
     allowAutoTopicCreation: false,
+    // A stale leader answers fetches without an error, so only new metadata shows that the partition has moved.
+    metadataMaxAge: 5_000,
     retry: { retries: MEMBERSHIP.retries, restartOnFailure: () => Promise.resolve(false) },
   });
   const failed = Promise.withResolvers<never>();
