@@ -208,6 +208,14 @@ export interface LogRange {
   readonly committed: bigint | undefined;
   /** An id that changes if the topic is recreated. Undefined if the log has none. */
   readonly topicId: string | undefined;
+  /** The epoch of the Kafka leader that reported `end`. Each election raises it. Undefined if the client cannot see it. */
+  readonly leaderEpoch?: number | undefined;
+}
+
+/** The result of {@link Admin.confirmEnd}. */
+export interface ConfirmedEnd extends Pick<LogRange, "end" | "leaderEpoch"> {
+  /** The offset at which the leader after the given epoch began to write. Undefined if there was none, or the log cannot say. */
+  readonly epochEnd?: bigint | undefined;
 }
 
 /** Options for a consumer. Durations are in milliseconds. */
@@ -260,8 +268,16 @@ export interface Consumer {
  * is a RequestRefusedError if the login lacks a permission, and has a ThrottledError as its cause if a read exceeds a quota.
  */
 export interface Admin {
-  /** Returns the offset range of every partition of a topic. */
+  /**
+   * Returns the offset range of every partition of a topic. A Kafka broker that has not learnt of its replacement may answer,
+   * so a low end does not prove that the log went backwards.
+   */
   logRanges(topic: string): Promise<ReadonlyMap<number, Omit<LogRange, "committed">>>;
+  /**
+   * Returns a partition's end according to a leader that other brokers recognise, and rejects if there is no such leader.
+   * With an earlier leader's `epoch`, it also finds out how much of that leader's log was kept.
+   */
+  confirmEnd(partition: TopicPartition, epoch?: number): Promise<ConfirmedEnd>;
   /** The offsets that a group has committed; a partition without one is absent. */
   committedOffsets(group: string, topic: string): Promise<ReadonlyMap<number, bigint>>;
   /** Returns a group's current members. Empty if the group does not exist. */
@@ -306,9 +322,14 @@ export interface Admin {
   ): Promise<ReceivedRecord | undefined>;
   /**
    * Fetches once from an offset: up to `maxBytes`, but at least one record batch. Returns undefined if there is nothing
-   * to read or the offset is out of range.
+   * to read or the offset is out of range. With `confirmLeader`, it checks the leader as `confirmEnd` does.
    */
-  readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<FetchedRecords | undefined>;
+  readFrom(
+    partition: TopicPartition,
+    offset: bigint,
+    maxBytes: number,
+    options?: { readonly confirmLeader: boolean },
+  ): Promise<FetchedRecords | undefined>;
   /**
    * Returns the first copies of unresolved dead letters in the offset range [from, to): about 1 MiB, but at least one if there
    * is any. A copy exists before its record is deleted. Absent if the log makes no copies.

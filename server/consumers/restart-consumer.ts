@@ -94,7 +94,8 @@ async function resolve(
   if (at === "STORED" && !checkpoints.some((each) => each.topic === topic && each.nextOffset !== undefined))
     throw noCheckpoints(group);
   const [log, committed] = await Promise.all([
-    admin.logRanges(topic),
+    // The other targets depend on where the partitions end.
+    at === "EARLIEST" ? admin.logRanges(topic) : confirmedRanges(admin, topic),
     admin.committedOffsets(group, topic),
     // Only the drain needs the members, but if it cannot list them, it leaves the group stopped.
     admin.groupMembers(group),
@@ -102,6 +103,15 @@ async function resolve(
   const offsetState = { topic, log, committed, checkpoints, seen: await listSeenPartitions(database, topic) };
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
   return { kind: typeof at === "object" ? at.kind : at, seeks: valueOf(planned) };
+}
+
+/** A stale broker's end would put the group at the wrong offset. */
+async function confirmedRanges(admin: Admin, topic: string): ReturnType<Admin["logRanges"]> {
+  const confirmed = Array.from(await admin.logRanges(topic), async ([partition, range]) => {
+    const { end } = await admin.confirmEnd({ topic, partition });
+    return [partition, { ...range, end }] as const;
+  });
+  return new Map(await Promise.all(confirmed));
 }
 
 /** A validated target, before it is resolved to offsets. */

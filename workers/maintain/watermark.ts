@@ -10,6 +10,7 @@ import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 import { isOverwritten } from "../persist/last-record.ts";
+import { mayBeTruncated } from "../persist/log-end-watch.ts";
 
 /** The events topic, and the consumer group that stores it. */
 export interface WatermarkOptions {
@@ -33,7 +34,7 @@ export function watermarkTask({ db, admin, group, topic }: WatermarkOptions): Ta
     return fetched?.compacted?.length ? undefined : fetched;
   };
 
-  /** Undefined if a partition is not the log that the group has read, has lost unread records, or cannot be read. */
+  /** Undefined if a partition is not the log that the group has read, may have lost unread records, or cannot be read. */
   async function storedUntil(): Promise<number | undefined> {
     const now = Number((await databaseTime(db.pool)) / 1_000n);
     const checkpoints = await listCheckpoints(db, group);
@@ -43,7 +44,7 @@ export function watermarkTask({ db, admin, group, topic }: WatermarkOptions): Ta
         const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
         const from = resumeOffset(checkpoint, range, undefined);
         const seen = known.get(partition);
-        if (from === undefined || deletedUnread(seen, range) || range.end < (seen?.end ?? 0n))
+        if (from === undefined || deletedUnread(seen, range) || (seen && mayBeTruncated(seen, range)))
           return undefined;
         // Its worker notices only with the next record, which a quiet partition may never have.
         if (seen && checkpoint && (await isOverwritten(admin, checkpoint))) {

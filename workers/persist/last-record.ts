@@ -17,15 +17,19 @@ export function toLastRecord({ offset, timestamp, key, value, headers }: Receive
 
 /**
  * Whether the log has a different record where the last one was read, which proves that it went backwards and reused its
- * offsets. A missing record proves nothing, because retention and compaction also remove records.
+ * offsets. A missing record proves nothing, because retention and compaction also remove records. Nor does a stale
+ * broker's record, so this rejects if the record differs and the leader cannot be confirmed.
  */
 export async function isOverwritten(
   admin: Pick<Admin, "readFrom">,
   { topic, partition, lastRecord }: TopicPartition & { readonly lastRecord?: LastRecord | undefined },
 ): Promise<boolean> {
   if (lastRecord === undefined) return false;
-  const record = await readRecord(admin, { topic, partition }, lastRecord.offset);
-  return record !== undefined && toLastRecord(record).checksum !== lastRecord.checksum;
+  const differs = async (confirmLeader: boolean): Promise<boolean> => {
+    const record = await readRecord(admin, { topic, partition }, lastRecord.offset, confirmLeader);
+    return record !== undefined && toLastRecord(record).checksum !== lastRecord.checksum;
+  };
+  return (await differs(false)) && differs(true);
 }
 
 /**
@@ -48,9 +52,10 @@ async function readRecord(
   admin: Pick<Admin, "readFrom">,
   partition: TopicPartition,
   offset: bigint,
+  confirmLeader = false,
 ): Promise<ReceivedRecord | undefined> {
   // Even with a 1-byte limit, a fetch returns the whole batch that contains the offset.
   // Under a quota, that batch may never be readable, and must not hold up the records after it.
-  const fetched = await admin.readFrom(partition, offset, 1).catch(ignoreThrottling);
+  const fetched = await admin.readFrom(partition, offset, 1, { confirmLeader }).catch(ignoreThrottling);
   return fetched?.records.find((record) => record.offset === offset);
 }

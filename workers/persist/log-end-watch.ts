@@ -1,17 +1,28 @@
+import { publicTextOf } from "#core/public-text.ts";
+import { type OffsetRange } from "#core/store/log.ts";
 import { EventLogError } from "#event-log/errors.ts";
-import { type Admin } from "#event-log/log.ts";
-import { listSeenPartitions, noteLogRanges, recordLowerEnd } from "#postgres/consumers/log-partitions.ts";
+import { type Admin, type ConfirmedEnd } from "#event-log/log.ts";
+import {
+  acceptLeader,
+  listSeenPartitions,
+  type LogOffsets,
+  noteLogRanges,
+  recordTruncation,
+  type SeenPartition,
+} from "#postgres/consumers/log-partitions.ts";
 import { isDifferentLog, rejectLog } from "#postgres/consumers/claims.ts";
-import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { type Checkpoint, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
+import { isOverwritten } from "./last-record.ts";
+
 /** Options for {@link createLogEndWatch}. */
 export interface LogEndWatchOptions {
   readonly db: Database;
-  readonly admin: Pick<Admin, "logRanges">;
+  readonly admin: Pick<Admin, "logRanges" | "confirmEnd" | "readFrom">;
   readonly group: string;
   readonly topic: string;
   /** The time between two looks at the log, in milliseconds. */
@@ -20,25 +31,69 @@ export interface LogEndWatchOptions {
   readonly log: Logger;
 }
 
-/** A newly elected leader can briefly report too low an end, so a loss needs this many consecutive sightings. */
-const SIGHTINGS = 3;
+/** Looks for losses at the ends of a topic's partitions. */
+export interface LogEndWatch extends Pick<PeriodicTask, "run"> {
+  /** Says which partitions it has been unable to check for a minute, and why. Empty if there are none. */
+  readonly faults: readonly string[];
+}
+
+/** Brokers disagree for a few seconds in every election. */
+const UNCONFIRMED_MS = 60_000;
+
+/** Whether a partition seems shorter than it was, or has a leader that may lack records of the previous one. */
+export function mayBeTruncated(seen: SeenPartition, range: Omit<LogOffsets, "start" | "topicId">): boolean {
+  return range.end < seen.end || range.end < seen.unreadFrom || hasNewLeader(seen, range);
+}
 
 /**
- * Remembers how far each partition of a Kafka topic has grown, and reports a loss if its end stays below that, as after a
- * broker was restored from an earlier disk. It also runs while the group is paused.
+ * Remembers how far each partition of a Kafka topic has grown, and under which leader. If a partition may be truncated, asks
+ * its confirmed leader, and reports the records that are gone. It also runs while the group is paused.
  */
-export function createLogEndWatch(options: LogEndWatchOptions): PeriodicTask {
+export function createLogEndWatch(options: LogEndWatchOptions): LogEndWatch {
   const { db, admin, group, topic, intervalMs, telemetry, log } = options;
-  /** For each partition whose end is too low: how often in a row, and its state at the first of these sightings. */
-  const low = new Map<
-    number,
-    { readonly sightings: number; readonly end: bigint; readonly unreadFrom: bigint }
-  >();
+  /** The partitions whose check keeps failing: since when, by `performance.now()`, and the latest reason. */
+  const unconfirmed = new Map<number, { readonly since: number; readonly reason: string }>();
 
-  return createPeriodicTask("Watching the end of the event log", intervalMs, log, async () => {
+  async function check(partition: number, seen: SeenPartition, checkpoint?: Checkpoint): Promise<void> {
+    const confirmed = await admin.confirmEnd({ topic, partition }, seen.leader?.epoch);
+    const report = { topic, partition, seen, ...confirmed };
+    const gone = findTruncated(seen, confirmed);
+    if (gone === undefined) {
+      if (hasNewLeader(seen, confirmed)) await acceptLeader(db, report);
+      return;
+    }
+    let from = seen.unreadFrom > gone.from ? seen.unreadFrom : gone.from;
+    if (checkpoint?.highWater !== undefined && checkpoint.highWater > gone.from) {
+      // The group has read either records that are gone, or only the new ones that have taken their offsets.
+      const hasReadGone = checkpoint.highWater > confirmed.end || (await isOverwritten(admin, checkpoint));
+      // A paused group would otherwise resume without noticing, and a reset would treat the log as the one that was read.
+      if (hasReadGone) await rejectLog(db, checkpoint);
+      else from = gone.from;
+    }
+    const records = await recordTruncation(db, report, gone.from, { from, to: gone.to });
+    if (records === 0n) return;
+    log.error("The log went backwards, and records that were not stored are lost", {
+      topic,
+      partition,
+      records,
+      logEnd: gone.from,
+      highestEnd: gone.to,
+    });
+    telemetry.count("weir.persist.gaps", { topic }, Number(records));
+  }
+
+  /** What was seen is kept, so the next look checks the partition again. */
+  function noteUnconfirmed(partition: number, error: unknown): void {
+    if (!(error instanceof EventLogError)) throw error;
+    const since = unconfirmed.get(partition)?.since;
+    if (since === undefined)
+      log.info("The end of a partition is not confirmed yet", { topic, partition, error });
+    unconfirmed.set(partition, { since: since ?? performance.now(), reason: publicTextOf(error) });
+  }
+
+  const task = createPeriodicTask("Watching the end of the event log", intervalMs, log, async () => {
     // Read before the log, so that records that arrive in between cannot make its end look low.
     const known = await listSeenPartitions(db, topic);
-    const checkpoints = low.size === 0 ? [] : await listCheckpoints(db, group);
     const ranges = await admin.logRanges(topic).catch((error: unknown) => {
       // The readiness probe reports an unavailable log.
       if (error instanceof EventLogError) return undefined;
@@ -46,29 +101,51 @@ export function createLogEndWatch(options: LogEndWatchOptions): PeriodicTask {
     });
     if (ranges === undefined) return;
     await noteLogRanges(db, topic, ranges);
-    for (const [partition, { end, topicId }] of ranges) {
-      const seen = known.get(partition);
-      const before = low.get(partition);
-      low.delete(partition);
-      if (seen === undefined || isDifferentLog(seen.logId, topicId) || end >= seen.end) continue;
-      const first = { end, unreadFrom: seen.unreadFrom, ...before, sightings: (before?.sightings ?? 0) + 1 };
-      if (first.sightings < SIGHTINGS) {
-        low.set(partition, first);
-        continue;
-      }
-      const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
-      // A paused group would otherwise resume without noticing, and a reset would treat the log as the one that was read.
-      if (checkpoint?.highWater !== undefined && checkpoint.highWater > end) await rejectLog(db, checkpoint);
-      const records = await recordLowerEnd(db, { topic, partition }, { ...first, highestEnd: seen.end });
-      if (records === 0n) continue;
-      log.error("The log went backwards, and records that were not stored are lost", {
-        topic,
-        partition,
-        records,
-        logEnd: end,
-        highestEnd: seen.end,
-      });
-      telemetry.count("weir.persist.gaps", { topic }, Number(records));
-    }
+    const doubtful = new Map(
+      [...known].filter(([partition, seen]) => {
+        const range = ranges.get(partition);
+        return (
+          range !== undefined && !isDifferentLog(seen.logId, range.topicId) && mayBeTruncated(seen, range)
+        );
+      }),
+    );
+    for (const partition of unconfirmed.keys()) if (!doubtful.has(partition)) unconfirmed.delete(partition);
+    if (doubtful.size === 0) return;
+    const checkpoints = await listCheckpoints(db, group);
+    await Promise.all(
+      Array.from(doubtful, ([partition, seen]) => {
+        const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
+        return check(partition, seen, checkpoint).then(
+          () => void unconfirmed.delete(partition),
+          (error: unknown) => noteUnconfirmed(partition, error),
+        );
+      }),
+    );
   });
+
+  return {
+    run: (signal) => task.run(signal),
+    get faults() {
+      const lasting = [...unconfirmed].filter(([, { since }]) => performance.now() - since >= UNCONFIRMED_MS);
+      if (lasting.length === 0) return [];
+      const partitions = `${lasting.length} ${lasting.length === 1 ? "partition" : "partitions"} of ${topic}`;
+      return [
+        `For over a minute, Weir could not check whether Kafka has lost records in ${partitions}. ` +
+          `Make sure that each broker can reach the controller, and that Weir can reach each broker. ${lasting[0]![1].reason}`,
+      ];
+    },
+  };
+}
+
+function hasNewLeader({ leader }: SeenPartition, { leaderEpoch }: Pick<LogOffsets, "leaderEpoch">): boolean {
+  return leader !== undefined && leaderEpoch !== undefined && leaderEpoch !== leader.epoch;
+}
+
+/** The offsets whose records Weir has seen in the log, and which the log no longer has, even if other records are there now. */
+function findTruncated(seen: SeenPartition, { end, epochEnd }: ConfirmedEnd): OffsetRange | undefined {
+  const isShort = end < seen.end;
+  if (seen.leader !== undefined && epochEnd !== undefined && epochEnd < seen.leader.end)
+    // Unless the log is still short, the highest end may be one that the new leader has reported.
+    return { from: epochEnd, to: isShort ? seen.end : seen.leader.end };
+  return isShort ? { from: end, to: seen.end } : undefined;
 }

@@ -21,7 +21,7 @@ import { FencedError } from "./fenced.ts";
 import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
 import { findPassedRecord, isOverwritten, toLastRecord } from "./last-record.ts";
 import { gapsOf, type Unread } from "./parts.ts";
-import { createFindStart, gapsBefore } from "./starting-offset.ts";
+import { findStart, gapsBefore } from "./starting-offset.ts";
 
 /** Options for {@link createPersist}. */
 export interface PersistOptions extends Pick<
@@ -29,7 +29,7 @@ export interface PersistOptions extends Pick<
   "store" | "scheduler" | "pulls" | "prepare" | "tracer"
 > {
   readonly db: Database;
-  readonly admin: Pick<Admin, "readFrom">;
+  readonly admin: Pick<Admin, "readFrom" | "confirmEnd">;
   readonly writeDeadLetter: DeadLetterWriter;
   /** By default, every hint is sent. */
   readonly hints?: ProgressHints;
@@ -87,7 +87,6 @@ export function createPersist(options: PersistOptions): Persist {
   const { db, group, owner, telemetry, log } = options;
   const hints = options.hints ?? createProgressHints(db, log);
   const store = createBatchStore({ ...options, hints });
-  const findStart = createFindStart();
   const claims = new Map<string, Claim & Unread>();
   const progress = new Map<string, Progress>();
   const inFlight = new Map<string, InFlight>();
@@ -263,10 +262,11 @@ export function createPersist(options: PersistOptions): Persist {
       stopAt(claim.nextOffset);
       if (claim.nextOffset !== undefined) checkpointed.set(key, claim.generation);
       const start = findStart(claim, mayHaveLostBatches(claim) ? { ...range, committed: undefined } : range);
-      if (start.outcome === "suspect") {
-        throw new Error(
-          `${key} should start at offset ${start.offset}, beyond the log end offset ${range.end}; checking once more`,
-        );
+      if (start.outcome === "failed" && start.why === "BEYOND_END" && claim.logId !== REJECTED_LOG) {
+        // The range may be from a stale broker, or older than the previous owner's last batch. An error repeats the takeover.
+        const { end } = await options.admin.confirmEnd(claim);
+        if (end >= start.offset)
+          throw new Error(`${key} was reported to end at ${range.end}, but ends at ${end}`);
       }
       if (start.outcome === "failed") return fail(claim, range, start);
       if (await hasGoneBackwards(claim)) return fail(claim, range, { ...start, why: "OVERWRITTEN" });

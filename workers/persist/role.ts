@@ -6,7 +6,7 @@ import { type Observation } from "#runtime/telemetry.ts";
 import { type BacklogOptions, createBacklog } from "./backlog.ts";
 import { createCheckpointWatch } from "./checkpoint-watch.ts";
 import { describeFailed } from "./failed-partitions.ts";
-import { createLogEndWatch } from "./log-end-watch.ts";
+import { createLogEndWatch, type LogEndWatchOptions } from "./log-end-watch.ts";
 import { createGroupMember, type GroupMemberOptions } from "../consumers/group-member.ts";
 import { type Persist, type Progress } from "./persist.ts";
 import { type Role } from "../role.ts";
@@ -15,6 +15,7 @@ import { createStallDetector } from "./stall-detector.ts";
 /** Options for {@link createPersistRole}. */
 export interface PersistRoleOptions
   extends Omit<BacklogOptions, "persist" | "owner">, Pick<GroupMemberOptions, "worker" | "createConsumer"> {
+  readonly admin: BacklogOptions["admin"] & LogEndWatchOptions["admin"];
   /** The handler that the consumers pass records to. */
   readonly persist: Persist;
   /** Makes OpenSearch one of the likely causes of a stall. */
@@ -83,6 +84,9 @@ export function createPersistRole(options: PersistRoleOptions): Role {
     },
     get note() {
       return member.note;
+    },
+    get faults() {
+      return logEnds?.faults ?? [];
     },
     get failed() {
       const states = persist.progress.map(({ state }) => state);

@@ -5,46 +5,30 @@ import { type Skip } from "#postgres/consumers/skips.ts";
 /** Where to start reading a partition. */
 export type StartingOffset =
   | { readonly outcome: "start"; readonly offset: bigint }
-  /** The log ends below `offset`. This is the first sighting, so check once more. */
-  | { readonly outcome: "suspect"; readonly offset: bigint }
   /**
    * This is not the log that was read up to `offset`, and continuing would skip records. BEYOND_END: the log ends, or
    * once ended, below `offset`. ANOTHER_TOPIC: the topic was recreated.
    */
   | { readonly outcome: "failed"; readonly offset: bigint; readonly why: "BEYOND_END" | "ANOTHER_TOPIC" };
 
-/** Decides where to start reading a partition, and remembers suspect partitions between calls. */
-export type FindStart = (claim: Claim, log: LogRange) => StartingOffset;
-
 /**
  * Reading starts at the checkpoint, else at the log's committed offset, else at the log start (invariant 5 in
  * docs/internals/architecture.md). An offset below the log start becomes the log start.
  *
  * The partition fails if the topic was recreated after something was read from it, or if its log was rejected earlier,
- * even if it has since grown past the checkpoint. It also fails if the log ends below what was read, twice in a row. One
- * sighting is not enough, because a newly elected leader can briefly report too low an end.
+ * even if it has since grown past the checkpoint. It also fails if the log ends below what was read.
  */
-export function createFindStart(): FindStart {
-  const beyondEnd = new Map<string, string>();
-  return (claim, log) => {
-    const offset = claim.nextOffset ?? log.committed ?? log.start;
-    const key = `${claim.topic}/${claim.partition}`;
-    const mark = `${claim.generation}/${offset}`;
-    if (claim.logId === REJECTED_LOG) return { outcome: "failed", offset, why: "BEYOND_END" };
-    // If nothing was read, or the checkpoint was reset to zero, switching logs cannot skip anything.
-    const isUnread = claim.highWater === undefined || (offset === 0n && claim.highWater === 0n);
-    if (!isUnread && claim.logId !== undefined && log.topicId !== undefined && claim.logId !== log.topicId)
-      return { outcome: "failed", offset, why: "ANOTHER_TOPIC" };
-    // After a rewind, the offsets up to the high-water mark still count as read.
-    const reached = claim.highWater ?? offset;
-    if (reached > log.end) {
-      if (beyondEnd.get(key) === mark) return { outcome: "failed", offset: reached, why: "BEYOND_END" };
-      beyondEnd.set(key, mark);
-      return { outcome: "suspect", offset: reached };
-    }
-    beyondEnd.delete(key);
-    return { outcome: "start", offset: offset < log.start ? log.start : offset };
-  };
+export function findStart(claim: Claim, log: LogRange): StartingOffset {
+  const offset = claim.nextOffset ?? log.committed ?? log.start;
+  if (claim.logId === REJECTED_LOG) return { outcome: "failed", offset, why: "BEYOND_END" };
+  // If nothing was read, or the checkpoint was reset to zero, switching logs cannot skip anything.
+  const isUnread = claim.highWater === undefined || (offset === 0n && claim.highWater === 0n);
+  if (!isUnread && claim.logId !== undefined && log.topicId !== undefined && claim.logId !== log.topicId)
+    return { outcome: "failed", offset, why: "ANOTHER_TOPIC" };
+  // After a rewind, the offsets up to the high-water mark still count as read.
+  const reached = claim.highWater ?? offset;
+  if (reached > log.end) return { outcome: "failed", offset: reached, why: "BEYOND_END" };
+  return { outcome: "start", offset: offset < log.start ? log.start : offset };
 }
 
 /**

@@ -3,7 +3,7 @@ import { type Logger } from "#runtime/log.ts";
 import { type ConnectionOptions } from "./connection.ts";
 import { type Member, type MembershipOptions } from "../consumer/member.ts";
 import { type Fetched } from "../consumer/partition-reader.ts";
-import { type OutgoingRecord, type TopicPartition } from "../log.ts";
+import { type ConfirmedEnd, type OutgoingRecord, type TopicPartition } from "../log.ts";
 import { type KafkaAdmin } from "./admin/kafka-admin.ts";
 
 /** The part that each client library implements. All other Kafka code is shared between the libraries. */
@@ -104,6 +104,17 @@ export interface AdminSessionOptions {
   readonly log: Logger;
 }
 
+/** One broker's view of who leads a partition. */
+export interface Leadership {
+  /** The leader's broker id, or -1 if there is none. */
+  readonly leader: number;
+  /** Undefined if the client cannot see epochs. */
+  readonly leaderEpoch?: number | undefined;
+  readonly replicas: readonly number[];
+  /** The ids of all brokers that the controller counts as alive. */
+  readonly liveBrokers: readonly number[];
+}
+
 /**
  * An admin's connections, opened on the first request. Requests have no overall deadline, so abandon them with
  * `destroy`.
@@ -115,6 +126,8 @@ export interface AdminSession extends Omit<
   | "isCompacted"
   | "longestRetention"
   | "partitionCount"
+  | "confirmEnd"
+  | "readFrom"
   | "readAt"
   | "findByKey"
   | "moveOffsets"
@@ -127,9 +140,18 @@ export interface AdminSession extends Omit<
   commitOffsets(group: string, topic: string, offsets: ReadonlyMap<number, bigint>): Promise<boolean>;
   /**
    * Fetches once from an offset: whole record batches up to `maxBytes` in total, but at least one. Returns undefined if
-   * there is nothing to read or the offset is out of range.
+   * there is nothing to read or the offset is out of range. With a broker's id, it asks no other broker.
    */
-  readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
+  readFrom(
+    partition: TopicPartition,
+    offset: bigint,
+    maxBytes: number,
+    brokerId?: number,
+  ): Promise<Fetched | undefined>;
+  /** Returns who leads a partition according to the broker with this id or, without an id, to any broker. */
+  leadership(partition: TopicPartition, brokerId?: number): Promise<Leadership>;
+  /** Answers `Admin.confirmEnd` from this leader alone. Rejects if it no longer leads. */
+  endAt(partition: TopicPartition, leadership: Leadership, epoch?: number): Promise<ConfirmedEnd>;
   /** Returns the replicas of the topics. Rejects with a TopicMissingError if one does not exist. */
   describeReplicas(topics: readonly string[]): Promise<readonly TopicReplicas[]>;
   /** Whether the error is a connection failure rather than a broker response. The request may have been sent. */

@@ -84,6 +84,7 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
 
   return {
     logRanges,
+    confirmEnd: async ({ topic, partition }) => (await logRanges(topic)).get(partition)!,
     partitionCount: async (topic) => (await logRanges(topic)).size,
     committedOffsets: (group, topic) =>
       run(`Fetching the offsets of group ${group}`, () => readCommitted(db, group, topic)),

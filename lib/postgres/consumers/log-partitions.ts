@@ -16,6 +16,8 @@ export interface SeenPartition {
   readonly adoptedTo: bigint;
   /** The highest log end offset so far. */
   readonly end: bigint;
+  /** The last leader whose log was checked, and the highest end that it has reported. Undefined if no client has seen an epoch. */
+  readonly leader?: { readonly epoch: number; readonly end: bigint } | undefined;
 }
 
 /** A partition's offsets as the log reports them. `topicId` is undefined if it reports none. */
@@ -23,6 +25,7 @@ export interface LogOffsets {
   readonly start: bigint;
   readonly end: bigint;
   readonly topicId: string | undefined;
+  readonly leaderEpoch?: number | undefined;
 }
 
 const RANGES = bulkRows<readonly [number, LogOffsets]>(
@@ -31,28 +34,39 @@ const RANGES = bulkRows<readonly [number, LogOffsets]>(
     start_offset: ["int8", ([, { start }]) => start],
     end_offset: ["int8", ([, { end }]) => end],
     log_id: ["text", ([, { topicId }]) => topicId],
+    leader_epoch: ["int4", ([, { leaderEpoch }]) => leaderEpoch],
   },
   { firstParameter: 2 },
 );
 
 const IS_SAME_LOG = "known.log_id is not distinct from excluded.log_id";
 
-// Status pages run this too, so it writes only what has changed, and does not wait for a standby.
+/** Whether an answer comes from the remembered leader, or is the first with an epoch. Only {@link acceptLeader} changes leaders. */
+const isSameLeader = (answer: string): string =>
+  `${answer}.leader_epoch = coalesce(known.leader_epoch, ${answer}.leader_epoch)`;
+
+// Status pages run this too, so it writes only what has changed, and does not wait for a standby. It ignores an earlier
+// leader, which may still have records whose loss is already recorded.
 const NOTE = `
-insert into consumer.log_partition as known (topic, partition, log_id, unread_from, adopted_to, end_offset)
-select $1, partition, log.log_id, coalesce(high_water, start_offset), case when high_water is null then log.end_offset else 0 end, log.end_offset
+insert into consumer.log_partition as known (topic, partition, log_id, unread_from, adopted_to, end_offset, leader_epoch, epoch_end)
+select $1, partition, log.log_id, coalesce(high_water, start_offset), case when high_water is null then log.end_offset else 0 end, log.end_offset,
+  log.leader_epoch, case when log.leader_epoch is not null then log.end_offset end
 from ${RANGES.unnest} as log (${RANGES.names})
 left join (select partition, high_water from consumer.checkpoint where topic = $1) as checkpoint using (partition)
 cross join set_config('synchronous_commit', 'off', true)
 where not exists (
-  select from consumer.log_partition as seen
-  where seen.topic = $1 and seen.partition = log.partition and seen.log_id is not distinct from log.log_id and seen.end_offset >= log.end_offset)
+  select from consumer.log_partition as known
+  where known.topic = $1 and known.partition = log.partition and known.log_id is not distinct from log.log_id
+    and log.end_offset <= case when ${isSameLeader("log")} then known.epoch_end else known.end_offset end)
 order by partition
 on conflict (topic, partition) do update
 set log_id = excluded.log_id,
   unread_from = case when ${IS_SAME_LOG} then known.unread_from else excluded.unread_from end,
   adopted_to = case when ${IS_SAME_LOG} then known.adopted_to else excluded.adopted_to end,
-  end_offset = case when ${IS_SAME_LOG} then greatest(known.end_offset, excluded.end_offset) else excluded.end_offset end`;
+  end_offset = case when ${IS_SAME_LOG} then greatest(known.end_offset, excluded.end_offset) else excluded.end_offset end,
+  leader_epoch = coalesce(known.leader_epoch, excluded.leader_epoch),
+  epoch_end = case when ${isSameLeader("excluded")} then greatest(known.epoch_end, excluded.epoch_end) else known.epoch_end end
+where (${IS_SAME_LOG} and excluded.leader_epoch < known.leader_epoch) is not true`;
 
 /**
  * Remembers where each partition began when Weir first saw it, and the highest end that it has had. It does nothing for
@@ -72,12 +86,14 @@ export async function noteLogRanges(
 }
 
 const LIST = `
-select partition, seen.log_id, greatest(unread_from, high_water) as unread_from, adopted_to, end_offset
+select partition, seen.log_id, greatest(unread_from, high_water) as unread_from, adopted_to, end_offset, leader_epoch, epoch_end
 from consumer.log_partition as seen left join consumer.checkpoint using (topic, partition) where topic = $1`;
 
 interface SeenRow extends Readonly<Record<"unread_from" | "adopted_to" | "end_offset", string>> {
   readonly partition: number;
   readonly log_id: string | null;
+  readonly leader_epoch: number | null;
+  readonly epoch_end: string | null;
 }
 
 /** Returns what {@link noteLogRanges} has remembered about a topic, by partition. */
@@ -96,6 +112,8 @@ export async function listSeenPartitions(
         unreadFrom: BigInt(row.unread_from),
         adoptedTo: BigInt(row.adopted_to),
         end: BigInt(row.end_offset),
+        leader:
+          row.leader_epoch === null ? undefined : { epoch: row.leader_epoch, end: BigInt(row.epoch_end!) },
       },
     ]),
   );
@@ -127,24 +145,56 @@ export async function countDeletedUnread(
     .reduce((sum, { from, to }) => sum + to - from, 0n);
 }
 
-// Comparing the end that the caller saw lets only one of several workers record the loss.
-const LOWER_END = `
+/** What a partition's confirmed leader has reported, and what Weir had seen before it asked. */
+export interface LeaderReport {
+  readonly topic: string;
+  readonly partition: number;
+  readonly seen: SeenPartition;
+  readonly end: bigint;
+  readonly leaderEpoch?: number | undefined;
+}
+
+// Comparing what the caller saw lets only one of several workers act on a change.
+const IS_AS_SEEN =
+  "topic = $1 and partition = $2 and log_id is not distinct from $3 and leader_epoch is not distinct from $4";
+
+function valuesOf({ topic, partition, seen, end, leaderEpoch }: LeaderReport): unknown[] {
+  return [topic, partition, seen.logId, seen.leader?.epoch, leaderEpoch, end];
+}
+
+const ACCEPT_LEADER = `
+update consumer.log_partition set leader_epoch = $5, epoch_end = $6, end_offset = greatest(end_offset, $6)
+where ${IS_AS_SEEN} and epoch_end = $7`;
+
+/** Remembers a new leader that has kept every record. Does nothing if more was seen of the previous leader meanwhile. */
+export async function acceptLeader(db: Database, report: LeaderReport): Promise<void> {
+  await db.pool.query(ACCEPT_LEADER, [...valuesOf(report), report.seen.leader?.end]);
+}
+
+const RECORD_TRUNCATION = `
 with lowered as (
-  update consumer.log_partition set end_offset = $4, unread_from = least(unread_from, $4), adopted_to = least(adopted_to, $4)
-  where topic = $1 and partition = $2 and end_offset = $3 returning 1
+  update consumer.log_partition
+  set leader_epoch = $5, epoch_end = case when $5::int4 is not null then $6::int8 end, end_offset = $6,
+    unread_from = least(unread_from, $7), adopted_to = least(adopted_to, $7)
+  where ${IS_AS_SEEN} and end_offset >= $9 returning 1
 )
-select consumer.record_loss($1, $2, $5, $3) from lowered where $5::int8 < $3`;
+select consumer.record_loss($1, $2, $8, $9) from lowered where $8::int8 < $9`;
 
 /**
- * Records that a partition now ends below the end that was seen, and that the unread offsets between the two are lost.
- * Returns how many those are, or 0 if another process has recorded them.
+ * Records that a partition was truncated at an offset, and that the `unread` offsets, if there are any, are lost. Returns how
+ * many those are, or 0 if another process has recorded them.
  */
-export async function recordLowerEnd(
+export async function recordTruncation(
   db: Database,
-  { topic, partition }: { readonly topic: string; readonly partition: number },
-  { end, highestEnd, unreadFrom }: Readonly<Record<"end" | "highestEnd" | "unreadFrom", bigint>>,
+  report: LeaderReport,
+  at: bigint,
+  unread: OffsetRange,
 ): Promise<bigint> {
-  const from = unreadFrom > end ? unreadFrom : end;
-  const { rowCount } = await db.pool.query(LOWER_END, [topic, partition, highestEnd, end, from]);
-  return rowCount === 1 ? highestEnd - from : 0n;
+  const { rowCount } = await db.pool.query(RECORD_TRUNCATION, [
+    ...valuesOf(report),
+    at,
+    unread.from,
+    unread.to,
+  ]);
+  return rowCount === 1 ? unread.to - unread.from : 0n;
 }

@@ -6,6 +6,7 @@ import { isDenial, KafkaError } from "../errors.ts";
 import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
 import { within } from "../../waiting.ts";
+import { confirmLeader } from "./confirm-leader.ts";
 import { type KafkaAdmin } from "./kafka-admin.ts";
 import { defaultMinInSync, MIN_IN_SYNC, retentionOf } from "./topic-config.ts";
 
@@ -24,6 +25,7 @@ export function createAdmin(
   { connection, log: parent }: AdminSessionOptions,
 ): KafkaAdmin {
   const log = parent.scope("kafka.admin");
+  const witnessWaitMs = connection.requestTimeoutMs / 4;
   let open: OpenSession | undefined;
   /** Rejects each call of `readFrom` that is in flight. */
   const reading = new Set<(error: ThrottledError) => void>();
@@ -91,6 +93,10 @@ export function createAdmin(
   return {
     logRanges: (topic) =>
       request(`Listing the offsets of topic ${topic}`, (session) => session.logRanges(topic)),
+    confirmEnd: (partition, epoch) =>
+      request(`Confirming the end of ${formatPartition(partition)}`, async (session) =>
+        session.endAt(partition, await confirmLeader(session, partition, witnessWaitMs), epoch),
+      ),
     committedOffsets: (group, topic) =>
       request(`Fetching the offsets of group ${group}`, (session) => session.committedOffsets(group, topic)),
     groupMembers: (group) =>
@@ -131,10 +137,13 @@ export function createAdmin(
         findByKey(session, partition, key, { ...range, waitMs: connection.requestTimeoutMs / 2 }),
       );
     },
-    readFrom(partition, offset, maxBytes) {
-      return request(`Reading ${formatPartition(partition)} from offset ${offset}`, (session) =>
-        failTogetherIfThrottled(session.readFrom(partition, offset, maxBytes)),
-      );
+    readFrom(partition, offset, maxBytes, options) {
+      return request(`Reading ${formatPartition(partition)} from offset ${offset}`, async (session) => {
+        const confirmed = options?.confirmLeader
+          ? await confirmLeader(session, partition, witnessWaitMs)
+          : undefined;
+        return failTogetherIfThrottled(session.readFrom(partition, offset, maxBytes, confirmed?.leader));
+      });
     },
     brokerCount: () => request("Describing the cluster", (session) => session.brokerCount()),
     createTopic: (topic) => request(`Creating topic ${topic.name}`, (session) => session.createTopic(topic)),

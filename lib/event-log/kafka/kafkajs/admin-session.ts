@@ -32,7 +32,9 @@ export function openAdminSession({ connection, log }: AdminSessionOptions): Admi
 
   return {
     logRanges: (topic) => reader.logRanges(topic),
-    readFrom: (partition, offset, maxBytes) => reader.readFrom(partition, offset, maxBytes),
+    leadership: (...request) => reader.leadership(...request),
+    endAt: (...request) => reader.endAt(...request),
+    readFrom: (...request) => reader.readFrom(...request),
     offsetAt: (partition, timestamp) => reader.offsetAt(partition, timestamp),
     groupMembers: async (group) => groupMembers(await cluster(), group),
     commitOffsets: async (group, topic, offsets) => commitOffsets(await cluster(), group, topic, offsets),

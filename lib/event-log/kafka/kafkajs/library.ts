@@ -75,7 +75,8 @@ export interface Cluster {
 /** A connection to one broker. */
 export interface Broker {
   metadata(topics: readonly string[]): Promise<{
-    readonly topicMetadata: readonly { readonly partitionMetadata: readonly unknown[] }[];
+    readonly brokers: readonly { readonly nodeId: number }[];
+    readonly topicMetadata: readonly { readonly partitionMetadata: readonly PartitionMetadata[] }[];
   }>;
   fetch(request: unknown): Promise<FetchResponse>;
   listOffsets(request: unknown): Promise<ListedOffsets>;
@@ -84,6 +85,12 @@ export interface Broker {
   /** The supported versions by API key, or null until connected. */
   readonly versions: Readonly<Record<number, { readonly maxVersion: number }>> | null;
   readonly connectionPool: { send<T>(request: ProtocolRequest<T>): Promise<T> };
+}
+
+interface PartitionMetadata {
+  readonly partitionId: number;
+  readonly leader: number;
+  readonly replicas: readonly number[];
 }
 
 interface ListedOffsets {

@@ -1,9 +1,9 @@
 import type { Kafka } from "kafkajs";
 
-import { TopicMissingError } from "../adapter.ts";
+import { type AdminSession, TopicMissingError } from "../adapter.ts";
 import { type Fetched } from "../../consumer/partition-reader.ts";
 import { ThrottledError } from "../../errors.ts";
-import { type LogRange, type TopicPartition } from "../../log.ts";
+import { type TopicPartition } from "../../log.ts";
 import { protocolError } from "./errors.ts";
 import { toFetched } from "./fetched.ts";
 import { type Broker, type Cluster, createCluster, toBatch } from "./library.ts";
@@ -11,14 +11,7 @@ import { type RetryPolicy, withRetries } from "./retry.ts";
 import { fetchTopicId } from "./topic-id.ts";
 
 /** Reads partitions at any offset without joining a group. */
-export interface Reader {
-  /** Implements `AdminSession.readFrom`. */
-  readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
-  /** Implements `Admin.logRanges`. */
-  logRanges(topic: string): Promise<ReadonlyMap<number, Omit<LogRange, "committed">>>;
-  /** Implements `Admin.offsetAt`. */
-  offsetAt(partition: TopicPartition, timestamp: number): Promise<bigint | undefined>;
-}
+export type Reader = Pick<AdminSession, "readFrom" | "logRanges" | "offsetAt" | "leadership" | "endAt">;
 
 /** Isolation levels. Consumers use READ_COMMITTED, which stops at the first open transaction. */
 const READ_UNCOMMITTED = 0;
@@ -56,9 +49,11 @@ export function connectOnce(kafka: Kafka): () => Promise<Cluster> {
 
 /** Creates a reader backed by the internal kafkajs cluster. */
 export function createReader(connected: () => Promise<Cluster>): Reader {
-  async function leaderOf({ topic, partition }: TopicPartition): Promise<Broker> {
+  /** The broker with this id or, without an id, the partition's leader. */
+  async function brokerFor({ topic, partition }: TopicPartition, brokerId?: number): Promise<Broker> {
     const cluster = await connected();
     await cluster.addTargetTopic(topic);
+    if (brokerId !== undefined) return cluster.findBroker({ nodeId: String(brokerId) });
     if (partition >= cluster.findTopicPartitionMetadata(topic).length) await cluster.refreshMetadata();
     const [nodeId] = Object.keys(cluster.findLeaderForPartitions(topic, [partition]));
     if (nodeId === undefined) throw new TopicMissingError(topic, partition);
@@ -69,8 +64,9 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
     { topic, partition }: TopicPartition,
     offset: bigint,
     maxBytes: number,
+    brokerId?: number,
   ): Promise<Fetched | undefined> {
-    const broker = await leaderOf({ topic, partition });
+    const broker = await brokerFor({ topic, partition }, brokerId);
     const fetchOffset = String(offset);
     const { responses, clientSideThrottleTime: throttleMs = 0 } = await broker.fetch({
       isolationLevel: READ_COMMITTED,
@@ -126,7 +122,7 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
 
   return {
     async logRanges(topic) {
-      const broker = await leaderOf({ topic, partition: 0 });
+      const broker = await brokerFor({ topic, partition: 0 });
       const topicId = await fetchTopicId(broker, topic);
       await retrying(() => learnAddedPartitions(broker, topic));
       // Sequential, so that start <= stable <= end.
@@ -141,12 +137,31 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
         ]),
       );
     },
+    async leadership({ topic, partition }, brokerId) {
+      const { brokers, topicMetadata } = await (
+        await brokerFor({ topic, partition }, brokerId)
+      ).metadata([topic]);
+      const found = topicMetadata[0]?.partitionMetadata.find((each) => each.partitionId === partition);
+      if (found === undefined) throw new TopicMissingError(topic, partition);
+      return {
+        leader: found.leader,
+        replicas: found.replicas,
+        liveBrokers: brokers.map(({ nodeId }) => nodeId),
+      };
+    },
+    // The versions of Metadata and ListOffsets that kafkajs speaks have no epochs.
+    async endAt({ topic, partition }, { leader }) {
+      const broker = await brokerFor({ topic, partition }, leader);
+      const topics = [{ topic, partitions: [{ partition, timestamp: LATEST }] }];
+      const { responses } = await broker.listOffsets({ isolationLevel: READ_UNCOMMITTED, topics });
+      return { end: BigInt(responses[0]!.partitions[0]!.offset) };
+    },
     async offsetAt({ topic, partition }, timestamp) {
       const offset = (await listOffsets(topic, timestamp, READ_UNCOMMITTED, [partition])).get(partition);
       return offset === undefined || offset < 0n ? undefined : offset;
     },
-    readFrom: (partition, offset, maxBytes) =>
-      retrying(() => fetch(partition, offset, maxBytes)).catch((error: unknown) => {
+    readFrom: (...request) =>
+      retrying(() => fetch(...request)).catch((error: unknown) => {
         if (protocolError(error) === "OFFSET_OUT_OF_RANGE") return undefined;
         throw error;
       }),

@@ -17,6 +17,7 @@ import { type TopicDescription } from "../admin/kafka-admin.ts";
 import { KafkaError } from "../errors.ts";
 import { clientOptions, ownSockets } from "./client.ts";
 import { isConnectionError, isProtocolError, unknownTopic } from "./errors.ts";
+import { epochOf, readEnd, readLeadership } from "./leaders.ts";
 import { METADATA_RETRIES, describeTopic, getApi, topicIdOf } from "./library.ts";
 import { createReader } from "./read.ts";
 
@@ -56,22 +57,25 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
         queries.map(async ([timestamp, isolationLevel]) => {
           const partitions = described.partitions.map((_, partitionIndex) => ({ partitionIndex, timestamp }));
           const [listed] = await admin.listOffsets({ topics: [{ name: topic, partitions }], isolationLevel });
-          return new Map(listed?.partitions.map(({ partitionIndex, offset }) => [partitionIndex, offset]));
+          return new Map(listed?.partitions.map((each) => [each.partitionIndex, each]));
         }),
       );
       return new Map(
         described.partitions.map((_, partition) => [
           partition,
           {
-            start: starts!.get(partition)!,
-            end: ends!.get(partition)!,
-            stable: stable!.get(partition)!,
+            start: starts!.get(partition)!.offset,
+            end: ends!.get(partition)!.offset,
+            leaderEpoch: epochOf(ends!.get(partition)!),
+            stable: stable!.get(partition)!.offset,
             topicId: topicIdOf(described),
           },
         ]),
       );
     },
-    readFrom: (partition, offset, maxBytes) => reader.readFrom(partition, offset, maxBytes),
+    leadership: (...request) => readLeadership(admin, ...request),
+    endAt: (...request) => readEnd(admin, ...request),
+    readFrom: (...request) => reader.readFrom(...request),
     async offsetAt({ topic, partition: partitionIndex }, timestamp) {
       const partitions = [{ partitionIndex, timestamp: BigInt(timestamp) }];
       // READ_COMMITTED would find nothing behind an open transaction.

@@ -14,7 +14,12 @@ import { describeTopic } from "./library.ts";
 /** Reads partitions at any offset without joining a group. */
 export interface Reader {
   /** Implements `AdminSession.readFrom`. */
-  readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
+  readFrom(
+    partition: TopicPartition,
+    offset: bigint,
+    maxBytes: number,
+    brokerId?: number,
+  ): Promise<Fetched | undefined>;
   destroy(): void;
 }
 
@@ -22,12 +27,12 @@ export interface Reader {
 export function createReader(client: Base, connection: ConnectionOptions): Reader {
   const pool = openPool(clientOptions(connection, 0));
   return {
-    async readFrom(of, offset, maxBytes) {
+    async readFrom(of, offset, maxBytes, brokerId) {
       for (let attempt = 1; ; attempt += 1) {
         // Refresh metadata on retries, in case the leader has moved or the partition was just added.
         const { cluster, topic } = await describeTopic(client, of.topic, attempt > 1);
         if (attempt === 1 && of.partition >= topic.partitions.length) continue;
-        const broker = cluster.brokers.get(topic.partitions[of.partition]?.leader ?? -1);
+        const broker = cluster.brokers.get(brokerId ?? topic.partitions[of.partition]?.leader ?? -1);
         if (broker === undefined) throw new KafkaError(`partition ${of.partition} has no leader`);
         const response = await fetchFrom(await getFetchApi(client), await pool.get(broker), topic, {
           topic: of.topic,
