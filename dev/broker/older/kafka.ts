@@ -2,8 +2,9 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 
-import { startChild, untilReady } from "../../process/child.ts";
+import { type Child, startChild, untilReady } from "../../process/child.ts";
 import { fetchWithMaven } from "../../process/maven.ts";
 import { freePort } from "../../process/ports.ts";
 import { runTool } from "../../process/tool.ts";
@@ -25,10 +26,14 @@ export interface OlderKafkaOptions {
 export interface OlderKafka extends AsyncDisposable {
   /** Where clients connect, as `host:port`. */
   readonly address: string;
+  /** Copies its data as a disk snapshot would, and returns a function that kills it and restarts it from that copy. */
+  copyDisk(): Promise<() => Promise<void>>;
 }
 
 const HOST = "127.0.0.1";
 const READY_TIMEOUT_MS = 120_000;
+/** How often ZooKeeper expires sessions. */
+const TICK_MS = 3_000;
 
 /** What Kafka's sample configuration sets for a single broker. Every other setting keeps Kafka's default. */
 const SINGLE_BROKER = {
@@ -46,6 +51,11 @@ export async function startOlderKafka({ version, mode, settings }: OlderKafkaOpt
   const folder = mkdtempSync(join(tmpdir(), "weir-older-kafka-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true }));
 
+  const children: Child[] = [];
+  stack.defer(async () => {
+    for (const child of children.toReversed()) await child.stop();
+  });
+
   function writeConfig(name: string, properties: Readonly<Record<string, string>>): string {
     const file = join(folder, `${name}.properties`);
     writeFileSync(file, propertiesFile(properties));
@@ -56,15 +66,16 @@ export async function startOlderKafka({ version, mode, settings }: OlderKafkaOpt
     const logFile = join(folder, `${name}.log`);
     // The data is deleted anyway, so a clean shutdown is not worth waiting for.
     const child = await startChild({ name, command: "java", args: [...jvm, ...args], logFile, graceMs: 0 });
-    stack.defer(() => child.stop());
+    children.push(child);
     return child;
   }
 
   const [port, metadataPort] = [await freePort(), await freePort()];
   const address = `${HOST}:${port}`;
+  const logDir = join(folder, "log");
   const config = writeConfig("server", {
     "advertised.listeners": `PLAINTEXT://${address}`,
-    "log.dirs": join(folder, "log"),
+    "log.dirs": logDir,
     ...SINGLE_BROKER,
     ...(mode === "KRaft" ? kraftProperties : zooKeeperProperties)(address, `${HOST}:${metadataPort}`),
     ...settings,
@@ -84,10 +95,38 @@ export async function startOlderKafka({ version, mode, settings }: OlderKafkaOpt
     const main = "org.apache.zookeeper.server.ZooKeeperServerMain";
     await start("ZooKeeper", "-Dzookeeper.jmx.log4j.disable=true", main, zooKeeperConfig);
   }
-  const broker = await start("Kafka", "kafka.Kafka", config);
-  await untilReady(broker, () => servesMetadata(port), { timeoutMs: READY_TIMEOUT_MS });
+
+  async function startBroker(): ReturnType<typeof startChild> {
+    const child = await start("Kafka", "kafka.Kafka", config);
+    return untilReady(child, () => servesMetadata(port), { timeoutMs: READY_TIMEOUT_MS });
+  }
+
+  let broker = await startBroker();
   const owned = stack.move();
-  return { address, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+  return {
+    address,
+    async copyDisk() {
+      const snapshot = join(mkdtempSync(join(folder, "copy-")), "log");
+      process.kill(broker.pid, "SIGSTOP");
+      await copy(logDir, snapshot).finally(() => process.kill(broker.pid, "SIGCONT"));
+      return async () => {
+        broker.kill();
+        await broker.exited;
+        rmSync(logDir, { recursive: true });
+        await copy(snapshot, logDir);
+        // A broker exits if ZooKeeper still has the session of the killed one.
+        if (mode === "ZooKeeper")
+          await sleep(Number(settings?.["zookeeper.session.timeout.ms"] ?? 18_000) + TICK_MS);
+        broker = await startBroker();
+      };
+    },
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  };
+}
+
+/** Unlike Node.js, cp keeps Kafka's index files sparse. */
+async function copy(from: string, to: string): Promise<void> {
+  await runTool("cp", ["-a", from, to], { failure: "The disk could not be copied" });
 }
 
 function kraftProperties(address: string, controller: string): Record<string, string> {

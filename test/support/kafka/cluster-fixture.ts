@@ -119,7 +119,9 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
     async untilInSync(topic) {
       await poll(`the replicas of ${topic}`, async () => {
         const all = await partitions(topic).catch(() => undefined);
-        return all?.every(({ leader, isr }) => leader > 0 && isr.length === nodes.length) || undefined;
+        return (
+          all?.every(({ leader, isr, replicas }) => leader > 0 && isr.length === replicas.length) || undefined
+        );
       });
     },
     async untilKnown(topic, config) {
