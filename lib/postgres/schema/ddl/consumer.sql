@@ -21,6 +21,15 @@ begin
   return new;
 end $$;
 
+CREATE FUNCTION consumer.forget_leader_epoch() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+begin
+  new.leader_epoch := null;
+  new.epoch_end := null;
+  return new;
+end $$;
+
 CREATE FUNCTION consumer.open_loss_period(lost_topic text, watermark timestamp with time zone, is_replaced boolean) RETURNS timestamp with time zone
     LANGUAGE plpgsql
     AS $$
@@ -244,13 +253,17 @@ CREATE TABLE consumer.log_partition (
     end_offset bigint NOT NULL,
     partition integer NOT NULL,
     topic text NOT NULL COLLATE pg_catalog."C",
-    log_id text COLLATE pg_catalog."C"
+    log_id text COLLATE pg_catalog."C",
+    leader_epoch integer,
+    epoch_end bigint
 );
 COMMENT ON TABLE consumer.log_partition IS 'What Weir has seen of each partition of a Kafka topic, so that it notices when unread records disappear.';
 COMMENT ON COLUMN consumer.log_partition.unread_from IS 'Deleting the offsets below this one loses nothing. They were already gone when Weir first saw the partition, or a checkpoint had passed them.';
 COMMENT ON COLUMN consumer.log_partition.adopted_to IS 'If the partition had no checkpoint when Weir first saw it, its end at that time. Gaps below it may be older than the installation.';
 COMMENT ON COLUMN consumer.log_partition.end_offset IS 'The highest log end offset that Weir has seen.';
 COMMENT ON COLUMN consumer.log_partition.log_id IS 'The id of the topic. Null if the brokers have no topic ids.';
+COMMENT ON COLUMN consumer.log_partition.leader_epoch IS 'The epoch of the last leader whose log was checked for losses. Null if no client has reported an epoch.';
+COMMENT ON COLUMN consumer.log_partition.epoch_end IS 'The highest end that the leader of that epoch has reported. It can be below end_offset, which is also raised without an epoch.';
 
 CREATE TABLE consumer.loss_period (
     topic text NOT NULL,
@@ -471,6 +484,8 @@ COMMENT ON INDEX consumer.watermark_pkey IS 'Finds the watermark of a topic.';
 CREATE TRIGGER delete_copy AFTER UPDATE ON consumer.dead_letter FOR EACH ROW WHEN (((old.replayed_at IS NULL) AND (old.resolved_at IS NULL) AND ((new.replayed_at IS NOT NULL) OR (new.resolved_at IS NOT NULL) OR ((new.letter_topic <> old.letter_topic) OR (new.letter_partition <> old.letter_partition) OR (new.letter_offset <> old.letter_offset))))) EXECUTE FUNCTION event_log.delete_dead_letter_copy();
 
 CREATE TRIGGER forget_last_record BEFORE UPDATE OF log_id, log_since ON consumer.checkpoint FOR EACH ROW WHEN (((new.log_since <> old.log_since) OR ((new.log_id IS NULL) AND (old.log_id IS NOT NULL)))) EXECUTE FUNCTION consumer.forget_last_record();
+
+CREATE TRIGGER forget_leader_epoch BEFORE UPDATE ON consumer.log_partition FOR EACH ROW WHEN (((new.log_id IS DISTINCT FROM old.log_id) OR (new.end_offset < new.epoch_end))) EXECUTE FUNCTION consumer.forget_leader_epoch();
 
 CREATE TRIGGER record_loss_period AFTER UPDATE OF log_id, log_since ON consumer.checkpoint FOR EACH ROW WHEN (((new.log_since <> old.log_since) OR (NULLIF(new.log_id, ''::text) <> NULLIF(old.log_id, ''::text)))) EXECUTE FUNCTION consumer.record_loss_period();
 
