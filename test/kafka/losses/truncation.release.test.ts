@@ -6,8 +6,10 @@ const KRAFT = { "broker.session.timeout.ms": "3000", "broker.heartbeat.interval.
 const ZOOKEEPER = { "zookeeper.session.timeout.ms": "6000" };
 
 for (const version of ["3.7.2", "3.9.1", "4.0.0"])
-  testTruncation(`Kafka ${version} on KRaft`, () =>
-    startOlderKafka({ version, mode: "KRaft", settings: KRAFT }),
+  testTruncation(
+    `Kafka ${version} on KRaft`,
+    () => startOlderKafka({ version, mode: "KRaft", settings: KRAFT }),
+    { keepsEpochs: version.startsWith("3.") },
   );
 
 for (const [version, more] of [
@@ -16,6 +18,8 @@ for (const [version, more] of [
   // Its topics have no ids.
   ["3.9.1", { "inter.broker.protocol.version": "2.7" }],
 ] as const)
-  testTruncation(`Kafka ${version} on ZooKeeper`, () =>
-    startOlderKafka({ version, mode: "ZooKeeper", settings: { ...ZOOKEEPER, ...more } }),
+  testTruncation(
+    `Kafka ${version} on ZooKeeper`,
+    () => startOlderKafka({ version, mode: "ZooKeeper", settings: { ...ZOOKEEPER, ...more } }),
+    { keepsEpochs: true },
   );

@@ -31,10 +31,14 @@ const PARTITIONS = {
 const { intact, short, shortAndRead, refilled, refilledAndRead, refillWasRead, deleted } = PARTITIONS;
 const ALL = Object.values(PARTITIONS);
 
-/** Tests, with both clients, that each kind of loss is reported after one restore of a broker, and nothing else. */
+/**
+ * Tests, with both clients, that each kind of loss is reported after one restore of a broker, and nothing else. Before Kafka 4,
+ * a lone broker that is its own controller keeps its leader epochs when it restarts, so a refill hides the loss of unread records.
+ */
 export function testTruncation(
   name: string,
   start: () => Promise<Pick<OwnBroker, "address" | "copyDisk"> & AsyncDisposable>,
+  { keepsEpochs = false } = {},
 ): void {
   test(
     `${name}: a restore is reported for exactly the partitions that have lost records`,
@@ -59,26 +63,30 @@ export function testTruncation(
       });
       await restore();
 
-      await onEach(async ({ client, publish, store, watch, deleteRecords, losses, rejected, isChecked }) => {
-        await publish(6, [refilled, refilledAndRead, refillWasRead]);
-        await store([intact, refillWasRead]);
-        await deleteRecords(deleted, 5n);
-        await store([deleted]);
-        await expect(store([refilledAndRead])).rejects.toThrow(
-          "other records at offsets that were already read",
-        );
-        // Two workers, of which only one may count each loss.
-        await using _first = watch();
-        await using _second = watch();
-        await vi.waitUntil(isChecked, patiently);
+      await onEach(
+        async ({ client, publish, store, watch, deleteRecords, losses, rejected, isChecked, epoch }) => {
+          await publish(6, [refilled, refilledAndRead, refillWasRead]);
+          await store([intact, refillWasRead]);
+          await deleteRecords(deleted, 5n);
+          await store([deleted]);
+          await expect(store([refilledAndRead])).rejects.toThrow(
+            "other records at offsets that were already read",
+          );
+          // Two workers, of which only one may count each loss.
+          await using _first = watch();
+          await using _second = watch();
+          await vi.waitUntil(isChecked, patiently);
 
-        const gone = client === "kafkajs" ? [short] : [short, refilled, refillWasRead];
-        expect(await losses(), `with ${client}`).toEqual([
-          ...gone.map((partition) => ({ partition, from: 3n, to: 7n, count: 4n })),
-          { partition: deleted, from: 3n, to: 5n, count: 2n },
-        ]);
-        expect(await rejected(), `with ${client}`).toEqual([shortAndRead, refilledAndRead]);
-      });
+          if (client !== "kafkajs")
+            expect((await epoch()) === 0, "the first epoch is kept").toBe(keepsEpochs);
+          const gone = client === "kafkajs" || keepsEpochs ? [short] : [short, refilled, refillWasRead];
+          expect(await losses(), `with ${client}`).toEqual([
+            ...gone.map((partition) => ({ partition, from: 3n, to: 7n, count: 4n })),
+            { partition: deleted, from: 3n, to: 5n, count: 2n },
+          ]);
+          expect(await rejected(), `with ${client}`).toEqual([shortAndRead, refilledAndRead]);
+        },
+      );
     },
   );
 }
@@ -130,6 +138,7 @@ async function openSite(stack: AsyncDisposableStack, address: string, client: Ka
     /** What `weir status` does. */
     look: async () => noteLogRanges(db, topic, await ranges()),
     watch: () => runWatch(parts),
+    epoch: async () => (await ranges()).get(refilled)!.leaderEpoch,
     isChecked: async () => {
       const seen = await listSeenPartitions(db, topic);
       return [...(await ranges())].every(
