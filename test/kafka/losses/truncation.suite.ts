@@ -38,7 +38,7 @@ const ALL = Object.values(PARTITIONS);
 export function testTruncation(
   name: string,
   start: () => Promise<Pick<OwnBroker, "address" | "copyDisk"> & AsyncDisposable>,
-  { keepsEpochs = false } = {},
+  { keepsEpochs = false }: { readonly keepsEpochs?: boolean } = {},
 ): void {
   test(
     `${name}: a restore is reported for exactly the partitions that have lost records`,
@@ -77,8 +77,8 @@ export function testTruncation(
           await using _second = watch();
           await vi.waitUntil(isChecked, patiently);
 
-          if (client !== "kafkajs")
-            expect((await epoch()) === 0, "the first epoch is kept").toBe(keepsEpochs);
+          // kafkajs reports no epoch at all.
+          expect((await epoch()) === 0, "the first epoch is kept").toBe(keepsEpochs && client !== "kafkajs");
           const gone = client === "kafkajs" || keepsEpochs ? [short] : [short, refilled, refillWasRead];
           expect(await losses(), `with ${client}`).toEqual([
             ...gone.map((partition) => ({ partition, from: 3n, to: 7n, count: 4n })),
