@@ -1,4 +1,4 @@
-import { existsSync, symlinkSync } from "node:fs";
+import { existsSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "vite";
@@ -146,7 +146,11 @@ console.log(JSON.stringify(recordEventStatement({ type: "t", source: "/shop" }).
 });
 
 test("a customer's TypeScript type-checks against the package, for Node.js and browsers", async () => {
-  const typedCall = blocksOf("README.md").find(({ language }) => language === "ts")!.text;
+  // The README's example uses the starter project's client.
+  const starter = (name: string): string => readFileSync(join(ROOT, "examples/starter/src", name), "utf8");
+  project.write("shop-schemas.ts", starter("schemas.ts"));
+  const client = starter("weir.ts").replace("./schemas.ts", "./shop-schemas.ts");
+  const typedCall = client + blocksOf("README.md").find(({ language }) => language === "ts")!.text;
   const snippets = [typedCall, ...SNIPPETS, ...guideBlocks("ts")].map(
     (snippet, index) => [`readme-${String(index)}.ts`, snippet] as const,
   );
