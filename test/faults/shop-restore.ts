@@ -32,8 +32,9 @@ export async function backUpAndRestore(platform: Platform, orders: number): Prom
   await using application = openPool(applicationUrl, 1);
   const sh = (script: string) => runAsOperator(platform, script, folder.path);
   const blocks = ["docs/operating/backup.md", "docs/operating/restore.md"].flatMap(blocksOf);
+  // The full checklist comes after the short form, which has some of the same commands.
   const follow = (has: string) =>
-    sh(blocks.find(({ language, text }) => language === "sh" && text.includes(has))!.text);
+    sh(blocks.findLast(({ language, text }) => language === "sh" && text.includes(has))!.text);
   const until = (condition: string) =>
     poll(condition, async () => (await application.query(`select from run where ${condition}`)).rows[0]);
   const share = Math.floor(orders / 6);
