@@ -135,19 +135,19 @@ export function describeConsumer(harness: LogHarness): void {
       await publish(topic, 1, 0, 100);
       await harness.deleteRecords(topic, 0, 10n);
       const group = uniqueName("group");
-      const topicId = (await admin.logRanges(topic)).get(0)?.topicId;
+      const { topicId, leaderEpoch } = (await admin.logRanges(topic)).get(0)!;
       {
         await using first = consume(harness, topic, { assigned: async () => 40n }, { group });
         await expect.poll(() => first.values().length).toBe(60);
         expect(first.values()[0]).toBe("40");
         expect(first.assigned).toEqual([
-          [0, { start: 10n, end: 100n, committed: undefined, stable: 100n, topicId }],
+          [0, { start: 10n, end: 100n, committed: undefined, stable: 100n, topicId, leaderEpoch }],
         ]);
       }
       await using second = consume(harness, topic, { assigned: async () => 95n }, { group });
       await expect.poll(() => second.values()).toEqual(["95", "96", "97", "98", "99"]);
       expect(second.assigned).toEqual([
-        [0, { start: 10n, end: 100n, committed: 100n, stable: 100n, topicId }],
+        [0, { start: 10n, end: 100n, committed: 100n, stable: 100n, topicId, leaderEpoch }],
       ]);
     });
 
