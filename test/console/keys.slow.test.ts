@@ -55,6 +55,8 @@ test("a key signs in, creates a key with some of its own scopes, and deletes it"
   await screenshot(page, "keys");
   await row.getByRole("button", { name: "Delete key" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete key" }).click();
+  // An open dialog hides the table's rows too, so they would seem to be gone before the key is.
+  await page.getByRole("dialog").waitFor({ state: "detached" });
   await row.waitFor({ state: "detached" });
   expect((await postEvent(suite.weir, secret)).status).toBe(401);
 });
