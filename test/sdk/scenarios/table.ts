@@ -230,12 +230,13 @@ const TROUBLE: readonly Scenario[] = [
   },
   {
     title: "an outage takes about one call for each attempt, and full batches return after it",
-    events: events(24),
+    // Batches grow back over several pulls, and a small backlog can run out before one is full.
+    events: events(64),
     handler: "bulk",
     options: { maxSize: 8 },
-    always: allWith("throw", events(24)),
-    steps: [{ until: { states: { "RETRYING 1": 24 }, maxCalls: 29 } }, "repair", "retryNow"],
-    outcome: { states: { "DELIVERED 2": 24 }, largestCall: 8 },
+    always: allWith("throw", events(64)),
+    steps: [{ until: { states: { "RETRYING 1": 64 }, maxCalls: 69 } }, "repair", "retryNow"],
+    outcome: { states: { "DELIVERED 2": 64 }, largestCall: 8 },
   },
   {
     title: "a batch that hangs is abandoned, and the next one takes its place",
