@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+import { MINIMUM } from "#postgres/db/version-gate.ts";
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 
@@ -24,7 +25,7 @@ describe.runIf(hasHistory())("an outbox that an earlier release installed", () =
   let broker: Broker;
   let previous: string;
   beforeAll(async () => {
-    previous = stack.use(await checkOutReleased(RELEASES["0.10.0"])).root;
+    previous = stack.use(await checkOutReleased(RELEASES[MINIMUM.version])).root;
     broker = stack.use(await openBroker());
   });
   afterAll(() => stack.disposeAsync());
@@ -39,32 +40,32 @@ describe.runIf(hasHistory())("an outbox that an earlier release installed", () =
     shop: Application,
     topic: string,
     id: string,
-    version: "current" | "0.10.0",
+    version: "current" | "previous",
   ): Promise<void> {
     await record(shop.app, { id, subject: "k" });
     const { createRelay } = await import(join(previous, "workers/outbox/relay.ts"));
     const { openOutboxDatabase } = await import(libraryFile(previous, "postgres/outbox/database.ts"));
     const limits = { poolSize: 3, connectTimeoutMs: 5_000, timeoutMs: 20_000 };
     await using db = openOutboxDatabase({ ...limits, id: "shop", url: shop.relayUrl, log: silentLogger });
-    const old = version === "0.10.0" && { create: createRelay, db };
+    const old = version === "previous" && { create: createRelay, db };
     await using _ = startRelay({ broker, topic, url: shop.relayUrl, retentionMs: 20, ...old });
     await expect.poll(async () => (await shop.count("outbox")) + (await shop.count("published"))).toBe(0);
   }
 
   it.each(VERSIONS.filter((version) => isAtLeast(version, "0.2.0")))(
-    "in %s is relayed by this version and by 0.10.0, before and after its upgrade",
+    "in %s is relayed by this version and by the minimum version, before and after its upgrade",
     async (version) => {
       using released = await checkOutReleased(RELEASES[version]);
       const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
       await using shop = await createApplication(inject("databaseUrl"), old.OUTBOX_INSTALL_SQL);
       const topic = await broker.topic(PARTITIONS);
-      await relay(shop, topic, "1", "0.10.0");
+      await relay(shop, topic, "1", "previous");
       await relay(shop, topic, "2", "current");
       expect(await diagnose(shop)).toBe(isAtLeast(version, "0.11.0") ? "ok" : "note");
       await shop.owner.query(OUTBOX_INSTALL_SQL);
       expect(await diagnose(shop)).toBe("ok");
       await relay(shop, topic, "3", "current");
-      await relay(shop, topic, "4", "0.10.0");
+      await relay(shop, topic, "4", "previous");
       expect((await readEvents(broker, topic)).map(({ event }) => event.id).join("")).toBe("1234");
 
       // As after a move. The relay repairs the sequence, although no entry is left.
@@ -77,7 +78,8 @@ describe.runIf(hasHistory())("an outbox that an earlier release installed", () =
   );
 
   it("still accepts the installer and the uninstaller of 0.10.0 after its upgrade", async () => {
-    const old = await import(libraryFile(previous, "core/outbox/install-sql.ts"));
+    using released = await checkOutReleased(RELEASES["0.10.0"]);
+    const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
     await using shop = await createApplication();
     await shop.owner.query(old.OUTBOX_INSTALL_SQL);
     await relay(shop, await broker.topic(PARTITIONS), "1", "current");

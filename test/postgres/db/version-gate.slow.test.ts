@@ -68,9 +68,9 @@ it("lets no session below the minimum version advance a checkpoint, even without
 });
 
 it("keeps the level of a feature", async () => {
-  await using _server = await connect(suite.url, "weir server", 31);
+  await using _server = await connect(suite.url, "weir server", 32);
   expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toEqual([]);
-  await using _worker = await connect(suite.url, "weir workers", 30);
+  await using _worker = await connect(suite.url, "weir workers", 31);
   expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toHaveLength(1);
 });
 
