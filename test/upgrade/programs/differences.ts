@@ -17,3 +17,24 @@ export const DIFFERENCES: readonly Difference[] = ["mints", "fetches"].map((verb
   kind: "corrected wrong result",
   reason: "The test's tokens are not JWTs. Sharing such tokens sent events with another user's API key.",
 }));
+
+/** A test of the latest release that also fails at random with that release's own code. */
+export interface FlakyTest {
+  /** The test's TypeScript file in that release. */
+  readonly file: string;
+  /** Matches this test's title, and no other. */
+  readonly title: RegExp;
+  /** Why the test is wrong, how often it fails with the release's code, and which test replaces it. */
+  readonly reason: string;
+}
+
+/** These tests are skipped. Empty this list too when you add a release. */
+export const FLAKY_TESTS: readonly FlakyTest[] = [
+  {
+    file: "test/sdk/python.slow.test.ts",
+    title: /an outage takes about one call for each attempt, and full batches return after it/,
+    reason:
+      "Batches grow back over several pulls, whose sizes depend on timing, so its 24 events can run out before a batch has 8. " +
+      "With the SDK of 0.11.0, that happened in 27 of 60 runs. This checkout runs the same scenario with 64 events.",
+  },
+];
