@@ -39,7 +39,13 @@ test.each<[string, View[]]>([
   await expect(confirm(views)).rejects.toThrow(reason);
 });
 
-test("if the other replicas are down, another broker can contradict the leader, but need not answer", async () => {
+test("if the other replicas are down, another broker must confirm the leader", async () => {
   await expect(confirm([FIRST, [9, 6]], [1, 9])).rejects.toThrow("broker 2 disagrees");
-  expect(await confirm([FIRST, "fails", "hangs"], [1, 9])).toMatchObject({ leader: 1 });
+  await expect(confirm([FIRST, "fails", "hangs"], [1, 9])).rejects.toThrow("did not answer");
+  expect(await confirm([FIRST, "fails", FIRST], [1, 9])).toMatchObject({ leader: 1 });
+  expect(await confirm([FIRST], [1, 9])).toMatchObject({ leader: 1 });
+});
+
+test("a partition's only replica needs no answer from other brokers", async () => {
+  expect(await confirm([FIRST, "fails", "hangs"], [1])).toMatchObject({ leader: 1 });
 });

@@ -38,9 +38,10 @@ export async function confirmLeader(
     throw new KafkaError(
       `broker ${leader} calls itself the leader, but broker ${others[dissenter]} disagrees`,
     );
+  const witnesses = followers.length > 0 || claim.replicas.length === 1 ? followers : others;
   // With three or more replicas, a successor needs a second replica to accept a write. So one silent replica cannot hide it.
-  const silent = followers.filter((_, index) => views[index] === undefined);
-  if (silent.length > (followers.length > 1 ? 1 : 0))
+  const silent = witnesses.filter((_, index) => views[index] === undefined);
+  if (silent.length > (witnesses.length > 1 ? 1 : 0))
     throw new KafkaError(
       `broker ${leader} calls itself the leader, but broker ${silent.join(" and broker ")} did not answer`,
     );
