@@ -4,18 +4,19 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { runCli } from "../support/cli/status.ts";
 import { CLIENTS } from "../support/kafka/broker.ts";
 import { type Cluster, openCluster } from "../support/kafka/cluster-fixture.ts";
-import { startControlledCluster } from "../support/kafka/own-broker.ts";
+import { type ControlledCluster, startControlledCluster } from "../support/kafka/own-broker.ts";
 import { openRawClient, PREFERRED_ELECTIONS, type RawClient } from "../support/kafka/raw-client.ts";
 import { INTACT, startTraffic, type Traffic } from "../support/kafka/traffic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
-// One Weir for each client library takes events throughout this file, while the three brokers hang or are maintained.
+// One Weir for each client library takes events throughout this file, while the three brokers hang, go stale or are maintained.
 
 /** The manual's promise: how soon after Kafka has moved a hung broker's partitions Weir stores again. */
 const RESUME_MS = 30_000;
 const IDS = [1, 2, 3];
 
 const resources = new AsyncDisposableStack();
+let kafka: ControlledCluster;
 let cluster: Cluster;
 let raw: RawClient;
 let all: readonly { readonly name: string; readonly weir: Weir; readonly traffic: Traffic }[];
@@ -30,10 +31,10 @@ const expectStoring = (ms?: number) => Promise.all(all.map(({ traffic }) => traf
 beforeAll(async () => {
   // With one partition of offsets, exactly one broker coordinates both groups.
   const settings = { ...PREFERRED_ELECTIONS, "offsets.topic.num.partitions": "1" };
-  const { nodes } = resources.use(await startControlledCluster(settings));
-  cluster = resources.use(openCluster(nodes));
+  kafka = resources.use(await startControlledCluster(settings));
+  cluster = resources.use(openCluster(kafka.nodes));
   raw = resources.use(openRawClient(cluster));
-  const brokers = nodes.map(({ address }) => address).join();
+  const brokers = kafka.nodes.map(({ address }) => address).join();
   all = await Promise.all(
     CLIENTS.map(async (name) => {
       const env = { WEIR_KAFKA_CLIENT: name, WEIR_TOPIC_REPLICATION: "3" };
@@ -60,6 +61,21 @@ test.each(IDS)(
     const broker = cluster.nodes[id - 1]!;
     {
       using _frozen = broker.freeze();
+      await Promise.all(all.map(({ weir }) => cluster.untilReplaced(broker, weir.topic)));
+      await expectStoring(RESUME_MS);
+    }
+    await reassign(rotated(2));
+    await expectStoring();
+  },
+  180_000,
+);
+
+test.each(IDS)(
+  "storing resumes within half a minute after broker %i is cut off from the controller and replaced",
+  async (id) => {
+    const broker = cluster.nodes[id - 1]!;
+    {
+      using _cut = kafka.cutOff(broker);
       await Promise.all(all.map(({ weir }) => cluster.untilReplaced(broker, weir.topic)));
       await expectStoring(RESUME_MS);
     }

@@ -39,8 +39,13 @@ afterAll(() => resources.disposeAsync());
 
 const addressesOf = (brokers: readonly OwnBroker[]): string => brokers.map(({ address }) => address).join();
 
-/** Starts a Weir whose three partitions are all led by broker 1, and whose processes ask the other brokers first. */
-async function startOn(replicas: readonly number[], client: KafkaClientName, serve: boolean): Promise<Weir> {
+/** Starts a Weir whose three partitions are all led by broker 1, and whose processes by default ask the other brokers first. */
+async function startOn(
+  replicas: readonly number[],
+  client: KafkaClientName,
+  serve: boolean,
+  brokers = addressesOf(kafka.nodes.slice(1)),
+): Promise<Weir> {
   const topic = uniqueName("events");
   await cluster.topic(topic, [replicas, replicas, replicas]);
   const env = {
@@ -48,7 +53,7 @@ async function startOn(replicas: readonly number[], client: KafkaClientName, ser
     WEIR_TOPIC_EVENTS: topic,
     WEIR_TOPIC_REPLICATION: String(replicas.length),
   };
-  const weir = await startWeir({ brokers: addressesOf(kafka.nodes.slice(1)), serve, env });
+  const weir = await startWeir({ brokers, serve, env });
   return Object.assign(weir, { topic });
 }
 
@@ -142,6 +147,29 @@ test("a leader that is cut off from the controller stops nothing and raises no a
   });
 }, 280_000);
 
+test("a server that is given only a stale broker's address publishes to the new leader", async () => {
+  const stale = kafka.nodes[0]!;
+  await using stack = new AsyncDisposableStack();
+  const sites = await Promise.all(
+    CLIENTS.map(async (client) => {
+      // An address that the cluster does not advertise, as a load balancer's.
+      const weir = stack.use(await startOn([1, 2, 3], client, true, `127.0.0.1:${stale.port}`));
+      return { weir, traffic: stack.use(await startTraffic(weir)) };
+    }),
+  );
+  await Promise.all(sites.map(({ traffic }) => traffic.untilStoring()));
+  {
+    using _cut = kafka.cutOff(stale);
+    for (const { weir } of sites) await cluster.untilReplaced(stale, weir.topic);
+    await Promise.all(sites.map(({ traffic }) => traffic.untilStoring(30_000)));
+  }
+  for (const { weir, traffic } of sites) {
+    await cluster.untilInSync(weir.topic);
+    expect(await traffic.finish()).toMatchObject(INTACT);
+    expect(await alarmsOf(weir)).toEqual([]);
+  }
+}, 180_000);
+
 test("a leader that thaws while the controller is frozen fails no partition of a worker that starts with it", async () => {
   const stale = kafka.nodes[0]!;
   await expectNoHarm(async (weirs, untilStoring) => {
@@ -219,6 +247,13 @@ test("an unclean election is reported once, although new events refill the offse
     hidden[Symbol.dispose]();
     await using db = openDatabase(weir.databaseUrl);
     const [, checkpoint] = await listCheckpoints(db, weir.group);
+    for (const client of CLIENTS) {
+      await using misled = await openBroker(brokerConnection(old.address), client);
+      expect((await misled.admin.logRanges(weir.topic)).get(1)).toMatchObject({ end: 5n });
+      expect(await isOverwritten(misled.admin, checkpoint!)).toBe(false);
+    }
+    // A client that reaches no other broker has only its word.
+    using _others = hide(behind, third);
     for (const client of CLIENTS) {
       await using misled = await openBroker(brokerConnection(old.address), client);
       const ranges = await misled.admin.logRanges(weir.topic);

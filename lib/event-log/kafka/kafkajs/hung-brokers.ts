@@ -1,11 +1,13 @@
 import { type AnyBrokerRequest, askAnyBroker } from "../any-broker.ts";
+import { type LiveBroker, type Metadata, readCurrentMetadata } from "../current-metadata.ts";
 
 /** The part of kafkajs' broker pool that chooses a broker to ask for metadata. */
 interface BrokerPool {
-  readonly brokers: Readonly<Record<string, PooledBroker>>;
+  readonly brokers: Record<string, PooledBroker>;
   readonly rootLogger: unknown;
-  /** Each call returns the next bootstrap broker, and after the last one the first again. */
-  readonly connectionPoolBuilder: { build(): Promise<PooledBroker["connectionPool"]> };
+  readonly versions: unknown;
+  /** Without an argument, each call returns the next bootstrap broker, and after the last one the first again. */
+  readonly connectionPoolBuilder: { build(broker?: LiveBroker): Promise<PooledBroker["connectionPool"]> };
   seedBroker: PooledBroker | undefined;
   createBroker(options: object): PooledBroker;
   connectBroker(broker: PooledBroker): Promise<void>;
@@ -17,7 +19,7 @@ interface BrokerPool {
 interface PooledBroker {
   readonly connectionPool: { readonly host: string; readonly port: number };
   connect(): Promise<void>;
-  metadata(topics: unknown): Promise<unknown>;
+  metadata(topics: unknown): Promise<Metadata>;
 }
 
 const ANY_BROKER: Pick<AnyBrokerRequest<PooledBroker, unknown>, "addressOf" | "combine"> = {
@@ -39,7 +41,7 @@ export function tolerateHungBrokers(load: <T>(path: string) => T): void {
 
 /**
  * Upstream never gets past a first bootstrap broker that accepts connections and hangs, and later asks a single broker
- * for metadata. This patch hedges both.
+ * for metadata. This patch hedges both, and compares the metadata with a second broker's.
  */
 function hedgeRequests(prototype: BrokerPool): void {
   const { createSeedBroker, findConnectedBroker } = prototype;
@@ -60,15 +62,28 @@ function hedgeRequests(prototype: BrokerPool): void {
   prototype.findConnectedBroker = async function () {
     const first = (await findConnectedBroker.call(this)) as PooledBroker;
     return {
-      metadata: (topics) =>
-        askAnyBroker({
+      metadata: (topics) => {
+        const ask = (broker: PooledBroker): Promise<Metadata> =>
+          this.connectBroker(broker).then(() => broker.metadata(topics));
+        return readCurrentMetadata({
           ...ANY_BROKER,
           brokers: [...new Set([first, ...Object.values(this.brokers)])],
-          ask: (broker) => this.connectBroker(broker).then(() => broker.metadata(topics)),
+          ask,
+          askListed: (listed) => addToPool(this, listed).then(ask),
           isAnswer: (error) => error instanceof Error && error.name === "KafkaJSProtocolError",
-        }),
+        });
+      },
     };
   };
+}
+
+/** Returns the pool's broker with this id. A new client's pool is empty, and a refresh removes what the metadata lacks. */
+async function addToPool(pool: BrokerPool, listed: LiveBroker): Promise<PooledBroker> {
+  const { rootLogger: logger, versions } = pool;
+  const { nodeId } = listed;
+  if (pool.brokers[nodeId] !== undefined) return pool.brokers[nodeId];
+  const connectionPool = await pool.connectionPoolBuilder.build(listed);
+  return (pool.brokers[nodeId] ??= pool.createBroker({ connectionPool, logger, versions, nodeId }));
 }
 
 /** The part of kafkajs' request queue that runs when its connection is closed. */

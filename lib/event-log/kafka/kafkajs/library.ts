@@ -57,6 +57,7 @@ function loadPatched(): typeof import("kafkajs") {
 
 /** The internal kafkajs cluster. The public API can only read a partition as a group member. */
 export interface Cluster {
+  readonly brokerPool: { findConnectedBroker(): Promise<Pick<Broker, "metadata">> };
   connect(): Promise<void>;
   addTargetTopic(topic: string): Promise<void>;
   refreshMetadata(): Promise<void>;
@@ -69,7 +70,7 @@ export interface Cluster {
   findControllerBroker(): Promise<Broker>;
   /** The broker that coordinates a group. */
   findGroupCoordinator(of: { readonly groupId: string }): Promise<Broker>;
-  findTopicPartitionMetadata(topic: string): readonly { readonly partitionId: number }[];
+  findTopicPartitionMetadata(topic: string): readonly PartitionMetadata[];
 }
 
 /** A connection to one broker. */

@@ -81,12 +81,17 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
     return batch.isEmpty() ? undefined : toFetched(batch);
   }
 
-  /** kafkajs would keep its cached list of partitions until a request fails. */
-  async function learnAddedPartitions(broker: Broker, topic: string): Promise<void> {
+  /** kafkajs would keep its cached partitions and leaders until a request fails, and a stale leader fails none. */
+  async function refreshIfChanged(topic: string): Promise<void> {
     const cluster = await connected();
-    const [found] = (await broker.metadata([topic])).topicMetadata;
-    if (found?.partitionMetadata.length !== cluster.findTopicPartitionMetadata(topic).length)
-      await cluster.refreshMetadata();
+    const [found] = (await (await cluster.brokerPool.findConnectedBroker()).metadata([topic])).topicMetadata;
+    const cached = new Map(
+      cluster.findTopicPartitionMetadata(topic).map(({ partitionId, leader }) => [partitionId, leader]),
+    );
+    const isSame =
+      found?.partitionMetadata.length === cached.size &&
+      found.partitionMetadata.every(({ partitionId, leader }) => cached.get(partitionId) === leader);
+    if (!isSame) await cluster.refreshMetadata();
   }
 
   /** Retries when partition leadership has moved. */
@@ -122,9 +127,8 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
 
   return {
     async logRanges(topic) {
-      const broker = await brokerFor({ topic, partition: 0 });
-      const topicId = await fetchTopicId(broker, topic);
-      await retrying(() => learnAddedPartitions(broker, topic));
+      const topicId = await fetchTopicId(await brokerFor({ topic, partition: 0 }), topic);
+      await retrying(() => refreshIfChanged(topic));
       // Sequential, so that start <= stable <= end.
       const starts = await listOffsets(topic, EARLIEST);
       const partitions = [...starts.keys()];

@@ -6,7 +6,6 @@ import { watchCoordinator } from "../coordinator-watch.ts";
 export interface GroupClient {
   readonly coordinator: { readonly nodeId: number } | null;
   readonly cluster: {
-    readonly brokerPool: { metadataExpireAt: number | null };
     refreshMetadata(): Promise<void>;
     getNodeIds(): readonly string[];
   };
@@ -26,7 +25,7 @@ export function exposeGroupClient(prototype: GroupClient): void {
 
 /** Calls `fail` if the consumer has lost its group and would not notice, until the result is disposed of. */
 export function superviseMembership(consumer: Consumer, fail: (error: unknown) => void): Disposable {
-  const { CONNECT, GROUP_JOIN, HEARTBEAT, REQUEST_TIMEOUT } = consumer.events;
+  const { CONNECT, GROUP_JOIN, HEARTBEAT } = consumer.events;
   const stack = new DisposableStack();
 
   function supervise(group: GroupClient): void {
@@ -45,8 +44,6 @@ export function superviseMembership(consumer: Consumer, fail: (error: unknown) =
     stack.use(watch);
     stack.defer(consumer.on(GROUP_JOIN, watch.answered));
     stack.defer(consumer.on(HEARTBEAT, watch.answered));
-    // kafkajs would repeat a fetch at the same broker, although the partitions may have a new leader.
-    stack.defer(consumer.on(REQUEST_TIMEOUT, () => void (cluster.brokerPool.metadataExpireAt = null)));
   }
 
   stack.defer(

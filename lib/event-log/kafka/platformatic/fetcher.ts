@@ -15,7 +15,6 @@ import {
 } from "./fetch.ts";
 import { toFetched } from "./fetched.ts";
 import { type Described, describeTopic, topicIdOf } from "./library.ts";
-import { followNewestView } from "./newest-view.ts";
 
 /** Options for a fetcher. */
 export interface FetcherOptions extends Pick<MemberOptions, "connection" | "topic" | "onFetched"> {
@@ -62,7 +61,6 @@ export function createFetcher(options: FetcherOptions): Fetcher {
   let failures = 0;
   /** Detects a topic that was recreated under the same name. */
   let topicId: string | undefined;
-  void followNewestView(client, topic.name, ended.signal);
 
   function wanted(): number[] {
     return [...states].filter(([, state]) => !state.isPaused).map(([partition]) => partition);

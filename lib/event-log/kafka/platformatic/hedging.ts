@@ -4,20 +4,22 @@ import {
   type Broker,
   type Connection,
   type ConnectionPool,
+  metadataV12,
   MultipleErrors,
   ResponseError,
 } from "@platformatic/kafka";
 
 import { askAnyBroker } from "../any-broker.ts";
+import { readCurrentMetadata } from "../current-metadata.ts";
 
-/** The only part of a connection that the library's protocol APIs use. Its last argument is a callback. */
+/** The only part of a connection that the library's protocol APIs use. Its first argument is the API key, and its last a callback. */
 interface Sending {
   readonly send: (...request: never[]) => void;
 }
 
 /**
- * Returns a connection to whichever of the brokers answers, which hedges each request with `askAnyBroker`. Rejects if no
- * broker accepts a connection.
+ * Returns a connection to whichever of the brokers answers, which hedges each request with `askAnyBroker`, and compares
+ * metadata with `readCurrentMetadata`. Rejects if no broker accepts a connection.
  */
 export async function connectToAny(pool: ConnectionPool, brokers: readonly Broker[]): Promise<Connection> {
   const any = { brokers, addressOf: (broker: Broker) => broker };
@@ -26,16 +28,20 @@ export async function connectToAny(pool: ConnectionPool, brokers: readonly Broke
     ask: (broker) => pool.get(broker),
     combine: (errors) => new MultipleErrors("Cannot connect to any broker.", errors),
   });
-  const send = (...request: never[]): Promise<unknown> =>
-    askAnyBroker({
+  function send(...request: unknown[]): Promise<unknown> {
+    async function ask<T>(broker: Broker): Promise<T> {
+      const connection: Sending = await pool.get(broker);
+      return promisify(connection.send).apply(connection, request as []) as Promise<T>;
+    }
+    const hedged = {
       ...any,
-      async ask(broker) {
-        const connection: Sending = await pool.get(broker);
-        return promisify(connection.send).apply(connection, request as []);
-      },
-      isAnswer: (error) => error instanceof ResponseError,
-      combine: (errors) => new MultipleErrors("No broker responded.", errors),
-    });
+      isAnswer: (error: unknown) => error instanceof ResponseError,
+      combine: (errors: Error[]) => new MultipleErrors("No broker responded.", errors),
+    };
+    return request[0] === metadataV12.api.key
+      ? readCurrentMetadata<Broker, metadataV12.MetadataResponse>({ ...hedged, ask, askListed: ask })
+      : askAnyBroker({ ...hedged, ask });
+  }
   return { send: callbackify(send) } satisfies Sending as unknown as Connection;
 }
 

@@ -1,10 +1,8 @@
 import { type Base, protocolErrorsCodesById } from "@platformatic/kafka";
 
-import { MEMBERSHIP } from "../adapter.ts";
+import { type AdminSession, MEMBERSHIP } from "../adapter.ts";
 import { type ConnectionOptions } from "../connection.ts";
-import { type Fetched } from "../../consumer/partition-reader.ts";
 import { ThrottledError } from "../../errors.ts";
-import { type TopicPartition } from "../../log.ts";
 import { KafkaError } from "../errors.ts";
 import { clientOptions, openPool } from "./client.ts";
 import { fetchFrom, getFetchApi, OFFSET_OUT_OF_RANGE, TRANSIENT_ERRORS } from "./fetch.ts";
@@ -12,14 +10,7 @@ import { toFetched } from "./fetched.ts";
 import { describeTopic } from "./library.ts";
 
 /** Reads partitions at any offset without joining a group. */
-export interface Reader {
-  /** Implements `AdminSession.readFrom`. */
-  readFrom(
-    partition: TopicPartition,
-    offset: bigint,
-    maxBytes: number,
-    brokerId?: number,
-  ): Promise<Fetched | undefined>;
+export interface Reader extends Pick<AdminSession, "readFrom"> {
   destroy(): void;
 }
 
