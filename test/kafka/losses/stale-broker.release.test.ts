@@ -217,6 +217,12 @@ test("an unclean election is reported once, although new events refill the offse
   await cluster.untilReplaced(behind, weir.topic, third);
   const lost = [...(await publish(10, 0)), ...(await publish(10, 1))];
   await expect.poll(show, patiently).toMatchObject({ lag: 20n });
+  // On a busy machine there may have been an election already, and only the worker accepts a new epoch.
+  await using db = openDatabase(weir.databaseUrl);
+  await vi.waitUntil(async () => {
+    const seen = await listSeenPartitions(db, weir.topic);
+    return [0, 1].every((partition) => seen.get(partition)?.leader?.end === 12n);
+  }, patiently);
   {
     // The producers are back before the worker, so it never sees a short log in the first partition.
     process.kill(worker.pid, "SIGSTOP");
@@ -245,7 +251,6 @@ test("an unclean election is reported once, although new events refill the offse
 
     // The old leader still has the lost records, at offsets where Weir has read others.
     hidden[Symbol.dispose]();
-    await using db = openDatabase(weir.databaseUrl);
     const [, checkpoint] = await listCheckpoints(db, weir.group);
     for (const client of CLIENTS) {
       await using misled = await openBroker(brokerConnection(old.address), client);
