@@ -9,7 +9,7 @@ import { toNumber } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { describeRetry } from "../command/connection-notices.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
-import { Code, hasCode } from "../command/failure.ts";
+import { Code, hasCode, reportFailure } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { createHandle, type PlanOptions, runPlan, type SubcommandContext } from "../command/subcommand.ts";
 import { openOutput } from "../output/output.ts";
@@ -35,8 +35,12 @@ interface Context extends SubcommandContext<WeirAdminClient["consumers"], Option
 const handle = createHandle(
   (options) => createWeirAdminClient(options).consumers,
   toApiJson,
-  // Weir's own DEADLINE_EXCEEDED means that its wait ended. After any other timeout, the outcome is unknown.
-  (error) => hasCode(error, Code.NotFound, Code.FailedPrecondition) || error?.reason === "DEADLINE_EXCEEDED",
+  (error) =>
+    hasCode(error, Code.NotFound, Code.FailedPrecondition) ||
+    // Weir's own DEADLINE_EXCEEDED means that its wait ended. After any other timeout, the outcome is unknown.
+    error?.reason === "DEADLINE_EXCEEDED" ||
+    // A reset that has begun names its step.
+    (error?.reason === "KAFKA_UNAVAILABLE" && !("restart_step" in error.metadata)),
 );
 
 const ACTIONS = [
@@ -111,7 +115,7 @@ export function define(command: WeirCommand): void {
             await suggestSubscription(context.options, subcommand.name(), group);
           throw error;
         }),
-      EXIT_CODES,
+      options.includes(watch) ? {} : EXIT_CODES,
     );
     return subcommand;
   };
@@ -228,7 +232,12 @@ async function act(context: Context, [, rpc, method]: (typeof ACTIONS)[number]):
 async function restart(context: Context): Promise<number> {
   const { client, group, name, waitSeconds, options } = context;
   const { target, json } = parseTarget(options.to);
-  const response = await client.restartConsumer({ name, target, dryRun: true });
+  const response = await askForPlan(
+    context,
+    "restart",
+    client.restartConsumer({ name, target, dryRun: true }),
+  );
+  if (response === undefined) return 1;
   const request = { name, ...json, wait: `${waitSeconds}s`, dry_run: options.dryRun === true };
   const print = printAfterCurl(context, curlOf(context, "RestartConsumer", request));
   return runPlan(
@@ -245,12 +254,26 @@ async function restart(context: Context): Promise<number> {
 
 async function clearCheckpoints(context: Context): Promise<number> {
   const { client, group, name, options } = context;
-  const response = await client.clearCheckpoints({ name, dryRun: true });
+  const response = await askForPlan(
+    context,
+    "clear-checkpoints",
+    client.clearCheckpoints({ name, dryRun: true }),
+  );
+  if (response === undefined) return 1;
   const request = { name, dry_run: options.dryRun === true };
   const print = printAfterCurl(context, curlOf(context, "ClearCheckpoints", request));
   const text = describeCleared(response.cleared);
   return runPlan({ ...context, print }, { response, text, isEmpty: false }, group, async () => {
     await print([await client.clearCheckpoints({ name, dryRun: false })], "Checkpoints cleared.\n");
+  });
+}
+
+/** A dry run changes nothing, so its outcome is never unknown. Prints a failure and returns undefined. */
+function askForPlan<T>({ url }: Context, subcommand: string, call: Promise<T>): Promise<T | undefined> {
+  return call.catch((error: unknown) => {
+    // These have a hint or an exit code of their own.
+    if (hasCode(weirErrorOf(error), Code.NotFound, Code.InvalidArgument)) throw error;
+    return void reportFailure(error, `weir consumers ${subcommand} at ${url}`);
   });
 }
 

@@ -7,10 +7,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
+import { Code } from "@connectrpc/connect";
+import { connectNodeAdapter } from "@connectrpc/connect-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { ConsumerAdminService, DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
+import { toConnectError } from "../../server/rpc/errors.ts";
 import { createClients } from "../support/server/clients.ts";
 import { publish } from "../support/server/poison.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
@@ -145,14 +148,46 @@ test("a restart shows its plan, and needs confirmation or --yes", async () => {
   await expect.poll(async () => (await run("show", group)).stdout).toMatch(/^ +0 +0 +2 +1 +1 +1$/m);
 });
 
-test("exits with 3 if the call times out, because the outcome is unknown", async () => {
+test("a call that times out exits with 3, but with 1 if it was only for a plan", async () => {
   const server = createServer((_, response) => {
     response.writeHead(504, { "content-type": "application/json" }).end('{"code":"deadline_exceeded"}');
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   expect(await run("--url", `http://127.0.0.1:${port}`)).toMatchObject({ code: 3 });
+  const url = ["--url", `http://127.0.0.1:${port}`];
+  expect(await run(...url, "pause", group)).toMatchObject({ code: 3 });
+  for (const args of [
+    ["restart", group, "--to", "earliest", "--plan"],
+    ["restart", group, "--to", "earliest", "--yes"],
+    ["clear-checkpoints", group, "--plan"],
+  ])
+    expect(await run(...url, ...args)).toMatchObject({ code: 1, stderr: expect.stringContaining("failed") });
   server.close();
+});
+
+test.for([
+  ["1 if it fails before it has begun", {}, 1],
+  ["3 if it fails at one of its steps", { restart_step: "MOVING" }, 3],
+] as const)("a reset that cannot reach the log exits with %s", async ([, metadata, code]) => {
+  const handler = connectNodeAdapter({
+    routes: (router) =>
+      router.rpc(ConsumerAdminService.method.restartConsumer, ({ dryRun }) => {
+        if (dryRun) return {};
+        throw toConnectError({
+          code: Code.Unavailable,
+          reason: "KAFKA_UNAVAILABLE",
+          message: "Away.",
+          metadata,
+        });
+      }),
+  });
+  const server = createServer(handler).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const result = await run("--url", url, "restart", group, "--to", "earliest", "--yes");
+  expect(result).toMatchObject({ code, stderr: expect.stringContaining("Away.") });
 });
 
 test("exits with 2 and explains invalid arguments", async () => {
