@@ -26,10 +26,16 @@ export interface Readiness {
   readonly notes?: readonly string[];
 }
 
-/** Shows what /readyz says of the server and each of its dependencies. */
-export function showReadiness(readiness: Readiness): Check[] {
-  const { status, dependencies, notes = [] } = readiness;
-  const problems = status === "ready" ? notes : [status.replace("_", " "), ...notes];
+/** Shows what /readyz says of the server and each of its dependencies. A role's error that `judged` shows is not repeated. */
+export function showReadiness(readiness: Readiness, judged: readonly Check[]): Check[] {
+  const { status, dependencies } = readiness;
+  const notes = (readiness.notes ?? []).map((note) => {
+    const [, role, error] = /^(\w+): (.+)/s.exec(note) ?? [];
+    const row = judged.find(({ detail }) => error !== undefined && detail.includes(error));
+    return row === undefined ? note : `${role}: see ${row.name}`;
+  });
+  const state = status === "partial" ? "only some of its services are ready" : status.replace("_", " ");
+  const problems = status === "ready" ? notes : [state, ...notes];
   return [
     check("server", problems.length === 0, problems.join(". ") || "ready"),
     ...Object.entries(dependencies).map(([name, { ready, reason, note, problem }]) => {

@@ -68,7 +68,9 @@ async function status(options: Options): Promise<number> {
   ]);
   const judged = parts.flat();
   // A finding about a dependency says more than /readyz, so it takes that row.
-  const first = showReadiness(readiness).map((row) => judged.find(({ name }) => name === row.name) ?? row);
+  const first = showReadiness(readiness, judged).map(
+    (row) => judged.find(({ name }) => name === row.name) ?? row,
+  );
   const checks = [...new Set([...first, ...judged])];
   const ok = checks.every((check) => check.status !== "problem");
   const rows = checks.map((check) => [

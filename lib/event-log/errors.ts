@@ -50,6 +50,20 @@ export function publicErrorText(error: unknown): string {
   return errorText(error, (each) => ("errors" in each ? each.message : publicTextOf(each)));
 }
 
+/** Like {@link publicErrorText}, but also names the Kafka brokers that could not be reached. It never names a database. */
+export function healthErrorText(error: unknown): string {
+  const brokers = [...new Set(brokersOf(error))].toSorted();
+  return publicErrorText(error) + (brokers.length > 0 ? ` (Kafka at ${brokers.join(", ")})` : "");
+}
+
+function brokersOf(error: unknown): readonly string[] {
+  if (!(error instanceof Error)) return [];
+  // kafkajs has a field for the broker, and platformatic only a message.
+  const { broker, code, errors = [] } = error as { broker?: string; code?: unknown; errors?: unknown };
+  const own = code === "PLT_KFK_NETWORK" ? /^Connection to (\S+) failed/.exec(error.message)?.[1] : broker;
+  return own ? [own] : [error.cause, errors].flat().flatMap(brokersOf);
+}
+
 function messagesOf(error: unknown, textOf: (error: Error) => string): readonly string[] {
   const cause = rootCause(error);
   if (!(cause instanceof Error)) return [String(cause)];

@@ -1,7 +1,7 @@
 import { type Logger } from "#runtime/log.ts";
 import { MAX_RETRY_WAIT_MS } from "#runtime/periodic.ts";
 
-import { publicErrorText, EventLogError } from "../errors.ts";
+import { healthErrorText, EventLogError } from "../errors.ts";
 import { countPartitions, waitForAddedPartitions } from "./added-partitions.ts";
 import { type Committer, createCommitter } from "./committer.ts";
 import { type ConsumerAdmin, type ConsumerBackend, type Member } from "./member.ts";
@@ -156,7 +156,7 @@ export function createGroupConsumer(
         if (signal.aborted) break;
         if (performance.now() - startedAt > STABLE_MS) failures = 0;
         failures += 1;
-        membershipProblem = `group ${group} is not consuming: ${publicErrorText(error)}`;
+        membershipProblem = `group ${group} is not consuming: ${healthErrorText(error)}`;
         log.warn("Consuming was interrupted; retrying", { failures, error });
         await pause(backoff(failures, 500, MAX_RETRY_WAIT_MS), signal);
       }
