@@ -3,7 +3,9 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { type KafkaAdmin } from "#event-log/kafka/admin/kafka-admin.ts";
 import { ensureTopics, findTopics, describeUnderReplication } from "#event-log/kafka/admin/topics.ts";
+import { diagnoseKafka } from "#event-log/kafka/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
 import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { type Broker, CLIENTS } from "../support/kafka/broker.ts";
@@ -156,4 +158,50 @@ test("the probe reports too few in-sync replicas until they recover, even with n
     await expect.poll(probe, seconds).toMatch(/cannot accept writes: it has 2 in-sync replicas and needs 3/);
   await victim.start();
   for (const probe of probes) await expect.poll(probe, seconds).toBeUndefined();
+}, 120_000);
+
+// It comes last, because it leaves broker 3 down.
+test("the doctor names a missing broker, which is a problem only if a partition has no leader", async () => {
+  const { cluster } = suite;
+  const [safe, lone] = [brokers.get("kafkajs")!.name("safe"), brokers.get("kafkajs")!.name("lone")];
+  const diagnose = (client: string, topic: string): Promise<Finding[]> =>
+    diagnoseKafka(
+      loadConfig(["kafka", "topics", "deliveryTopics", "delivery", "workers"], {
+        WEIR_KAFKA_BROKERS: cluster.nodes.map(({ address }) => address).join(),
+        WEIR_KAFKA_CLIENT: client,
+        WEIR_KAFKA_REQUEST_TIMEOUT: "5s",
+        WEIR_TOPIC_EVENTS: topic,
+        WEIR_TOPIC_EVENTS_PARTITIONS: "2",
+      }),
+    );
+  /** Checks the finding about brokers with each client, and returns all problems. */
+  async function expectBrokers(topic: string, status: string, text: string): Promise<Finding[]> {
+    const all = await Promise.all(CLIENTS.map((client) => diagnose(client, topic)));
+    const message = expect.stringContaining(text) as string;
+    for (const findings of all)
+      expect(findings.find(({ check }) => check === "Kafka brokers")).toMatchObject({ status, message });
+    return all.flat().filter((each) => each.status === "problem");
+  }
+  const victim = cluster.nodes[2]!;
+  await cluster.topic(safe, [
+    [3, 1, 2],
+    [1, 2, 3],
+  ]);
+  expect(await expectBrokers(safe, "ok", "all replicas are in sync")).toEqual([]);
+
+  victim.proxy.mode = "refuse";
+  await expectBrokers(safe, "problem", `Broker 3 does not answer at ${victim.address}.`);
+  victim.proxy.mode = "pass";
+
+  await victim.stop();
+  await cluster.untilReplaced(victim, safe);
+  const missing = "Broker 3 is missing from the cluster. Partitions of Weir's topics: 2.";
+  const lacking = `${missing} Without a reachable leader: 0. With replicas out of sync: 2.`;
+  expect(await expectBrokers(safe, "note", lacking)).toEqual([]);
+  await victim.start();
+  await cluster.untilInSync(safe);
+
+  await cluster.topic(lone, [[3], [1]]);
+  await victim.stop();
+  await expectBrokers(lone, "problem", `${missing} Without a reachable leader: 1.`);
 }, 120_000);

@@ -44,13 +44,20 @@ const RELEASES = [
   ["2.8", "Produce", 9],
 ] as const;
 
+/** Both libraries' text for LEADER_NOT_AVAILABLE. */
+const NO_LEADER = /There is no leader/;
+
 /** Loads the libraries that {@link diagnoseKafka} needs. */
 export async function loadKafkaLibraries({ kafka }: Pick<Config, "kafka">): Promise<void> {
-  await Promise.all([loadKafkaClient(kafka.client), import("./platformatic/inspector.ts")]);
+  await Promise.all([
+    loadKafkaClient(kafka.client),
+    import("./platformatic/inspector.ts"),
+    import("./diagnose-brokers.ts"),
+  ]);
 }
 
 /**
- * Checks the connection and login, the brokers' version, rights, and the topics' settings and replication. Changes
+ * Checks the connection and login, the brokers and their version, rights, and the topics' settings and replication. Changes
  * nothing, never rejects, and ends within four times the request timeout.
  */
 export async function diagnoseKafka(settings: KafkaDiagnosisSettings, used?: UsedLog): Promise<Finding[]> {
@@ -58,9 +65,10 @@ export async function diagnoseKafka(settings: KafkaDiagnosisSettings, used?: Use
   const client = await loadKafkaClient(connection.client);
   await using admin = client.createAdmin({ connection, log: silentLogger });
   const connected = await checkConnection(admin, connection);
-  if (connected.status === "problem") return [connected];
+  if (connected.status === "problem" && !NO_LEADER.test(connected.message)) return [connected];
 
   const { openInspector } = await import("./platformatic/inspector.ts");
+  const { checkBrokers } = await import("./diagnose-brokers.ts");
   using inspector = openInspector(connection);
   const context = { ...settings, admin, inspector, used };
   const run = (check: string, work: Promise<readonly Finding[]>): Promise<readonly Finding[]> =>
@@ -72,7 +80,11 @@ export async function diagnoseKafka(settings: KafkaDiagnosisSettings, used?: Use
         remedy: "Make sure that every broker's advertised address is reachable from here, then check again.",
       },
     ]);
+  const names = usedTopics(settings).map(({ layout }) => layout.name);
+  const brokers = run("Kafka brokers", checkBrokers(inspector, names, connection.requestTimeoutMs));
+  if (connected.status === "problem") return [connected, ...(await brokers)];
   const findings = await Promise.all([
+    brokers,
     run("Kafka version", checkVersion(context)),
     ...usedTopics(settings).map((topic) =>
       run(`Kafka topic ${topic.layout.name}`, checkAccess(context, topic)),
@@ -123,6 +135,8 @@ function awsRemedy(): string {
 }
 
 function connectionRemedy(message: string): string {
+  if (NO_LEADER.test(message))
+    return "Bring back the missing brokers. kafkajs fails while a partition of any topic has no leader, even if the topic is not Weir's.";
   if (/authentication|SASL/i.test(message)) return "Check WEIR_KAFKA_SASL_MECHANISM and its credentials.";
   if (/certificate|altnames/i.test(message))
     return "Set WEIR_KAFKA_CA_FILE to the brokers' certificate authority. If they require a client certificate, check WEIR_KAFKA_CERT_FILE.";

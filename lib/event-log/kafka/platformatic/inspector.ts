@@ -21,6 +21,7 @@ const TOPIC_AUTHORIZATION_FAILED = 29;
 
 /** Read-only questions for a diagnosis. They have no overall deadline, so abandon them by disposing. */
 export interface Inspector extends Disposable {
+  readonly client: Admin;
   /** The newest version of each protocol API, by name. */
   apiVersions(): Promise<ReadonlyMap<string, number>>;
   /** This login's rights on a topic, or undefined if the brokers do not report them. */
@@ -40,6 +41,7 @@ export function openInspector(connection: ConnectionOptions): Inspector {
     return connectToAny(admin.connections, shuffled(brokers.values()));
   };
   return {
+    client: admin,
     apiVersions: async () =>
       new Map((await admin.listApis()).map(({ name, maxVersion }) => [name, maxVersion])),
     async topicRights(topic) {
