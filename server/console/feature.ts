@@ -4,6 +4,7 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
 import { openBuiltFiles } from "../web-apps/files.ts";
 import { createWebAppRoutes, redirectTo, type WebApp } from "../web-apps/routes.ts";
+import { addressOfResource } from "./addresses.ts";
 
 /** Serves the web console and its sign-in configuration, unless WEIR_CONSOLE or WEIR_TENANTS_ONLY turns it off. */
 export function consoleFeature({ config: { console: settings, jwt, tenants } }: ServerContext): FeatureParts {
@@ -14,6 +15,7 @@ export function consoleFeature({ config: { console: settings, jwt, tenants } }: 
   const app: WebApp = {
     name: "console",
     page: "index.html",
+    redirect: addressOfResource,
     config: {
       oidc: issuer === undefined ? null : { issuer, clientId, scope, audience },
       scopeClaims,

@@ -16,6 +16,8 @@ export interface WebApp {
   readonly head?: string;
   /** The content of config.json. */
   readonly config?: object;
+  /** Where a path with several segments leads, relative to /NAME/. Undefined if it leads nowhere. */
+  readonly redirect?: (path: string, query: URLSearchParams) => string | undefined;
   /** Other origins that it may contact. */
   readonly connectOrigins?: readonly string[];
   /** Other origins from which it may load images. */
@@ -78,7 +80,13 @@ export function createWebAppRoutes(app: WebApp, files: BuiltFiles): readonly Doc
     if (path.startsWith("assets/")) return asset(path.slice("assets/".length), call);
     // An application's routes have one segment, so the page's relative base is the same for all of them.
     if (/^[a-z-]*$/.test(path)) return page();
-    throw notFound(`The ${name} has no such page.`);
+    const target = app.redirect?.(path, call.query);
+    if (target === undefined) throw notFound(`The ${name} has no such page.`);
+    return {
+      status: 302,
+      headers: { location: "../".repeat(path.split("/").length - 1) + target },
+      body: "",
+    };
   }
 
   return [

@@ -127,6 +127,8 @@ test("the console works behind a proxy with a path prefix", async () => {
   await page.reload();
   await page.getByText(`curl ${origin}/tools/weir/v1/events`).waitFor();
   expect(page.url()).toBe(`${origin}/tools/weir/console/events`);
+  await page.goto(`${origin}/tools/weir/console/subscriptions/billing`);
+  await page.getByRole("heading", { name: "billing" }).waitFor();
   expect(outsidePrefix).toEqual([]);
 });
 

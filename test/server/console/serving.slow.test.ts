@@ -28,6 +28,31 @@ describe("without a token, the server", () => {
     expect([status, headers.get("location")]).toEqual([302, "console/"]);
   });
 
+  it.each([
+    ["subscriptions/billing", "subscriptions", { name: "subscriptions/billing" }],
+    [
+      "subscriptions/billing/?tab=settings&name=x",
+      "subscriptions",
+      { name: "subscriptions/billing", tab: "settings" },
+    ],
+    ["subscriptions/billing/deliveries/7", "subscriptions", { name: "subscriptions/billing/deliveries/7" }],
+    ["subscriptions/", "subscriptions", {}],
+    ["tenants/a&b=c+d%2F%23", "tenants", { name: "tenants/a&b=c+d%2F%23" }],
+    ["tenants/acme/subscriptions/orders", "subscriptions", { name: "tenants/acme/subscriptions/orders" }],
+    ["events/%2Fshop:1", "event", { name: "events/%2Fshop:1" }],
+    ["event-types/shop/order:geprüft", "event-types", { name: "eventTypes/shop%2Forder%3Agepr%C3%BCft" }],
+    ["dead-letters/g:t:0:1", "dead-letters", { name: "deadLetters/g:t:0:1" }],
+    ["sources//other.example/", "sources", { name: "sources//other.example" }],
+  ])("redirects /console/%s to its page, under any prefix", async (path, page, params) => {
+    const { status, headers } = await open(`/console/${path}`);
+    const target = new URL(headers.get("location")!, `https://weir.example/tools/console/${path}`);
+    expect([status, target.origin + target.pathname, Object.fromEntries(target.searchParams)]).toEqual([
+      302,
+      `https://weir.example/tools/console/${page}`,
+      params,
+    ]);
+  });
+
   it("serves the page with a strict policy and a new nonce each time", async () => {
     const [first, second] = [await open("/console/events?filter=x"), await open("/console/")];
     const policy = first.headers.get("content-security-policy")!;
@@ -73,18 +98,22 @@ describe("without a token, the server", () => {
     });
   });
 
-  it.each(["assets/missing.js", "assets/../../src/shell/logo.svg", "assets/..%2Findex.html", "a/b"])(
-    "has nothing at /console/%s",
-    async (path) => {
-      // Not fetch, which would normalise the path.
-      const { hostname, port } = new URL(weir.baseUrl);
-      const [response] = await once(
-        get({ hostname, port, path: `/console/${path}`, agent: false }),
-        "response",
-      );
-      expect(response.resume().statusCode).toBe(404);
-    },
-  );
+  it.each([
+    "assets/missing.js",
+    "assets/../../src/shell/logo.svg",
+    "assets/..%2Findex.html",
+    "a/b",
+    "/other.example/",
+    "constructor/x",
+  ])("has nothing at /console/%s", async (path) => {
+    // Not fetch, which would normalise the path.
+    const { hostname, port } = new URL(weir.baseUrl);
+    const [response] = await once(
+      get({ hostname, port, path: `/console/${path}`, agent: false }),
+      "response",
+    );
+    expect(response.resume().statusCode).toBe(404);
+  });
 });
 
 it("asks the provider only for openid if Weir's scopes are roles, as in Keycloak", async () => {
