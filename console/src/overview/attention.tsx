@@ -1,37 +1,43 @@
-import { ChevronRight, CircleAlert, TriangleAlert } from "lucide-react";
+import { CircleAlert, TriangleAlert } from "lucide-react";
+import { useState } from "react";
 import { Link } from "wouter";
 
 import { formatCount } from "../lib/format.ts";
+import { Button } from "../ui/button.tsx";
 import { Panel } from "../ui/panel.tsx";
-import { type Problem } from "./findings.tsx";
+import { Advice, type Problem } from "./findings.tsx";
 
 const MAX_ROWS = 8;
 
-/** Problems with links to their pages, the most serious first. */
+/** Problems with their advice and links to their pages, the most serious first. */
 export function Attention({ problems }: { readonly problems: readonly Problem[] }) {
-  const hidden = problems.length - MAX_ROWS;
+  const [limit, setLimit] = useState(MAX_ROWS);
+  const hidden = problems.length - limit;
   return (
     <Panel
       flush
       className="overview-problems"
       title="Needs attention"
-      description={hidden > 0 && `${formatCount(hidden)} more not shown`}
+      actions={
+        hidden > 0 && (
+          <Button size="small" onClick={() => setLimit(Infinity)}>
+            Show {formatCount(hidden)} more
+          </Button>
+        )
+      }
     >
-      <ul className="overview-list">
-        {problems.slice(0, MAX_ROWS).map(({ tone, title, detail, href: target }) => (
-          <li key={title}>
-            <Link href={target}>
-              {tone === "danger" ? (
-                <CircleAlert className="text-danger" />
-              ) : (
-                <TriangleAlert className="text-warning" />
-              )}
-              <strong className="truncate">{title}</strong>
-              <span className="muted truncate grow" title={detail}>
-                {detail}
-              </span>
-              <ChevronRight className="muted" />
-            </Link>
+      <ul className="overview-findings">
+        {problems.slice(0, limit).map(({ tone, finding, href: target }) => (
+          <li key={finding.code + finding.resource}>
+            {tone === "danger" ? (
+              <CircleAlert className="text-danger" />
+            ) : (
+              <TriangleAlert className="text-warning" />
+            )}
+            <Link href={target}>{finding.title}</Link>
+            <p className="muted">
+              <Advice finding={finding} />
+            </p>
           </li>
         ))}
       </ul>

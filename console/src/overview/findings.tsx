@@ -9,19 +9,18 @@ import {
   type PartSummary,
   StatusService,
 } from "#gen/weir/admin/v1/status_pb.ts";
-import { idOf } from "../admin/values.tsx";
 import { messageOf } from "../api/errors.ts";
 import { useMissingScope } from "../auth/session.ts";
 import { formatTime, plural } from "../lib/format.ts";
 import { zone } from "../lib/preferences.ts";
 import { href } from "../lib/url-state.ts";
 import { Notice, type Tone } from "../ui/feedback.tsx";
+import { piecesOf } from "./advice.ts";
 
 /** A problem or warning that a page explains. */
 export interface Problem {
   readonly tone: Tone;
-  readonly title: string;
-  readonly detail: string;
+  readonly finding: Finding;
   readonly page: string;
   readonly href: string;
 }
@@ -32,6 +31,7 @@ const MAX_NOTES = 5;
 const PAGES: Readonly<Record<string, string>> = {
   consumers: "/consumers",
   "dead letters": "/dead-letters",
+  "dead-letter expiry": "/dead-letters",
   outboxes: "/outboxes",
   subscriptions: "/subscriptions",
   sources: "/sources",
@@ -70,9 +70,7 @@ export function useFindings(): {
 export function problemsOf(findings: readonly Finding[]): Problem[] {
   return findings.flatMap((each) => {
     const link = linkOf(each);
-    return link && !isNote(each)
-      ? { ...link, tone: toneOf(each), title: each.title, detail: textOf(each) }
-      : [];
+    return link && !isNote(each) ? { ...link, tone: toneOf(each), finding: each } : [];
   });
 }
 
@@ -82,7 +80,7 @@ export function Banners({ findings }: { readonly findings: readonly Finding[] })
     .filter((each) => !isNote(each) && linkOf(each) === undefined)
     .map((each) => (
       <Notice key={each.code + each.resource} tone={toneOf(each)}>
-        <strong>{each.title}.</strong> {textOf(each)}
+        <strong>{each.title}.</strong> <Advice finding={each} />
       </Notice>
     ));
 }
@@ -93,21 +91,11 @@ export function Notes({ findings }: { readonly findings: readonly Finding[] }) {
   if (notes.length === 0) return null;
   return (
     <Notice>
-      {notes.slice(0, MAX_NOTES).map((each) => {
-        const link = each.resource && linkOf(each);
-        return (
-          <div key={each.code + each.resource}>
-            <strong>{each.title}.</strong>{" "}
-            {link ? (
-              <>
-                See <Link href={link.href}>{idOf(each.resource)}</Link>.
-              </>
-            ) : (
-              textOf(each)
-            )}
-          </div>
-        );
-      })}
+      {notes.slice(0, MAX_NOTES).map((each) => (
+        <div key={each.code + each.resource}>
+          <strong>{each.title}.</strong> <Advice finding={each} />
+        </div>
+      ))}
       {notes.length > MAX_NOTES && `${plural(notes.length - MAX_NOTES, "more note")} not shown`}
     </Notice>
   );
@@ -130,21 +118,37 @@ export function Skipped({ parts }: { readonly parts: readonly PartSummary[] }) {
   );
 }
 
+/** What a finding says, in full. Its last error comes from another system, and so stays plain text. */
+export function Advice({ finding: { detail, lastError, since } }: { readonly finding: Finding }) {
+  return (
+    <>
+      {since && `Since ${formatTime(since, zone.get())}. `}
+      {lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}
+      {piecesOf(detail).map((piece, index) => {
+        if (typeof piece === "string") return piece;
+        if ("command" in piece) return <code key={index}>{piece.command}</code>;
+        return (
+          <Link key={index} href={piece.href}>
+            {piece.label}
+          </Link>
+        );
+      })}
+    </>
+  );
+}
+
 function linkOf({ resource, part }: Finding): Pick<Problem, "page" | "href"> | undefined {
   const [collection = "", id = "-"] = (resource || part).split("/");
   const page = PAGES[collection];
   return page === undefined ? undefined : { page, href: id === "-" ? page : href(page, { name: resource }) };
 }
 
-function isNote({ severity }: Finding): boolean {
+/** Whether a finding is only for information. */
+export function isNote({ severity }: Finding): boolean {
   return severity === FindingSeverity.NOTE;
 }
 
-function toneOf({ severity }: Finding): Tone {
+/** The colour of a problem or warning. */
+export function toneOf({ severity }: Finding): Tone {
   return severity === FindingSeverity.WARNING ? "warning" : "danger";
-}
-
-function textOf({ detail, lastError, since }: Finding): string {
-  const start = since ? `Since ${formatTime(since, zone.get())}. ` : "";
-  return `${start}${lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}${detail}`;
 }

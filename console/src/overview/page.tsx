@@ -15,7 +15,15 @@ import { Panel } from "../ui/panel.tsx";
 import { Attention } from "./attention.tsx";
 import { useBreakdown } from "./breakdown.ts";
 import { type Figure, useFigures } from "./figures.ts";
-import { Banners, Notes, problemsOf, Skipped, useFindings } from "./findings.tsx";
+import {
+  Banners,
+  isNote,
+  Notes,
+  problemsOf,
+  Skipped,
+  toneOf as toneOfFinding,
+  useFindings,
+} from "./findings.tsx";
 import { FlowPanel } from "./flow/panel.tsx";
 import { Storage } from "./storage.tsx";
 import { useOwnSubscriptions } from "./subscriptions.ts";
@@ -35,6 +43,7 @@ export default function OverviewPage() {
   const { figures, isComplete } = useFigures(range.hours, period, query, own);
   const { findings, skipped, isClear } = useFindings();
   const problems = problemsOf(findings);
+  const urgent = findings.filter((each) => !isNote(each));
   // The flow already marks the subscriptions that have a problem.
   const toneOf = ({ href }: Figure): Tone | undefined =>
     href === "/subscriptions" ? undefined : problems.find(({ page }) => page === href)?.tone;
@@ -48,9 +57,9 @@ export default function OverviewPage() {
     <Page
       title="Overview"
       status={
-        problems[0] ? (
-          <Badge tone={problems[0].tone}>
-            {plural(problems.length, "thing needs", "things need")} attention
+        urgent[0] ? (
+          <Badge tone={toneOfFinding(urgent[0])}>
+            {plural(urgent.length, "thing needs", "things need")} attention
           </Badge>
         ) : (
           isClear && isComplete && <Badge tone="success">No problems found</Badge>
