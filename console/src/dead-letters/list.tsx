@@ -16,7 +16,6 @@ import { Select } from "../ui/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
-import { FailedDeliveriesNotice } from "./failed-deliveries.tsx";
 import { REASONS, StateBadge } from "./labels.tsx";
 import { ReplayDialog } from "./replay-dialog.tsx";
 import { ResolveDialog, type ResolveSelection } from "./resolve-dialog.tsx";
@@ -118,7 +117,6 @@ export function DeadLetterList() {
                 continues it.
               </Notice>
             )}
-            {deadLetters.length === 0 && <FailedDeliveriesNotice />}
             <Table
               label="Dead letters"
               columns={[

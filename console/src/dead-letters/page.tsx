@@ -12,6 +12,7 @@ import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Loaded } from "../ui/panel.tsx";
 import { DeadLetterDetail } from "./detail.tsx";
+import { FailedDeliveriesNotice } from "./failed-deliveries.tsx";
 import { DeadLetterList } from "./list.tsx";
 import { OpenRedriveNotice, RedriveDetail, RedriveList, useOpenRedrive } from "./redrives.tsx";
 import { StartRedriveDialog } from "./start-redrive.tsx";
@@ -61,6 +62,7 @@ function Lists() {
       }
     >
       {open && <OpenRedriveNotice redrive={open} />}
+      <FailedDeliveriesNotice />
       <Depth />
       {tab === "redrives" ? <RedriveList /> : <DeadLetterList />}
       {isStarting && <StartRedriveDialog onClose={() => setStarting(false)} />}
