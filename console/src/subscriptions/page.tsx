@@ -2,17 +2,23 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Plus, Webhook } from "lucide-react";
 import { lazy } from "react";
 
-import { type Subscription, SubscriptionService, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import {
+  ConditionSeverity,
+  type Subscription,
+  SubscriptionService,
+  SubscriptionState,
+} from "#gen/weir/v1/subscription_pb.ts";
 import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { formatTenantName } from "#sdk/index.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, usePageToken } from "../admin/navigation.tsx";
 import { Dash, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
+import { toMs } from "../lib/format.ts";
 import { href, setParams, useParams, useUrlState } from "../lib/url-state.ts";
 import { TenantPicker } from "../tenants/picker.tsx";
 import { Button } from "../ui/button.tsx";
-import { EmptyState } from "../ui/feedback.tsx";
+import { EmptyState, Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
@@ -41,10 +47,12 @@ const LATE: Column<Subscription> = {
   width: 80,
   align: "right",
   cell: formatLate,
+  sortBy: ({ health }) => Number(health?.late ?? 0),
 };
 
 const NAME: Column<Subscription> = {
   header: "Subscription",
+  sortBy: ({ name }) => subscriptionLabel(name),
   cell: ({ name, description }) => (
     <span title={description}>
       {subscriptionLabel(name)}{" "}
@@ -55,9 +63,13 @@ const NAME: Column<Subscription> = {
   ),
 };
 
+const { OK, NOTE, WARNING, PROBLEM } = ConditionSeverity;
+const URGENCY: readonly (ConditionSeverity | undefined)[] = [OK, NOTE, WARNING, PROBLEM];
+
 const STATUS: Column<Subscription> = {
   header: "Status",
   width: 116,
+  sortBy: ({ condition }) => URGENCY.indexOf(condition?.severity),
   cell: (subscription) => <StatusBadge subscription={subscription} />,
 };
 
@@ -76,16 +88,45 @@ const COLUMNS: readonly Column<Subscription>[] = [
       <Text className={filter === "" ? "muted" : "mono muted"}>{filter || "Every event"}</Text>
     ),
   },
-  { header: "Backlog", width: 90, align: "right", cell: formatBacklog },
+  {
+    header: "Backlog",
+    width: 90,
+    align: "right",
+    cell: formatBacklog,
+    sortBy: ({ health }) => Number(health?.backlog ?? 0),
+  },
+  {
+    header: "Oldest waiting",
+    wideOnly: true,
+    width: 120,
+    align: "right",
+    cell: ({ health }) => <Time value={health?.oldestPendingTime} relative />,
+    sortBy: ({ health }) => -toMs(health?.oldestPendingTime ?? Infinity),
+  },
   LATE,
-  { header: "Scheduled", wideOnly: true, width: 96, align: "right", cell: formatScheduled },
-  { header: "Failed", wideOnly: true, width: 80, align: "right", cell: formatFailed },
+  {
+    header: "Scheduled",
+    wideOnly: true,
+    width: 96,
+    align: "right",
+    cell: formatScheduled,
+    sortBy: ({ health }) => Number(health?.scheduled ?? 0),
+  },
+  {
+    header: "Failed",
+    wideOnly: true,
+    width: 80,
+    align: "right",
+    cell: formatFailed,
+    sortBy: ({ health }) => Number(health?.failed ?? 0),
+  },
   {
     header: "Last success",
     wideOnly: true,
     width: 124,
     align: "right",
     cell: ({ health }) => <Time value={health?.lastSuccessTime} relative />,
+    sortBy: ({ health }) => toMs(health?.lastSuccessTime ?? 0),
   },
 ];
 
@@ -103,6 +144,7 @@ const EXPECTATION_COLUMNS: readonly Column<Subscription>[] = [
     width: 90,
     align: "right",
     cell: (each) => (each.expect ? formatOverdue(each) : <Dash />),
+    sortBy: ({ health }) => Number(health?.overdue ?? 0),
   },
   {
     header: "Last match",
@@ -110,6 +152,7 @@ const EXPECTATION_COLUMNS: readonly Column<Subscription>[] = [
     width: 124,
     align: "right",
     cell: ({ health }) => <Time value={health?.lastMatchTime} relative />,
+    sortBy: ({ health }) => toMs(health?.lastMatchTime ?? 0),
   },
 ];
 
@@ -143,10 +186,11 @@ export default function SubscriptionsPage() {
 function SubscriptionList() {
   const [[text], [chosen], [tenant]] = [useUrlState("query"), useUrlState("show"), useUrlState("tenant")];
   const parent = tenant === "-" ? "tenants/-" : tenant && formatTenantName(tenant);
+  const [[sort], pageToken] = [useUrlState("sort"), usePageToken()];
   const view = VIEWS.find(({ value }) => value === chosen) ?? VIEWS[0];
   const query = useQuery(
     SubscriptionService.method.listSubscriptions,
-    { ...view.request, parent, query: text, includeExpectations: true, pageToken: usePageToken() },
+    { ...view.request, parent, query: text, includeExpectations: true, pageToken },
     { refetchInterval: 5000 },
   );
   return (
@@ -185,6 +229,9 @@ function SubscriptionList() {
       <Panel flush query={query}>
         {({ subscriptions, nextPageToken }) => (
           <>
+            {sort !== "" && nextPageToken + pageToken !== "" && (
+              <Notice>Only the subscriptions on this page are sorted. The list has more pages.</Notice>
+            )}
             <Tables subscriptions={subscriptions} />
             {subscriptions.length === 0 &&
               (text !== "" || tenant !== "" || view.value !== "" ? (

@@ -1,7 +1,9 @@
+import { ArrowDown, ArrowUp } from "lucide-react";
 import { type MouseEvent, type ReactNode, useRef } from "react";
 import { Link, useLocation } from "wouter";
 
 import { useKeys } from "../lib/keys.ts";
+import { useUrlState } from "../lib/url-state.ts";
 
 /** One column of a Table. */
 export interface Column<Row> {
@@ -17,6 +19,8 @@ export interface Column<Row> {
   readonly hideHeader?: boolean;
   /** Shown instead of the header's text. A column with a control never holds the row's link. */
   readonly control?: ReactNode;
+  /** Lets a click on the header sort the rows: text from A to Z, and numbers from the largest. A second click reverses that. */
+  readonly sortBy?: (row: Row) => string | number;
 }
 
 interface TableProps<Row> {
@@ -35,6 +39,7 @@ const MIN_COLUMN_WIDTH = 120;
 /** A table with one line per row. Long cells are truncated. */
 export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: TableProps<Row>) {
   const [, navigate] = useLocation();
+  const [sort, setSort] = useUrlState("sort");
   const body = useRef<HTMLTableSectionElement>(null);
   const move = (step: number): void => {
     // Only one table gets the key, so it moves through the rows of all tables on the page.
@@ -50,6 +55,19 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
     if (rowHref && !target.closest("a, button, input, label") && getSelection()?.isCollapsed)
       navigate(rowHref(row));
   };
+  const sorted = columns.find(({ header }) => header === sort.replace(/^-/, ""));
+  const isDescending = sort.startsWith("-");
+  const heading = ({ header, hideHeader, sortBy }: Column<Row>): ReactNode => {
+    if (sortBy === undefined) return <span className={hideHeader ? "visually-hidden" : ""}>{header}</span>;
+    const isSorted = header === sorted?.header;
+    const descends = isSorted ? !isDescending : rows.some((row) => typeof sortBy(row) === "number");
+    return (
+      <button type="button" className="table-sort" onClick={() => setSort(descends ? `-${header}` : header)}>
+        {header}
+        {isSorted && (isDescending ? <ArrowDown /> : <ArrowUp />)}
+      </button>
+    );
+  };
   const linkColumn = columns.findIndex(({ control }) => control === undefined);
   const minWidth = columns.reduce((sum, { width = MIN_COLUMN_WIDTH }) => sum + width, 0);
   return (
@@ -57,15 +75,22 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
       <table className="table" aria-label={label} style={{ minWidth }}>
         <thead>
           <tr>
-            {columns.map(({ header, width, align, wideOnly, hideHeader, control }) => (
-              <th key={header} scope="col" style={{ width }} data-align={align} data-wide-only={wideOnly}>
-                {control ?? <span className={hideHeader ? "visually-hidden" : ""}>{header}</span>}
+            {columns.map((column) => (
+              <th
+                key={column.header}
+                scope="col"
+                style={{ width: column.width }}
+                data-align={column.align}
+                data-wide-only={column.wideOnly}
+                aria-sort={column === sorted ? (isDescending ? "descending" : "ascending") : undefined}
+              >
+                {column.control ?? heading(column)}
               </th>
             ))}
           </tr>
         </thead>
         <tbody ref={body}>
-          {rows.map((row) => (
+          {inOrder(rows, sorted?.sortBy, isDescending).map((row) => (
             <tr key={rowKey(row)} data-link={rowHref && true} onClick={(event) => open(event, row)}>
               {columns.map(({ header, cell, align, wideOnly }, index) => (
                 <td key={header} data-align={align} data-wide-only={wideOnly}>
@@ -84,4 +109,13 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
       </table>
     </div>
   );
+}
+
+function inOrder<Row>(
+  rows: readonly Row[],
+  by: Column<Row>["sortBy"],
+  isDescending: boolean,
+): readonly Row[] {
+  if (by === undefined) return rows;
+  return rows.toSorted((a, b) => (Number(by(a) > by(b)) - Number(by(a) < by(b))) * (isDescending ? -1 : 1));
 }
