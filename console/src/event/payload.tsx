@@ -1,3 +1,5 @@
+import "./event.css";
+
 import { Download } from "lucide-react";
 import { useMemo } from "react";
 

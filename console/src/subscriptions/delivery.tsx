@@ -5,7 +5,9 @@ import { Ban, RotateCcw } from "lucide-react";
 import { type ReactNode, useState } from "react";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { isReceived, notesOn } from "#frontend/deliveries/notes.ts";
+import { attributeOf } from "#sdk/index.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api, LIVE } from "../admin/clients.ts";
 import { DetailPage, useHrefWith } from "../admin/navigation.tsx";
@@ -15,22 +17,27 @@ import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Panel } from "../ui/panel.tsx";
+import { Loaded, Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { toast } from "../ui/toast.tsx";
 import { AttemptList } from "./attempt.tsx";
 import { DeliveryBadge } from "./deliveries.tsx";
+import { DeliveryPayload, useEventOf } from "./delivery-payload.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 import { DismissButton } from "./expectations/follow-ups.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
 import { describeQueued, RetryButton } from "./retry-button.tsx";
 
 const WRITE = "subscriptions.write";
 
-/** One delivery with the response to each attempt. */
+/** One delivery with its event, and the response to each attempt. */
 export function DeliveryDetail({ name }: { readonly name: string }) {
   const query = useQuery(DeliveryService.method.getDelivery, { name }, LIVE);
   const subscription = subscriptionOf(name);
   const current = query.data?.delivery;
+  const owner = useQuery(SubscriptionService.method.getSubscription, { name: subscription }).data
+    ?.subscription;
+  const receiver = owner ? destinationOf(owner).receiver : "receiver";
   const notes = current && notesOn(current).join(" ");
   return (
     <DetailPage
@@ -39,47 +46,59 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
       status={current && <DeliveryBadge delivery={current} />}
       actions={
         current &&
-        (current.deadlineTime ? <FollowUpActions delivery={current} /> : <Actions delivery={current} />)
+        (current.deadlineTime ? (
+          <FollowUpActions delivery={current} />
+        ) : (
+          <Actions delivery={current} receiver={receiver} />
+        ))
       }
     >
       {notes && <Notice tone="neutral">{notes}</Notice>}
-      <div className="admin-split">
-        {!current?.deadlineTime && (
-          <Panel title="Attempts" description="Newest first" query={query}>
-            {({ delivery }) => <AttemptList attempts={delivery?.attempts ?? []} />}
-          </Panel>
-        )}
-        {current && (
-          <Panel title="Delivery">
-            <Details
-              items={[
-                [
-                  "Event",
-                  <EventLink
-                    name={current.event}
-                    time={current.eventTime && toJson(TimestampSchema, current.eventTime)}
-                  />,
-                ],
-                ["Event type", current.eventType && <code>{current.eventType}</code>],
-                [
-                  current.endTime ? "Ended because" : "Reason",
-                  current.failureReason && humanize(current.failureReason),
-                ],
-                ["Attempts used", current.deadlineTime ? undefined : current.attemptCount],
-                ["Postponed", current.postponeCount > 0 ? plural(current.postponeCount, "time") : undefined],
-                timingOf(current),
-                ["Created", <Time value={current.createTime} precise />],
-                ["Finished", current.endTime && <Time value={current.endTime} precise />],
-                [
-                  "Webhook ID",
-                  current.deadlineTime ? undefined : current.webhookId && <code>{current.webhookId}</code>,
-                ],
-              ]}
-            />
-          </Panel>
-        )}
-      </div>
+      <Loaded query={query}>
+        {({ delivery }) => delivery && <Panels delivery={delivery} receiver={receiver} />}
+      </Loaded>
     </DetailPage>
+  );
+}
+
+interface DeliveryProps {
+  readonly delivery: Delivery;
+  readonly receiver: string;
+}
+
+function Panels({ delivery, receiver }: DeliveryProps) {
+  const { event, eventTime, eventType, deadlineTime, endTime, failureReason, postponeCount, webhookId } =
+    delivery;
+  const stored = useEventOf(delivery);
+  const subject = attributeOf(stored.query.data?.event?.cloudEvent, "subject") ?? delivery.eventSubject;
+  const hasWebhookId = !deadlineTime && receiver !== "consumer";
+  return (
+    <div className="columns">
+      <div className="stack">
+        <Panel title="Delivery">
+          <Details
+            items={[
+              ["Event", <EventLink name={event} time={eventTime && toJson(TimestampSchema, eventTime)} />],
+              ["Event type", eventType && <code>{eventType}</code>],
+              ["Subject", subject && <code>{subject}</code>],
+              [endTime ? "Ended because" : "Reason", failureReason && humanize(failureReason)],
+              ["Attempts used", deadlineTime ? undefined : delivery.attemptCount],
+              ["Postponed", postponeCount > 0 ? plural(postponeCount, "time") : undefined],
+              timingOf(delivery),
+              ["Created", <Time value={delivery.createTime} precise />],
+              ["Finished", endTime && <Time value={endTime} precise />],
+              ["Webhook ID", hasWebhookId ? webhookId && <code>{webhookId}</code> : undefined],
+            ]}
+          />
+        </Panel>
+        <DeliveryPayload {...stored} />
+      </div>
+      {!deadlineTime && (
+        <Panel title="Attempts" description="Newest first">
+          <AttemptList attempts={delivery.attempts} receiver={receiver} />
+        </Panel>
+      )}
+    </div>
   );
 }
 
@@ -101,7 +120,8 @@ function FollowUpActions({ delivery }: { readonly delivery: Delivery }) {
   );
 }
 
-function Actions({ delivery }: { readonly delivery: Delivery }) {
+function Actions({ delivery, receiver }: DeliveryProps) {
+  const isPull = receiver === "consumer";
   const { name, state, canRetry, retryEffect } = delivery;
   const [isResending, setResending] = useState(false);
   return (
@@ -110,7 +130,7 @@ function Actions({ delivery }: { readonly delivery: Delivery }) {
         <ActionButton
           icon={Ban}
           scope={WRITE}
-          warning="Weir stops trying to deliver this event, unless you retry it later. A request that is in flight may still arrive."
+          warning={`Weir stops trying to deliver this event, unless you retry it later. ${isPull ? "A consumer that has already pulled it may still handle it." : "A request that is in flight may still arrive."}`}
           run={() => api.deliveries.cancelDelivery({ name })}
           done={({ warnings }) => ["Delivery cancelled.", ...warnings].join(" ")}
         >
@@ -131,7 +151,7 @@ function Actions({ delivery }: { readonly delivery: Delivery }) {
       {isResending && (
         <ConfirmDialog
           title="Send this event again"
-          description="The receiver already has this event or a later event. The webhook-id stays the same."
+          description={`The ${receiver} already has this event or a later event. ${isPull ? "A consumer with an inbox skips an event that it has handled." : "The webhook-id stays the same."}`}
           plan={() => api.deliveries.getDelivery({ name })}
           phrase="send"
           action="Send again"

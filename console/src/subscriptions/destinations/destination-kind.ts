@@ -9,6 +9,8 @@ import { type Parser } from "./values.ts";
 /** How the console and the portal show and edit one kind of destination. */
 export interface DestinationKind<Message = NonNullable<Subscription["destination"]["value"]>> {
   readonly label: string;
+  /** What gets its deliveries, as a noun for sentences. */
+  readonly receiver: "endpoint" | "queue" | "consumer";
   /** Weir sends its deliveries, so it has a circuit and statuses to retry, and can be tested. */
   readonly isPush: boolean;
   readonly hasSigningKey: boolean;

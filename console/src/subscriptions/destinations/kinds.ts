@@ -21,6 +21,7 @@ export function destinationOf({ destination }: Subscription) {
   const message = destination.value!;
   return {
     label: kind?.label ?? "Destination",
+    receiver: kind?.receiver ?? "receiver",
     isPush: kind?.isPush ?? false,
     hasSigningKey: kind?.hasSigningKey ?? false,
     address: kind?.address(message) ?? "",

@@ -7,6 +7,7 @@ import type { DestinationKind } from "./destination-kind.ts";
 
 export const PULL: DestinationKind<Pull> = {
   label: "Pull",
+  receiver: "consumer",
   isPush: false,
   hasSigningKey: false,
   address: () => "Pull",

@@ -7,6 +7,7 @@ import { limitDetails, LimitFields, readLimits } from "./limits.tsx";
 
 export const SQS: DestinationKind<SqsQueue> = {
   label: "Amazon SQS",
+  receiver: "queue",
   isPush: true,
   hasSigningKey: false,
   address: ({ queueUrl }) => queueUrl,

@@ -17,6 +17,7 @@ import { readSender, senderDetails, SenderFields } from "./webhook-sender.tsx";
 
 export const WEBHOOK: DestinationKind<Webhook> = {
   label: "Webhook",
+  receiver: "endpoint",
   isPush: true,
   hasSigningKey: true,
   address: ({ url }) => url,
