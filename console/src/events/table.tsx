@@ -1,6 +1,6 @@
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { ArrowDown, ArrowUp } from "lucide-react";
-import { memo, type MouseEvent, type RefObject, useEffect, useState } from "react";
+import { memo, type MouseEvent, type RefObject, useEffect, useState, useSyncExternalStore } from "react";
 import { Link, useLocation } from "wouter";
 
 import { formatBytes } from "../lib/format.ts";
@@ -8,8 +8,20 @@ import { useKeys } from "../lib/keys.ts";
 import { SeverityLabel } from "../ui/severity.tsx";
 import { Time } from "../ui/time.tsx";
 import { cellText, eventHref, type EventRow, type Row, timeOf } from "./rows.ts";
+import { DEFAULT_COLUMNS } from "./view.ts";
 
 const TIME_WIDTH = 200;
+
+const PHONE = matchMedia("(width < 800px)");
+
+/** On a phone, these replace the default columns, and share two lines with the time. */
+const PHONE_COLUMNS = ["type", "severity", "subject"];
+const PHONE_ROW_HEIGHT = 48;
+
+function watchPhone(onChange: () => void): () => void {
+  PHONE.addEventListener("change", onChange);
+  return () => PHONE.removeEventListener("change", onChange);
+}
 
 const FIXED_WIDTHS = new Map([
   ["severity", 84],
@@ -45,7 +57,7 @@ interface EventTableProps {
 /** A table that renders only the visible rows. The keys j and k select a row, and Enter opens it. */
 export function EventTable({
   rows,
-  columns,
+  columns: chosen,
   scroller,
   selected,
   onSelect,
@@ -54,9 +66,12 @@ export function EventTable({
   onScroll,
 }: EventTableProps) {
   const [, navigate] = useLocation();
-  const [rowHeight] = useState(() =>
+  const [usualHeight] = useState(() =>
     parseInt(getComputedStyle(document.body).getPropertyValue("--event-row")),
   );
+  const hasTwoLines =
+    useSyncExternalStore(watchPhone, () => PHONE.matches) && chosen.join() === DEFAULT_COLUMNS.join();
+  const [columns, rowHeight] = hasTwoLines ? [PHONE_COLUMNS, PHONE_ROW_HEIGHT] : [chosen, usualHeight];
   const selectedIndex = selected === undefined ? -1 : rows.findIndex(({ key }) => key === selected);
   const virtualizer = useVirtualizer({
     count: rows.length,
@@ -69,6 +84,7 @@ export function EventTable({
     overscan: 6,
     useFlushSync: false,
   });
+  useEffect(() => virtualizer.measure(), [virtualizer, rowHeight]);
   const items = virtualizer.getVirtualItems();
   const isNearEnd = (items.at(-1)?.index ?? 0) >= rows.length - 20;
   useEffect(() => {
@@ -99,11 +115,14 @@ export function EventTable({
     return width === undefined ? `minmax(0, ${SHARES.get(column) ?? 1}fr)` : `${width}px`;
   });
   const minWidth = columns.reduce((sum, column) => sum + (FIXED_WIDTHS.get(column) ?? 130), TIME_WIDTH);
-  const style = { minWidth, "--tracks": tracks.join(" ") };
+  const style = hasTwoLines
+    ? { "--event-row": `${rowHeight}px`, minWidth: 0 }
+    : { minWidth, "--tracks": tracks.join(" ") };
   return (
     <div
       ref={scroller}
       className="event-table"
+      data-two-lines={hasTwoLines || undefined}
       role="table"
       aria-label="Events"
       aria-rowcount={rows.length + 1}
