@@ -102,6 +102,16 @@ test("storing continues through a rolling restart", async () => {
   await expectStoring();
 }, 240_000);
 
+test("Weir starts and stores while another application's topic has no leader", async () => {
+  const broker = cluster.nodes[2]!;
+  await cluster.topic("not-weirs", [[3]]);
+  await broker.stop();
+  await Promise.all(all.map(({ weir }) => weir.restartServer()));
+  await expectStoring();
+  await broker.start();
+  for (const { weir } of all) await cluster.untilInSync(weir.topic);
+}, 240_000);
+
 test.each(CLIENTS)(
   "with %s, every acknowledged event was stored once, and no loss is reported",
   async (client) => {

@@ -44,9 +44,6 @@ const RELEASES = [
   ["2.8", "Produce", 9],
 ] as const;
 
-/** Both libraries' text for LEADER_NOT_AVAILABLE. */
-const NO_LEADER = /There is no leader/;
-
 /** Loads the libraries that {@link diagnoseKafka} needs. */
 export async function loadKafkaLibraries({ kafka }: Pick<Config, "kafka">): Promise<void> {
   await Promise.all([
@@ -65,7 +62,7 @@ export async function diagnoseKafka(settings: KafkaDiagnosisSettings, used?: Use
   const client = await loadKafkaClient(connection.client);
   await using admin = client.createAdmin({ connection, log: silentLogger });
   const connected = await checkConnection(admin, connection);
-  if (connected.status === "problem" && !NO_LEADER.test(connected.message)) return [connected];
+  if (connected.status === "problem") return [connected];
 
   const { openInspector } = await import("./platformatic/inspector.ts");
   const { checkBrokers } = await import("./diagnose-brokers.ts");
@@ -81,10 +78,8 @@ export async function diagnoseKafka(settings: KafkaDiagnosisSettings, used?: Use
       },
     ]);
   const names = usedTopics(settings).map(({ layout }) => layout.name);
-  const brokers = run("Kafka brokers", checkBrokers(inspector, names, connection.requestTimeoutMs));
-  if (connected.status === "problem") return [connected, ...(await brokers)];
   const findings = await Promise.all([
-    brokers,
+    run("Kafka brokers", checkBrokers(inspector, names, connection.requestTimeoutMs)),
     run("Kafka version", checkVersion(context)),
     ...usedTopics(settings).map((topic) =>
       run(`Kafka topic ${topic.layout.name}`, checkAccess(context, topic)),
@@ -135,8 +130,6 @@ function awsRemedy(): string {
 }
 
 function connectionRemedy(message: string): string {
-  if (NO_LEADER.test(message))
-    return "Bring back the missing brokers. kafkajs fails while a partition of any topic has no leader, even if the topic is not Weir's.";
   if (/authentication|SASL/i.test(message)) return "Check WEIR_KAFKA_SASL_MECHANISM and its credentials.";
   if (/certificate|altnames/i.test(message))
     return "Set WEIR_KAFKA_CA_FILE to the brokers' certificate authority. If they require a client certificate, check WEIR_KAFKA_CERT_FILE.";

@@ -8,6 +8,7 @@ import { addCodecs } from "./codecs.ts";
 import { type CoordinatorFinder, keepGroupDenials } from "./coordinator.ts";
 import { adaptFetchSize, type FetchingBroker } from "./fetch-size.ts";
 import { tolerateHungBrokers } from "./hung-brokers.ts";
+import { ignoreOtherTopics } from "./other-topics.ts";
 import { exposeGroupClient, type GroupClient } from "./supervise.ts";
 
 const VERSION = "2.2.4";
@@ -48,6 +49,7 @@ function loadPatched(): typeof import("kafkajs") {
     keepGroupDenials(load<PatchedClass<CoordinatorFinder>>("cluster/index.js").prototype);
     exposeGroupClient(load<PatchedClass<GroupClient>>("consumer/consumerGroup.js").prototype);
     tolerateHungBrokers(load);
+    ignoreOtherTopics(load("protocol/requests/metadata/index.js"));
     queue[PATCHED] = true;
   }
   const library = require("kafkajs") as typeof import("kafkajs");
