@@ -57,7 +57,8 @@ function explainMissing({ outbox, stateTime }: OutboxEntry, isBeforeLogStart: bo
     ? "It has expired, was skipped, or was lost in a restore or a failover."
     : "It was lost, as happens in a restore or in a failover to a replica that was behind.";
   return (
-    `${formatOutboxName(outbox)} published this event, but it is neither stored nor in the event log. ${cause} To send it ` +
-    `again, run \`${weirCommand(`outbox resend ${outbox} --since ${since}`)}\`, or give an earlier time if more is missing.`
+    `${formatOutboxName(outbox)} published this event, but it is neither stored nor in the event log. ${cause} ` +
+    `If \`${weirCommand("status")}\` reports the loss, use the resend command in that report, which also covers earlier lost events and so keeps their order. ` +
+    `Otherwise run \`${weirCommand(`outbox resend ${outbox} --since ${since}`)}\`, or give an earlier time if more is missing.`
   );
 }

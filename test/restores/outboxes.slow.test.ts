@@ -258,6 +258,7 @@ test("the journey of a lost event names the command that brings it back, even if
   const where = async (name: string) => (await cli("where", name)).stdout;
   for (const name of names) {
     expect(await where(name)).toContain("It was lost");
+    expect(await where(name)).toMatch(/status` reports the loss, use the resend command in that report/);
     expect(await where(name)).not.toMatch(/in ?flight/i);
   }
 
