@@ -139,6 +139,6 @@ export function createReporter(
 }
 
 const SKIP_ADVICE =
-  "The likely cause is another subscription with the same inbox name, so give each subscription its own. After a recovery, a restore or a crash, some skips are expected.";
+  "That is expected after a recovery, a restore or a crash. Otherwise another subscription probably has the same inbox name, so give each subscription its own.";
 const SPLIT_ADVICE =
   "The handler gets its other events again. To avoid that, call fail on the delivery that has failed, or use consume for work on single events.";

@@ -21,8 +21,8 @@ MAX_ERROR_CALLS = 100
 MIN_SKIPS = 5
 SKIP_WARNING = (
     "The inbox %s keeps skipping events on their first attempt, because they were already marked as handled. "
-    "The likely cause is another subscription with the same inbox name, so give each subscription its own. "
-    "After a recovery, a restore or a crash, some skips are expected."
+    "That is expected after a recovery, a restore or a crash. "
+    "Otherwise another subscription probably has the same inbox name, so give each subscription its own."
 )
 
 
