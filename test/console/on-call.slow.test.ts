@@ -19,6 +19,14 @@ const isWhole = (element: Locator): Promise<boolean> =>
     PHONE.width,
   );
 
+/** The second lines that a phone shows in a row's cells. */
+const secondLines = (row: Locator): Promise<string> =>
+  row.evaluate((each) =>
+    [...each.children]
+      .map((cell) => cell.ownerDocument.defaultView.getComputedStyle(cell, "::after").content)
+      .join(" "),
+  );
+
 let clients: Clients;
 /** The page of each order's failed mail. */
 const paths = new Map<string, string>();
@@ -88,6 +96,7 @@ it("shows the age of each backlog, and sorts the subscriptions", async () => {
   await button(page, "Backlog").click();
   await page.reload();
   await order().toEqual(["mail", "warehouse", "billing"]);
+  expect(await secondLines(rows(page, "Subscriptions").last())).toMatch(/ago|just now/);
   await screenshot(page, "subscriptions-sorted-phone");
 });
 
@@ -123,6 +132,13 @@ it("gives a finding's whole advice, with links in place of commands, and leads f
   await rows(page, "Dead letters").first().waitFor();
   await page.getByRole("link", { name: "the failed deliveries of mail" }).waitFor();
   await screenshot(page, "dead-letters-and-failures-phone");
+
+  await page.getByRole("link", { name: "the failed deliveries of mail" }).click();
+  const failed = rows(page, "Deliveries").first();
+  await expect.poll(async () => (await failed.boundingBox())!.y).toBeLessThan(PHONE.height - 40);
+  expect(await isWhole(failed)).toBe(true);
+  expect(await secondLines(failed)).toMatch(/order-\d.*No such mailbox/);
+  await screenshot(page, "failed-deliveries-phone");
 });
 
 it("counts a possible loss among what needs attention, and names the command that the console lacks", async () => {

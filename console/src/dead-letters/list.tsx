@@ -31,15 +31,43 @@ const STATE_OPTIONS = [
 ];
 
 const COLUMNS: readonly Column<DeadLetter>[] = [
-  { header: "Time", width: 176, cell: ({ time }) => <Time value={time} /> },
+  {
+    header: "Time",
+    width: 176,
+    cell: ({ time }) => <Time value={time} />,
+    phoneLine: ({ detail }) => detail,
+  },
   { header: "Status", width: 130, cell: (letter) => <StateBadge letter={letter} /> },
-  { header: "Reason", width: 140, cell: ({ reason }) => humanize(reason || "FOREIGN_RECORD") },
-  { header: "Source", width: 150, cell: ({ source }) => (source === "" ? <Dash /> : <Text>{source}</Text>) },
-  { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
-  { header: "Partition", width: 76, align: "right", cell: ({ origin }) => origin.value?.position?.partition },
-  { header: "Offset", width: 96, align: "right", cell: ({ origin }) => origin.value?.position?.offset },
+  {
+    header: "Reason",
+    wideOnly: true,
+    width: 140,
+    cell: ({ reason }) => humanize(reason || "FOREIGN_RECORD"),
+  },
+  {
+    header: "Source",
+    wideOnly: true,
+    width: 150,
+    cell: ({ source }) => (source === "" ? <Dash /> : <Text>{source}</Text>),
+  },
+  { header: "Problem", wideOnly: true, cell: ({ detail }) => <Text className="muted">{detail}</Text> },
+  {
+    header: "Partition",
+    wideOnly: true,
+    width: 76,
+    align: "right",
+    cell: ({ origin }) => origin.value?.position?.partition,
+  },
+  {
+    header: "Offset",
+    wideOnly: true,
+    width: 96,
+    align: "right",
+    cell: ({ origin }) => origin.value?.position?.offset,
+  },
   {
     header: "Size",
+    wideOnly: true,
     width: 84,
     align: "right",
     cell: ({ valueSize }) => (valueSize === undefined ? <Dash /> : formatBytes(valueSize)),
@@ -48,6 +76,7 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
 
 const EXPIRES: Column<DeadLetter> = {
   header: "Expires",
+  wideOnly: true,
   width: 110,
   cell: ({ expireTime }) => (expireTime ? <Time value={expireTime} relative /> : <Dash />),
 };

@@ -44,7 +44,10 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
           icon={FastForward}
           scope={WRITE}
           run={() => api.deliveries.retryWaitingDeliveries({ subscription: name })}
-          done={describeRetried}
+          done={(retried) =>
+            describeRetried(retried) +
+            (subscription.health?.failed ? " To retry the failed deliveries, use Recover." : "")
+          }
         >
           Retry now
         </ActionButton>

@@ -39,15 +39,34 @@ const TONES: Partial<Record<DeliveryState, Tone>> = {
 };
 
 const COLUMNS: readonly Column<Delivery>[] = [
-  { header: "Created", width: 184, cell: ({ createTime }) => <Time value={createTime} /> },
-  { header: "State", width: 110, cell: (delivery) => <DeliveryBadge delivery={delivery} /> },
-  { header: "Event", cell: ({ event }) => <EventName name={event} /> },
-  { header: "Type", cell: ({ eventType }) => <Text className="mono muted">{eventType}</Text> },
-  { header: "Subject", cell: ({ eventSubject }) => <Text className="mono">{eventSubject}</Text> },
-  { header: "Last result", cell: (delivery) => <Text>{lastResultOf(delivery)}</Text> },
-  { header: "Detail", width: 170, cell: (delivery) => <Detail delivery={delivery} /> },
+  {
+    header: "Created",
+    width: 184,
+    cell: ({ createTime }) => <Time value={createTime} />,
+    phoneLine: ({ eventSubject, eventType }) => eventSubject || eventType,
+  },
+  {
+    header: "State",
+    width: 110,
+    cell: (delivery) => <DeliveryBadge delivery={delivery} />,
+    phoneLine: lastResultOf,
+  },
+  { header: "Event", wideOnly: true, cell: ({ event }) => <EventName name={event} /> },
+  {
+    header: "Type",
+    wideOnly: true,
+    cell: ({ eventType }) => <Text className="mono muted">{eventType}</Text>,
+  },
+  {
+    header: "Subject",
+    wideOnly: true,
+    cell: ({ eventSubject }) => <Text className="mono">{eventSubject}</Text>,
+  },
+  { header: "Last result", wideOnly: true, cell: (delivery) => <Text>{lastResultOf(delivery)}</Text> },
+  { header: "Detail", wideOnly: true, width: 170, cell: (delivery) => <Detail delivery={delivery} /> },
   {
     header: "Attempts",
+    wideOnly: true,
     width: 90,
     align: "right",
     cell: ({ attemptCount }) => <Count value={attemptCount} />,

@@ -1,5 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { useQuery } from "@connectrpc/connect-query";
+import { useIsFetching } from "@tanstack/react-query";
+import { type RefObject, useEffect, useRef } from "react";
 import { Link } from "wouter";
 
 import {
@@ -83,14 +85,31 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
   );
 }
 
+/** A link to the deliveries in one state leads to a list far down the page. Returns a ref for the element above that list. */
+function useScrollToState(): RefObject<HTMLDivElement | null> {
+  const [state] = useUrlState("state");
+  const element = useRef<HTMLDivElement>(null);
+  const shown = useRef("");
+  // The list moves down until the panels above it have loaded.
+  const isLoading = useIsFetching({ predicate: (query) => query.state.status === "pending" }) > 0;
+  useEffect(() => {
+    if (isLoading || state === shown.current) return;
+    shown.current = state;
+    const top = element.current?.getBoundingClientRect().top ?? 0;
+    if (state !== "" && top > innerHeight / 2) element.current?.scrollIntoView();
+  }, [state, isLoading]);
+  return element;
+}
+
 function Tabs({ name, current }: { readonly name: string; readonly current: Subscription | undefined }) {
   const [chosen] = useUrlState("tab");
   const tabs = TABS.filter(({ value }) => value !== "handled" || current?.destination.case === "pull");
   const tab = tabs.find(({ value }) => value === chosen)?.value ?? "";
+  const toolbar = useScrollToState();
   if (current && !hasDeliveries(current)) return <Settings subscription={current} />;
   return (
     <>
-      <div className="admin-toolbar spread">
+      <div ref={toolbar} className="admin-toolbar spread">
         <Segmented
           label="View"
           options={tabs}

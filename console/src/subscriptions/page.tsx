@@ -23,7 +23,7 @@ import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
-import { Time } from "../ui/time.tsx";
+import { formatAge, Time } from "../ui/time.tsx";
 import { DeliveryDetail } from "./delivery.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { SubscriptionDetail } from "./detail.tsx";
@@ -93,6 +93,7 @@ const COLUMNS: readonly Column<Subscription>[] = [
     width: 90,
     align: "right",
     cell: formatBacklog,
+    phoneLine: ({ health }) => health?.oldestPendingTime && formatAge(toMs(health.oldestPendingTime)),
     sortBy: ({ health }) => Number(health?.backlog ?? 0),
   },
   {

@@ -19,6 +19,8 @@ export interface Column<Row> {
   readonly hideHeader?: boolean;
   /** Shown instead of the header's text. A column with a control never holds the row's link. */
   readonly control?: ReactNode;
+  /** A second line that only a phone shows, with what matters most in the hidden columns. */
+  readonly phoneLine?: (row: Row) => string | undefined;
   /** Lets a click on the header sort the rows: text from A to Z, and numbers from the largest. A second click reverses that. */
   readonly sortBy?: (row: Row) => string | number;
 }
@@ -92,8 +94,13 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
         <tbody ref={body}>
           {inOrder(rows, sorted?.sortBy, isDescending).map((row) => (
             <tr key={rowKey(row)} data-link={rowHref && true} onClick={(event) => open(event, row)}>
-              {columns.map(({ header, cell, align, wideOnly }, index) => (
-                <td key={header} data-align={align} data-wide-only={wideOnly}>
+              {columns.map(({ header, cell, align, wideOnly, phoneLine }, index) => (
+                <td
+                  key={header}
+                  data-align={align}
+                  data-wide-only={wideOnly}
+                  data-phone-line={phoneLine?.(row)}
+                >
                   {index === linkColumn && rowHref ? (
                     <Link className="row-link" href={rowHref(row)}>
                       {cell(row)}

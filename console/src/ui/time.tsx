@@ -30,6 +30,11 @@ function Relative({ ms }: { readonly ms: number }) {
     const timer = setInterval(() => setTicks((ticks) => ticks + 1), 5000);
     return () => clearInterval(timer);
   }, []);
+  return formatAge(ms);
+}
+
+/** Returns "3 min ago" or "in 5 s" for a time in milliseconds since 1970. */
+export function formatAge(ms: number): string {
   const age = Math.round((Date.now() - ms) / 1000) * 1000;
   if (age === 0) return "just now";
   return age > 0 ? `${formatDuration(age)} ago` : `in ${formatDuration(-age)}`;
