@@ -12,4 +12,5 @@ export const RELEASES = {
   "0.9.0": "1ad3dd72",
   "0.10.0": "ea8aa2f7",
   "0.11.0": "d60b944d",
+  "0.12.0": "64aac6df",
 } as const;

@@ -1,6 +1,7 @@
 /** What the alert rules of every release cite, and the messages of releases since 0.6.0. */
 export const RELEASED_LINKS: readonly string[] = [
   "docs/getting-started/clients.md",
+  "docs/getting-started/first-event.md",
   "docs/guides/chains.md",
   "docs/guides/deliveries.md",
   "docs/guides/delivering-later.md#debouncing",
@@ -23,6 +24,8 @@ export const RELEASED_LINKS: readonly string[] = [
   "docs/operating/erasure.md",
   "docs/operating/kafka.md",
   "docs/operating/opensearch.md",
+  "docs/operating/opensearch.md#a-shard-is-lost",
+  "docs/operating/opensearch.md#an-index-does-not-keep-whole-events",
   "docs/operating/opensearch.md#permissions",
   "docs/operating/opensearch.md#repair",
   "docs/operating/postgresql.md",

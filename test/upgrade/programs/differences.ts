@@ -11,12 +11,7 @@ export interface Difference {
 }
 
 /** Each listed test must fail, so empty the list when you add a release to dev/releases.ts. */
-export const DIFFERENCES: readonly Difference[] = ["mints", "fetches"].map((verb) => ({
-  file: "test/sdk/tokens.unit.test.ts",
-  test: `publish a loop with one key sends full batches to a distant server if the function ${verb} every token`,
-  kind: "corrected wrong result",
-  reason: "The test's tokens are not JWTs. Sharing such tokens sent events with another user's API key.",
-}));
+export const DIFFERENCES: readonly Difference[] = [];
 
 /** A test of the latest release that also fails at random with that release's own code. */
 export interface FlakyTest {
@@ -29,12 +24,4 @@ export interface FlakyTest {
 }
 
 /** These tests are skipped. Empty this list too when you add a release. */
-export const FLAKY_TESTS: readonly FlakyTest[] = [
-  {
-    file: "test/sdk/python.slow.test.ts",
-    title: /an outage takes about one call for each attempt, and full batches return after it/,
-    reason:
-      "Batches grow back over several pulls, whose sizes depend on timing, so its 24 events can run out before a batch has 8. " +
-      "With the SDK of 0.11.0, that happened in 27 of 60 runs. This checkout runs the same scenario with 64 events.",
-  },
-];
+export const FLAKY_TESTS: readonly FlakyTest[] = [];
