@@ -1,3 +1,6 @@
+import { percentEncode } from "#core/encoding/percent.ts";
+import { ENCODED } from "#core/event-types/name.ts";
+
 /** By the first segment of an address, the page that shows the resource, and the collection in the resource's name. */
 const PAGES: ReadonlyMap<string, readonly [page: string, collection: string]> = new Map([
   ...["subscriptions", "sources", "tenants", "consumers", "outboxes", "erasures"].map(
@@ -20,10 +23,6 @@ export function addressOfResource(path: string, query: URLSearchParams): string 
   if (rest.length === 0) return params.size === 0 ? first : `${first}?${params.toString()}`;
   const id = rest.join("/");
   // A browser leaves characters such as ":" and "/" as they are, and a type's name must have them encoded.
-  params.set("name", `${collection}/${first === "event-types" ? id.replaceAll(/[^\w.~%-]/g, encode) : id}`);
+  params.set("name", `${collection}/${first === "event-types" ? percentEncode(id, ENCODED) : id}`);
   return `${first === "tenants" && rest[1] === "subscriptions" ? "subscriptions" : page}?${params.toString()}`;
-}
-
-function encode(character: string): string {
-  return `%${character.charCodeAt(0).toString(16).toUpperCase()}`;
 }

@@ -5,7 +5,8 @@ import { type Result } from "../reason.ts";
 import { reject } from "../violations.ts";
 
 const PREFIX = "eventTypes/";
-const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
+/** The characters that an encoded type can have. */
+export const ENCODED: Uint8Array = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
 /** The longest type that ingest accepts. */
 export const MAX_TYPE_BYTES: number = 1_024;
 

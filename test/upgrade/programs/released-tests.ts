@@ -6,7 +6,7 @@ import { hasKafkaTag } from "../../support/kafka.ts";
 import { CURRENT } from "../../support/programs/released.ts";
 import { run } from "../../support/programs/toolchains.ts";
 import { tierOf } from "../../support/tiers.ts";
-import { DIFFERENCES, FLAKY_TESTS } from "./differences.ts";
+import { DIFFERENCES } from "./differences.ts";
 
 // A release's folder keeps its tests, helpers, examples and private modules, so that a refactoring cannot fail them. Only
 // what a user can reach is replaced: the SDKs' entry points, and the programs.
@@ -86,11 +86,10 @@ interface Report {
 /** Runs one of a release's test files with this run's PostgreSQL, migrated database and bundled server. */
 export async function runReleasedTests(root: string, file: string): Promise<Outcome> {
   const [config, report] = [join(root, `${file}.config.mjs`), join(root, `${file}.json`)];
-  const flaky = FLAKY_TESTS.filter((each) => each.file === file).map(({ title }) => title.source);
   const test = {
     include: [file],
     // Linting the release's Python sources says nothing about its users' programs.
-    testNamePattern: `^(?!.*(${["passes ruff", ...flaky].join("|")}))`,
+    testNamePattern: "^(?!.*passes ruff)",
     setupFiles: ["./test/support/each-file.ts"],
     provide: { databaseUrl: inject("databaseUrl"), migratedDatabase: inject("migratedDatabase") },
     reporters: ["default", ["json", { outputFile: report }]],
