@@ -38,6 +38,7 @@ export async function confirmLeader(
     throw new KafkaError(
       `broker ${leader} calls itself the leader, but broker ${others[dissenter]} disagrees`,
     );
+  // If the other replicas are down, one may have returned and been elected, which only another broker can tell.
   const witnesses = followers.length > 0 || claim.replicas.length === 1 ? followers : others;
   // With three or more replicas, a successor needs a second replica to accept a write. So one silent replica cannot hide it.
   const silent = witnesses.filter((_, index) => views[index] === undefined);
