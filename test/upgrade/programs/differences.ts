@@ -12,16 +12,3 @@ export interface Difference {
 
 /** Each listed test must fail, so empty the list when you add a release to dev/releases.ts. */
 export const DIFFERENCES: readonly Difference[] = [];
-
-/** A test of the latest release that also fails at random with that release's own code. */
-export interface FlakyTest {
-  /** The test's TypeScript file in that release. */
-  readonly file: string;
-  /** Matches this test's title, and no other. */
-  readonly title: RegExp;
-  /** Why the test is wrong, how often it fails with the release's code, and which test replaces it. */
-  readonly reason: string;
-}
-
-/** These tests are skipped. Empty this list too when you add a release. */
-export const FLAKY_TESTS: readonly FlakyTest[] = [];
