@@ -17,8 +17,7 @@ export interface Turn {
   readonly roundTrips: RoundTrips;
 }
 
-// Through JSON, because releases before 0.8.0 lack the column.
-const HANDOVERS = "select count(to_jsonb(delivery) ->> 'wait_id') from delivery.delivery";
+const HANDOVERS = "select count(wait_id) from delivery.delivery";
 
 /** Measures an installation while `work` runs. */
 export async function takeTurn(weir: Installation, work: () => Promise<LoadResult>): Promise<Turn> {

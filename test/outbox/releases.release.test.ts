@@ -76,16 +76,4 @@ describe.runIf(hasHistory())("an outbox that an earlier release installed", () =
       await expect.poll(last).toBeGreaterThan(4);
     },
   );
-
-  it("still accepts the installer and the uninstaller of 0.10.0 after its upgrade", async () => {
-    using released = await checkOutReleased(RELEASES["0.10.0"]);
-    const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
-    await using shop = await createApplication();
-    await shop.owner.query(old.OUTBOX_INSTALL_SQL);
-    await relay(shop, await broker.topic(PARTITIONS), "1", "current");
-    expect(await diagnose(shop)).toBe("note");
-    await shop.owner.query(old.outboxUninstallSql() + OUTBOX_INSTALL_SQL);
-    const triggers = await shop.owner.query("select from pg_trigger where tgname = 'remember_sequence'");
-    expect(triggers.rowCount).toBe(1);
-  });
 });

@@ -197,38 +197,3 @@ it.runIf(hasHistory())(
     expect(rows).toEqual([{ owner: shop.ownerRole }]);
   },
 );
-
-it.runIf(hasHistory())(
-  "adds the inbox beside the relay of 0.6.0, whose installer and uninstaller leave it alone",
-  async () => {
-    using released = await checkOutReleased(RELEASES["0.6.0"]);
-    const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
-    const { createRelay: create } = await import(join(released.root, "workers/outbox/relay.ts"));
-    await using shop = await createApplication(inject("databaseUrl"), old.OUTBOX_INSTALL_SQL);
-    const mark = async (pool = shop.app): Promise<unknown> =>
-      (await pool.query("select weir.mark_handled('billing', '/shop', '1', null) as first")).rows[0].first;
-    {
-      await using _ = startRelay({
-        broker,
-        topic: await broker.topic(PARTITIONS),
-        url: shop.relayUrl,
-        create,
-      });
-      await shop.owner.query(
-        `${OUTBOX_INSTALL_SQL} grant execute on function weir.mark_handled to ${shop.appRole}`,
-      );
-      expect(await mark()).toBe(true);
-      await record(shop.app, { id: "1" });
-      await expect.poll(() => shop.count("published")).toBe(1);
-    }
-    await shop.owner.query(`${old.OUTBOX_INSTALL_SQL} grant usage on schema weir to ${shop.otherRole}`);
-    expect(await mark()).toBe(false);
-    await expect(mark(shop.other)).rejects.toThrow("permission denied for function");
-
-    await shop.owner.query(old.outboxUninstallSql() + OUTBOX_INSTALL_SQL);
-    expect(await mark()).toBe(false);
-    expect((await shop.owner.query("select from pg_trigger where tgname = 'notify_relays'")).rowCount).toBe(
-      1,
-    );
-  },
-);

@@ -4,9 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { runInProcess } from "../support/cli/command.ts";
 import { blocksOf } from "../support/markdown.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
-import { hasHistory } from "../support/repository.ts";
 import { startWeir } from "../support/weir.ts";
-import { checkOutReleased, RELEASES } from "../support/programs/released.ts";
 import { createProject, nodePackage, packSdk, type ScratchProject } from "../support/sdk/installed.ts";
 import { untilConsuming } from "../support/sdk/running-consumer.ts";
 
@@ -83,15 +81,4 @@ console.log(weir.published.flatMap(({ data }) => data.to).join());`,
     ]);
     expect(stdout.match(/to: string\[\]/g)).toHaveLength(2);
   });
-
-  test.runIf(hasHistory()).each(["@connectrpc/connect@2.3.0", "@connectrpc/connect"])(
-    "over 0.6.0 with %s",
-    async (connect) => {
-      using project = createProject();
-      using released = await checkOutReleased(RELEASES["0.6.0"]);
-      await project.install([(await packSdk(project, released.root)).tarball, "@bufbuild/protobuf", connect]);
-      await project.install([tarball, ...README_PEERS]);
-      await expectToWork(project);
-    },
-  );
 });

@@ -1,15 +1,16 @@
+import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 
 import { track } from "#core/alerts/tracking.ts";
 import { MINIMUM } from "#postgres/db/version-gate.ts";
 
 import { hasHistory } from "../support/repository.ts";
-import { checkOutReleased, RELEASES, libraryFile } from "../support/programs/released.ts";
+import { checkOutReleased, RELEASES } from "../support/programs/released.ts";
 
 const trackers: Record<string, typeof track> = { new: track };
 beforeAll(async () => {
   using released = await checkOutReleased(RELEASES[MINIMUM.version]);
-  trackers["old"] = (await import(libraryFile(released.root, "core/alerts/tracking.ts"))).track;
+  trackers["old"] = (await import(join(released.root, "lib/core/alerts/tracking.ts"))).track;
 });
 
 /** Returns a function in which these servers find "CODE resource" for ten minutes. It returns their events. */

@@ -1,8 +1,9 @@
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { migrate } from "#event-store/setup.ts";
 import { MINIMUM, SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
@@ -27,8 +28,7 @@ import { silentLogger } from "../support/logger.ts";
 import { hasHistory } from "../support/repository.ts";
 import { createCaller } from "../support/traced-caller.ts";
 import { install, type Installation } from "./installation.ts";
-import { isAtLeast, type Release, VERSIONS, libraryFile } from "../support/programs/released.ts";
-import { expectRolledBack, prepareRollback } from "./rollback.ts";
+import { isAtLeast, type Release, VERSIONS } from "../support/programs/released.ts";
 
 // From a release to this code and back, while events flow. The tests run in order.
 
@@ -54,7 +54,7 @@ export function describeRollingUpgrades(versions: readonly Release[]): void {
 
 /** Whether this code has a gated feature that the release lacks. */
 async function lacksFeature(root: string): Promise<boolean> {
-  const gate = (await import(libraryFile(root, "postgres/db/version-gate.ts"))) as {
+  const gate = (await import(join(root, "lib/postgres/db/version-gate.ts"))) as {
     SHOW_FEATURE_LEVEL: string;
   };
   const levelOf = (statement: string): number => Number(/'weir\.feature_level', '(\d+)'/.exec(statement)![1]);
@@ -178,58 +178,19 @@ function declareTests(version: Release): void {
     }
   });
 
-  test(
-    "beside the release, a pull may prefetch, and a cancellation can be undone",
-    { timeout: SLOW },
-    async () => {
-      const { clients } = current!;
-      const queue = await current!.pull({}, { ordered: true });
-      expect((await clients.deliveries.pullDeliveries({ subscription: queue.name })).mayPrefetch).toBe(true);
-      await queue.publish("queued");
-      const request = { subscription: queue.name, dryRun: false };
-      const { recovery } = await clients.deliveries.cancelDeliveries({ ...request, all: true });
-      expect(recovery!.warnings).not.toContainEqual(expect.stringContaining("covers only stored events"));
-      await untilCompleted(clients, recovery!);
-      expect((await queue.delivery("queued")).state).toBe(DeliveryState.CANCELLED);
-      const undo = { ...request, mode: RecoveryMode.UNDO_CANCEL, since: { seconds: 1n } };
-      await untilCompleted(clients, (await clients.deliveries.recoverDeliveries(undo)).recovery!);
-      expect((await queue.delivery("queued")).state).toBe(DeliveryState.PENDING);
-    },
-  );
-
-  test("beside the release, a subscription can use number() and limits, and the release keeps them", async () => {
-    const [filter, lateAfter] = ["NOT number(data.cents) > 9007199254740992", { seconds: 7_200n }];
-    const { name } = await current!.pull({ maxInFlight: 1 }, { filter, lateAfter });
-    await previous!.clients.subscriptions.updateSubscription({ subscription: { name, description: "New" } });
-    const { subscription } = await current!.clients.subscriptions.getSubscription({ name });
-    expect(subscription).toMatchObject({
-      description: "New",
-      lateAfter,
-      destination: { value: { maxInFlight: 1 } },
-    });
-    expect(subscription!.filter).toContain("number(data.cents)");
-  });
-
-  test("beside the release, a subscription can expect events, and a recovery can have a selection", async () => {
-    const { clients } = current!;
-    const queue = await current!.pull({}, { expectEvery: { seconds: 3_600n } });
-    const { recovery } = await clients.deliveries.recoverSelectedDeliveries({
-      subscription: queue.name,
-      selection: { consumer: "laptop" },
-      mode: RecoveryMode.ALL,
-      dryRun: false,
-    });
-    await untilCompleted(clients, recovery!);
-    const { subscription } = await previous!.clients.subscriptions.getSubscription({ name: queue.name });
-    expect(subscription!.expectEvery).toMatchObject({ seconds: 3_600n });
-  });
-
-  test("beside the release, a subscription can limit its attempts and publish failure events", async () => {
-    const settings = { retry: { maxAttempts: 1 }, failureEvents: true };
+  test("the release reads and updates this version's subscriptions, and shows its recoveries", async () => {
+    const settings = { retry: { maxAttempts: 1 }, failureEvents: true, lateAfter: { seconds: 7_200n } };
     const { name } = await current!.pull({}, settings);
     const update = { subscription: { name, description: "New" } };
     const { subscription } = await previous!.clients.subscriptions.updateSubscription(update);
     expect(subscription).toMatchObject(settings);
+
+    const narrowed = { mode: RecoveryMode.ALL, filter: 'type = "a"' };
+    const request = { subscription: name, ...narrowed, since: { seconds: 1n }, dryRun: false };
+    const { recovery } = await current!.clients.deliveries.recoverDeliveries(request);
+    await untilCompleted(previous!.clients, recovery!);
+    const shown = await previous!.clients.deliveries.getRecovery({ name: recovery!.name });
+    expect(shown.recovery).toMatchObject(narrowed);
   });
 
   test.each(["binary", "JSON"])(
@@ -278,12 +239,10 @@ function declareTests(version: Release): void {
     "the release starts again on the new schema, and takes everything back",
     { timeout: SLOW },
     async () => {
-      const imports = await prepareRollback(current!);
       [previous, previousWorker] = await start(installation.released.root);
       const stopping = Promise.all([currentWorker!.stop(), current!.weir.server.stop()]);
       await Promise.all([stopping, sendUntilShared(previous, [previousWorker])]);
       expect(faults()).toEqual(NONE);
-      await expectRolledBack(previous, imports);
     },
   );
 

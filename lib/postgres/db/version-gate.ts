@@ -7,14 +7,14 @@ import { queryRow } from "./sessions/connection.ts";
 // and the lock ends with the session. Weir 0.3 and older take none, which is level 0 whatever version they report.
 
 /** The oldest release that may run beside this code. The migrations record the same in migration.minimum_version. */
-export const MINIMUM = { version: "0.11.0", level: 31 } as const;
+export const MINIMUM = { version: "0.12.0", level: 32 } as const;
 
 /**
  * What an older process would mishandle, named so that "Cannot use NAME" reads well. The levels count on from the
  * minimum's, so only append, and do so in the commit that implements the feature.
  */
 const FEATURES = [
-  "the features of this release", // level 32
+  "the features of this release", // level 33
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -20,7 +20,6 @@ import { bundledWeir } from "../../support/cli/bundled-weir.ts";
 import { runCli } from "../../support/cli/status.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
-import { erase } from "../../support/erasures/fixture.ts";
 import {
   createServiceFolder,
   type LocalOpenSearchNode,
@@ -30,8 +29,6 @@ import { silentLogger } from "../../support/logger.ts";
 import { blocksOf } from "../../support/markdown.ts";
 import { createTestCluster, type TestCluster } from "../../support/opensearch.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
-import { checkOutReleased, RELEASES } from "../../support/programs/released.ts";
-import { hasHistory } from "../../support/repository.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { checkLosses } from "./fixture.ts";
 
@@ -166,29 +163,6 @@ test(
     await consuming;
     expect((await queue.deliveries()).map(({ attemptCount }) => attemptCount)).toEqual(events.map(() => 1));
     expect([await stateOf(ofTenant.name), await stateOf(idle.name)]).toEqual(["ACTIVE", "PAUSED"]);
-  },
-  SLOW,
-);
-
-test.skipIf(!hasHistory())(
-  "a worker of Weir 0.11 stores and erases beside the check, which reports nothing",
-  async () => {
-    using released = await checkOutReleased(RELEASES["0.11.0"]);
-    await worker.stop();
-    worker = await fixture.weir.startWorker({}, released.root);
-    const queue = await fixture.pull();
-    for (let round = 0; round < 5; round++) {
-      const [, ...results] = await Promise.all([
-        queue.publish(...numbered(`old-${round}`, 50)),
-        check(),
-        check(),
-      ]);
-      expect(results).toEqual([{}, {}]);
-    }
-    await erase(fixture.clients, 'id = "old-0-0"');
-    expect(await check()).toEqual({});
-    await worker.stop();
-    worker = await fixture.weir.startWorker();
   },
   SLOW,
 );

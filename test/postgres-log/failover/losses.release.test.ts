@@ -5,10 +5,8 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 
 import { holdRestored } from "../../../server/restores/restore.ts";
-import { readStatus, runCli } from "../../support/cli/status.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
 import { queryOnce } from "../../support/postgres/query.ts";
-import { checkOutReleased, RELEASES } from "../../support/programs/released.ts";
 import { rejectionOf } from "../../support/server/clients.ts";
 import { openTail } from "../../support/server/tailing.ts";
 import { PATIENT, startCluster } from "./cluster.ts";
@@ -99,39 +97,15 @@ test("several publishers report one period, and report it again if a second fail
   expect(await countLosses(cluster)).toBe(1);
 }, 180_000);
 
-test("a loss raises the alert and the gauge, and Weir 0.11 reads it and shares its cursors", async () => {
-  using released = await checkOutReleased(RELEASES["0.11.0"]);
+test("a loss raises the alert and the gauge", async () => {
   await using cluster = await startCluster();
-  await using node = await startNode(cluster);
-  await using old = await startNode(cluster, { root: released.root, serve: true });
-  await using tail = await openTail(node.clients, { filter: OURS });
-  await using oldTail = await openTail(old.clients, { filter: OURS });
-  await node.publish(KEPT.slice(0, 1));
-  await cluster.servers[0]!.stop();
-  await cluster.servers[0]!.start();
-  await node.publish(KEPT.slice(1));
-  for (const each of [tail, oldTail]) await each.events(KEPT.length);
-  await cluster.cutOff(1);
-  await using onOld = await openTail(old.clients, from(tail.cursor));
-  await using onNew = await openTail(node.clients, from(oldTail.cursor));
-  await node.publish(LOST);
-  for (const each of [onOld, onNew]) expect(idsOf(await each.events(LOST.length))).toEqual(LOST);
-
-  // The worker of Weir 0.11 is the only process that can record the change of server before offsets are reused.
-  process.kill(node.weir.server.pid, "SIGSTOP");
-  try {
-    await cluster.promote();
-    await old.publish(LATER);
-  } finally {
-    process.kill(node.weir.server.pid, "SIGCONT");
-  }
-  expect(await rejectionOf(nextNews(onNew))).toMatchObject(EXPIRED);
-  await expect.poll(() => countLosses(cluster), PATIENT).toBe(1);
-  expect((await readStatus(old.weir)).problems["events topic"]).toContain("was recreated or truncated");
-  expect(await runCli(old.weir, "audit")).toMatchObject({ code: 1 });
-
-  await old.weir.server.stop();
   await using serve = await startNode(cluster, { serve: true });
+  await serve.publish(KEPT);
+  await cluster.cutOff(1);
+  await serve.publish(LOST);
+  await cluster.promote();
+  await expect.poll(() => countLosses(cluster), PATIENT).toBe(1);
+
   const metrics = async () => (await fetch(`${serve.weir.baseUrl}/metrics`)).text();
   await expect.poll(metrics, PATIENT).toMatch(/^weir_losses_unacknowledged\{.*\} 1$/m);
   const alerts = "select from events.event where convert_from(data, 'UTF8') like '%EVENTS_MAY_BE_LOST%'";

@@ -42,7 +42,7 @@ test("a recreated topic starts with its own epochs", async () => {
   expect(await read()).toMatchObject({ leader: { epoch: 0, end: 20n } });
 });
 
-test("a loss that a worker of 0.11 has recorded is not recorded again", async () => {
+test("a lowered end clears the leader, so that its loss is not recorded again", async () => {
   const { db, where, read } = await seenPartition();
   const seen = await read();
   await db.pool.query("update consumer.log_partition set end_offset = 4 where topic = $1", [where.topic]);

@@ -60,7 +60,7 @@ it("lets no session below the minimum version advance a checkpoint, even without
   const advance = (level: number | "") =>
     queryOnce(
       suite.url,
-      `set weir.feature_level = '${level}'; update consumer.checkpoint set records = records + 1, batches = batches + 1`,
+      `set weir.feature_level = '${level}'; update consumer.checkpoint set records = records + 1`,
     );
   for (const level of ["", MINIMUM.level - 1] as const)
     await expect(advance(level)).rejects.toThrow(`needs Weir ${MINIMUM.version} or newer`);
@@ -68,9 +68,9 @@ it("lets no session below the minimum version advance a checkpoint, even without
 });
 
 it("keeps the level of a feature", async () => {
-  await using _server = await connect(suite.url, "weir server", 32);
+  await using _server = await connect(suite.url, "weir server", 33);
   expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toEqual([]);
-  await using _worker = await connect(suite.url, "weir workers", 31);
+  await using _worker = await connect(suite.url, "weir workers", 32);
   expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toHaveLength(1);
 });
 

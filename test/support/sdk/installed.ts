@@ -60,11 +60,11 @@ export function createProject(): ScratchProject {
 }
 
 /** Builds and packs the SDK of a checkout, as it would be published. */
-export async function packSdk(project: ScratchProject, root: string = ROOT): Promise<PackedSdk> {
+export async function packSdk(project: ScratchProject): Promise<PackedSdk> {
   // A copy, because several test files may build at once.
   const sdk = join(project.folder, "sdk");
-  cpSync(join(root, "sdk"), sdk, { recursive: true, filter: (path) => !/\/sdk\/(dist|python)$/.test(path) });
-  await project.run("node", [join(root, "dev/package/build-sdk.ts"), join(sdk, "dist")]);
+  cpSync(join(ROOT, "sdk"), sdk, { recursive: true, filter: (path) => !/\/sdk\/(dist|python)$/.test(path) });
+  await project.run("node", [join(ROOT, "dev/package/build-sdk.ts"), join(sdk, "dist")]);
   const output = await project.run("npm", ["pack", "--ignore-scripts", "--json", sdk]);
   // npm 12 prints an object by package name, and older versions print an array.
   const [pack] = Object.values(JSON.parse(output) as object) as [Pack];
