@@ -20,7 +20,7 @@ async function setup(): Promise<readonly string[]> {
   }
 }
 
-// `npm run migrate`
+// `weir migrate`
 adoptHostVariables();
 const errors = await setup();
 for (const error of errors) process.stderr.write(`${error}\n`);

@@ -32,7 +32,7 @@ export function productionPanel(facts: PanelFacts, hasExternalDatabase: boolean)
   Weir is running at ${facts.url}
 ${describeProblems(facts)}
   This command is for development, but NODE_ENV is production, so it prints no token.
-${ignored}  In production, run \`weir serve\` instead (in a clone, \`npm run serve\`). See docs/operating/running.md.
+${ignored}  In production, run \`weir serve\` instead (in a clone, \`npm run weir -- serve\`). See docs/operating/running.md.
 
   Logs: ${facts.logs}
   Ctrl-C stops everything.

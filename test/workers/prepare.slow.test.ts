@@ -152,7 +152,7 @@ test("does not retry permanent errors, and reports both services", async () => {
   ]);
 });
 
-test("npm run migrate reports topics with too few replicas, and how to fix them", async () => {
+test("weir migrate reports topics with too few replicas, and how to fix them", async () => {
   await using fixture = await openWorkerFixture();
   const { stdout } = await promisify(execFile)(process.execPath, ["workers/setup.ts"], {
     cwd: join(import.meta.dirname, "../.."),

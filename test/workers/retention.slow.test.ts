@@ -299,7 +299,7 @@ describe("subtracting an age", () => {
   });
 });
 
-test("npm run partition lists the months in the default partition, and moves a month's rows", async () => {
+test("weir partition lists the months in the default partition, and moves a month's rows", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   for (const time of ["2001-02-03T00:00:00Z", "2001-02-04T00:00:00Z", "2003-01-01T00:00:00Z"])

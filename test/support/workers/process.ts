@@ -17,7 +17,7 @@ export interface Readyz {
   readonly dependencies: Readonly<Record<string, { readonly ready: boolean; readonly reason?: string }>>;
 }
 
-/** A worker process: `npm run workers`. */
+/** A worker process: `weir workers`. */
 export interface WorkerProcess extends AsyncDisposable {
   readonly child: Child;
   readonly url: string;

@@ -12,7 +12,7 @@ const OUTCOMES = {
 };
 const MONTH = /^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])$/;
 
-// `npm run partition -- 2024-01 2024-02` creates the table partitions for those months and moves their rows out of the
+// `weir partition 2024-01 2024-02` creates the table partitions for those months and moves their rows out of the
 // default partition. Without arguments it lists the months that have rows in the default partition.
 async function partition(months: readonly string[]): Promise<void> {
   const bad = months.filter((month) => !MONTH.test(month));
