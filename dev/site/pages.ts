@@ -12,7 +12,7 @@ const INDEX = "docs/README.md";
 const SYNTAX = /(`+)[^]*?(?<!`)\1(?!`)|\]\((?!\w+:|#)([^)\s#]+)|(?<!\\)<(?=[a-z][\w -]*>)(?!br>)/gi;
 
 /** These pages mention almost every topic, and would crowd out the pages that explain the topics. */
-const NOT_SEARCHED = new Set(["CHANGELOG.md", INDEX, "docs/operations.md"]);
+const NOT_SEARCHED = new Set(["CHANGELOG.md", INDEX]);
 
 /** Writes a file, and the folders that lead to it. */
 export function write(file: string, text: string): void {
@@ -30,8 +30,8 @@ export function writePage(file: string, markdown: string): void {
  * Returns the pages that the search should cover, relative to `output`.
  */
 export function copyManual(output: string): string[] {
-  // Nothing links to the runbook's old address, but released alert rules do. The loop also visits what it adds.
-  const paths = new Set(["README.md", "docs/operations.md"]);
+  // The loop also visits what it adds.
+  const paths = new Set(["README.md"]);
   for (const path of paths) {
     const link = (target: string): string => {
       if (target.startsWith("..") || !existsSync(join(ROOT, target)))

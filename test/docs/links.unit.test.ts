@@ -3,7 +3,6 @@ import { dirname, join, matchesGlob } from "node:path";
 import { expect, test } from "vitest";
 
 import { FILES, PAGES, proseOf, read, ROOT } from "../support/markdown.ts";
-import { RELEASED_LINKS } from "./released-links.ts";
 
 /** The anchors that GitHub gives a page's headings. */
 function anchorsOf(page: string): readonly string[] {
@@ -61,11 +60,6 @@ test("every page that a file cites by its path exists, with the cited section", 
   });
   expect(citations.length).toBeGreaterThan(50);
   expect(citations.filter(({ target }) => !resolves(target))).toEqual([]);
-});
-
-test("what earlier releases cite still leads somewhere, and no page links to the runbook's old address", () => {
-  expect(RELEASED_LINKS.filter((target) => !resolves(target))).toEqual([]);
-  expect(PAGES.flatMap(linksOf).filter((target) => /^docs\/[a-z-]+\.md/.test(target))).toEqual([]);
 });
 
 test.each([

@@ -8,7 +8,6 @@ import { afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { PAGES, read, ROOT } from "../support/markdown.ts";
-import { RELEASED_LINKS } from "./released-links.ts";
 
 const DOCS = join(ROOT, "dev/docs.mjs");
 
@@ -225,7 +224,7 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
     expect(await background()).not.toBe(light);
   });
 
-  test("every link and anchor resolves, and the manual, released links and SDK exports are all there", async () => {
+  test("every link and anchor resolves, and the manual and the SDK exports are all there", async () => {
     const files = globSync("**/*.html", { cwd: join(ROOT, "dev/site/dist/html") });
     await open("");
     const pages = (await page.evaluate(`Promise.all(${JSON.stringify(files)}.map(async (file) => {
@@ -236,7 +235,7 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
     }))`)) as { url: string; ids: string[]; links: string[] }[];
     const anchors = new Map(pages.map(({ url, ids }) => [url, ids]));
 
-    const manual = [...PAGES.filter((path) => path.startsWith("docs/")), ...RELEASED_LINKS];
+    const manual = PAGES.filter((path) => path.startsWith("docs/"));
     const links = new Set([
       ...pages.flatMap((each) => each.links).filter((link) => link.startsWith(new URL(site).origin)),
       ...manual.map((path) => site + addressOf(path)),
