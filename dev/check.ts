@@ -8,6 +8,7 @@ import { parseArgs } from "node:util";
 import { settingsPage } from "#runtime/settings-page.ts";
 import { telemetryPage } from "#runtime/telemetry/telemetry-page.ts";
 
+import { INTENDED_BREAKS } from "./intended-breaks.ts";
 import { RELEASES } from "./releases.ts";
 
 // `npm run check`: runs the static checks. Prints one line with the duration of each, then the output of those that
@@ -92,24 +93,33 @@ async function checkGenerated(): Promise<undefined> {
   throw new Error(`Generated code differs from proto/; run \`npm run generate\`:\n${different.join("\n")}`);
 }
 
-/** Checks the protos for breaking changes against every release. Only outside CI may the clone lack some. */
+/** Checks that the protos break the latest release only as intended. Only outside CI may the clone lack that release. */
 async function checkBreaking(): Promise<string> {
-  const missing: string[] = [];
-  // Newest first, because that release has the most to break.
-  for (const [version, commit] of Object.entries(RELEASES).toReversed()) {
-    if (await hasCommit(commit)) await compareContract(version, commit);
-    else missing.unshift(version);
+  const [version, commit] = Object.entries(RELEASES).at(-1)!;
+  if (!(await hasCommit(commit))) {
+    const note = `not compared with ${version}, which this copy's git history lacks`;
+    if (process.env["CI"] !== "true") return note;
+    throw new Error(
+      `The API was ${note}. Run \`git fetch --unshallow\`, or check out with \`fetch-depth: 0\`. ` +
+        "If the history was rewritten, correct the commits in dev/releases.ts.",
+    );
   }
-  if (missing.length === 0) return `compared with ${Object.keys(RELEASES).length} releases`;
-  const note = `not compared with ${missing.join(", ")}, which this copy's git history lacks`;
-  if (process.env["CI"] !== "true") return note;
+  const found = await findBreaks(commit);
+  const intended = INTENDED_BREAKS.flatMap(({ api = [] }) => api);
+  const problems = [
+    ...found.filter((line) => !intended.some((message) => line.endsWith(message))),
+    ...intended
+      .filter((message) => !found.some((line) => line.endsWith(message)))
+      .map((message) => `Listed, but not found: ${message}`),
+  ];
+  if (problems.length === 0) return `compared with ${version}`;
   throw new Error(
-    `The API was ${note}. Run \`git fetch --unshallow\`, or check out with \`fetch-depth: 0\`. ` +
-      "If the history was rewritten, correct the commits in dev/releases.ts.",
+    `The breaks of the API of ${version} differ from those in dev/intended-breaks.ts.\n${problems.join("\n")}`,
   );
 }
 
-async function compareContract(version: string, commit: string): Promise<void> {
+/** The lines that `buf breaking` prints. They also hold any error that kept it from comparing. */
+async function findBreaks(commit: string): Promise<readonly string[]> {
   using folder = temporaryFolder();
   // Recreate our layout for the release, because buf compares module by module.
   const archive = join(folder.path, "proto.tar");
@@ -117,9 +127,10 @@ async function compareContract(version: string, commit: string): Promise<void> {
   await tool("tar", "-xf", archive, "-C", folder.path);
   cpSync(join(root, "buf.yaml"), join(folder.path, "buf.yaml"));
   symlinkSync(join(root, "node_modules"), join(folder.path, "node_modules"));
-  await tool("buf", "breaking", ".", "--against", folder.path).catch((cause: Error) => {
-    throw new Error(`The comparison with the API of ${version} failed.\n${cause.message}`, { cause });
-  });
+  return await tool("buf", "breaking", ".", "--against", folder.path).then(
+    () => [],
+    (error: Error) => error.message.replace(/^\$ .*\n/, "").split("\n"),
+  );
 }
 
 function hasCommit(commit: string): Promise<boolean> {

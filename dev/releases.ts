@@ -1,4 +1,4 @@
-/** The commit of each released version, oldest first. The API is compared with each, and an upgrade from each is tested. */
+/** The commit of each released version, oldest first. An upgrade of the data from each is tested, and the API and programs of the last. */
 export const RELEASES = {
   "0.1.0": "967abb7",
   "0.2.0": "bf1724c",

@@ -91,7 +91,7 @@ describe("npm run check", () => {
     borrowHistory();
     const { status, failed, output } = check(PARTS);
     expect(failed).toEqual([]);
-    expect(output).toMatch(/compared with \d+ releases/);
+    expect(output).toMatch(/\(compared with \d+\.\d+\.\d+\)/);
     expect(status).toBe(0);
   });
 

@@ -1,32 +1,42 @@
-import { afterAll, describe, expect, test, vi } from "vitest";
+/** @module-tag kafka */
+import { afterAll, describe, test, vi } from "vitest";
 
+import { INTENDED_BREAKS } from "../../../dev/intended-breaks.ts";
 import { INSTALL_MS } from "../../support/install-limit.ts";
 import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../support/programs/released.ts";
 import { hasHistory } from "../../support/repository.ts";
-import { DIFFERENCES } from "./differences.ts";
-import { findPublicTests, replaceProduct, runReleasedTests } from "./released-tests.ts";
+import { applyEdit, replaceProduct, runReleasedTests } from "./released-tests.ts";
 
-// A release's own tests and examples stand in for its users' programs, because no later change can edit them to match.
+// A release's manual and examples stand in for its users' programs, because no later change can edit them to match.
 
-// As many files at a time as in the release's own runs.
-vi.setConfig({ maxConcurrency: 4 });
+/** The release's tests that run them, longest first. A pattern selects those tests from a file that also has others. */
+const PROGRAMS: readonly (readonly [file: string, pattern?: string])[] = [
+  ["test/docs/tutorials.release.test.ts"],
+  ["test/docs/guides.release.test.ts"],
+  ["test/docs/nextjs.release.test.ts"],
+  ["test/docs/running-a-consumer.release.test.ts"],
+  ["test/docs/consumers.slow.test.ts"],
+  ["test/docs/backup.slow.test.ts"],
+  ["test/sdk/python.slow.test.ts", "its README"],
+  ["test/sdk/python-guides.release.test.ts"],
+  ["test/examples/shop.release.test.ts"],
+  ["test/examples/shop.slow.test.ts"],
+];
+
+vi.setConfig({ maxConcurrency: 3 });
 
 const released = hasHistory() ? await checkOutReleased(RELEASES[LATEST_RELEASE]) : undefined;
 afterAll(() => released?.[Symbol.dispose]());
-if (released) replaceProduct(released.root);
-const files = released ? findPublicTests(released.root) : [];
+if (released) {
+  replaceProduct(released.root);
+  for (const edit of INTENDED_BREAKS.flatMap(({ edits = [] }) => edits)) applyEdit(released.root, edit);
+}
 
-describe.runIf(released)(`the programs of ${LATEST_RELEASE} keep working`, () => {
-  test("each expected difference is in a file that runs", () => {
-    expect(DIFFERENCES.filter(({ file }) => !files.includes(file) && !file.endsWith(".py"))).toEqual([]);
-  });
-
-  for (const file of files)
+describe.runIf(released)(`the documented programs of ${LATEST_RELEASE} keep working`, () => {
+  for (const [file, pattern] of PROGRAMS)
     test.concurrent(`in ${file}`, { timeout: INSTALL_MS }, async ({ expect }) => {
-      const { hasSucceeded, passedCount, failed, output } = await runReleasedTests(released!.root, file);
-      const expected = DIFFERENCES.filter((each) => each.file === file).map((each) => each.test);
-      expect(failed.toSorted(), `Its output:\n${output}`).toEqual(expected.toSorted());
-      expect(hasSucceeded, `Its output:\n${output}`).toBe(expected.length === 0);
-      expect(passedCount, `Its output:\n${output}`).toBeGreaterThan(0);
+      const { code, output } = await runReleasedTests(released!.root, file, pattern);
+      expect(code, `Its output:\n${output}`).toBe(0);
+      expect(output).toMatch(/Tests +\d+ passed/);
     });
 });

@@ -1,0 +1,19 @@
+/** Replaces a text in a file of the latest release. */
+export interface Edit {
+  readonly file: string;
+  readonly from: string;
+  readonly to: string;
+}
+
+/** A change that breaks the API or a documented program of the latest release on purpose. */
+export interface IntendedBreak {
+  /** The opening words of its upgrade step in the changelog. */
+  readonly step: string;
+  /** What `buf breaking` reports for it, without the positions. */
+  readonly api?: readonly string[];
+  /** The upgrade step, applied to the release's documented programs. They must then pass. */
+  readonly edits?: readonly Edit[];
+}
+
+/** The only exceptions to the comparisons with the latest release. Empty the list when you add a release to releases.ts. */
+export const INTENDED_BREAKS: readonly IntendedBreak[] = [];
