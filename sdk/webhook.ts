@@ -41,6 +41,8 @@ export interface WebhookEvent extends Omit<PlainEvent, "receiveTime"> {
    * request whose id you have already processed.
    */
   readonly webhookId: string;
+  /** Set if the attributes came from headers, which the signature does not cover. `markHandled` refuses such an event. */
+  readonly hasUnsignedAttributes?: true;
 }
 
 /** A verified request in the template format, which carries the template's output instead of an event. */

@@ -13,6 +13,7 @@ test("the warning about a long wait for a permit says that waiting is not an err
       new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason))),
   };
   const task = {
+    name: "subscriptions/a/deliveries/1",
     lease: { signal: () => new AbortController().signal },
     takeEvent: () => ({ source: "/shop", id: "1" }),
   } as unknown as Task;

@@ -1,7 +1,9 @@
 import { context } from "@opentelemetry/api";
 import type { NewEvent, PlainEvent } from "../cloudevents/plain-event.ts";
 import { type Inbox, type InboxCall, InboxError, type OpenTransaction } from "../inbox/inbox.ts";
-import { doubtFailed, doubtReturned, type RunningHandler, trackHandler } from "../inbox/running-handlers.ts";
+import { findMarkedWithoutWork } from "../inbox/marked-without-work.ts";
+import { type RunningHandler, SHARED_CONNECTION, trackHandler } from "../inbox/running-handlers.ts";
+import { NAME_IN_USE } from "../inbox/statements.ts";
 import { log, type LoggerOptions, warnOnce } from "../logger.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { toDelivery } from "./delivery.ts";
@@ -9,7 +11,7 @@ import { describeErrorForLog, hasSqlState } from "./describe-error.ts";
 import { isDeliveryOutcome, isWholeBatchPostponement, MarkedWithoutWork, ReleaseDelivery } from "./errors.ts";
 import type { ConsumedDelivery, Handler } from "./handler.ts";
 import { MAX_WAIT_MS } from "./next-step.ts";
-import { findFailure } from "./returned.ts";
+import { findFailure, type ReturnedFailure } from "./returned.ts";
 import type { Task } from "./task.ts";
 import type { CallResult } from "./verdicts.ts";
 
@@ -33,9 +35,7 @@ const PERMIT_WAIT_MS = 10_000;
 const NO_PERMIT =
   "are waiting for other handlers to finish with its connections. This is not an error, and uses no attempt. If you want more handlers to run at once, enlarge the pool.";
 /** The SQLSTATEs of an event that cannot be marked, such as one whose id has a character that the database's encoding lacks. */
-const INVALID_DATA = ["22008", "22021", "22P05"];
-const EARLIER_MISTAKE =
-  "an earlier attempt committed its mark, and then returned a failure or called fail. Throw inside a transaction, or use the option inbox.";
+const CANNOT_BE_MARKED = ["22008", "22021", "22P05", NAME_IN_USE];
 
 /** Calls the application's handler with these tasks, in the inbox's transaction if there is one. It never rejects. */
 export async function callHandler(tasks: readonly Task[], options: CallOptions): Promise<CallResult> {
@@ -77,29 +77,28 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
   ): Promise<void> {
     stage = "handling";
     for (const task of called) task.hasReachedHandler = true;
-    const running: RunningHandler = {
-      events,
-      options: client,
-      inboxName: inbox?.name,
-      marks: new Map(),
-      skipped: new Set(),
-    };
+    const running: RunningHandler = { events, inboxName: inbox?.name, marks: new Map() };
     const deliveries = called.map((task, index) => deliveryOf(task, events[index]!, transaction));
+    async function callAgain(again: readonly object[]): Promise<unknown> {
+      const chosen = new Set(again);
+      const pick = <T>(all: readonly T[]): T[] => all.filter((_, index) => chosen.has(events[index]!));
+      const mute = (task: Task): ConsumedDelivery => Object.assign(toDelivery(task), { fail() {} });
+      return await findFailure(await handler.call(pick(events), pick(called).map(mute)));
+    }
+    let returned: ReturnedFailure | undefined;
     try {
       // The handler may change its array. Awaiting also starts a lazy result, such as a query builder.
-      const failure = await trackHandler(running, async () =>
+      returned = await trackHandler(running, async () =>
         findFailure(await handler.call([...events], deliveries, transaction && { tx: transaction.tx })),
       );
-      if (failure !== undefined) {
-        doubtReturned(running, failure.wasThrown);
-        throw failure.error;
-      }
+      if (returned !== undefined) throw returned.error;
     } finally {
       // From here on, the inbox may commit.
       stage = "ended";
       wasReadOnly = running.wasReadOnly === true && running.marks.size === 0;
-      if (running.marks.size > 0) judgeOwnMarks(running, called, failed);
+      if (running.marks.size > 0) await judgeOwnMarks(running, called, failed, returned, callAgain);
     }
+    if (running.sharing) throw new TypeError(SHARED_CONNECTION);
     for (const { lease } of watched) if (lease.endReason !== undefined) throw lease.endReason;
     if (transaction && failed.size > 0) throw ROLL_BACK;
   }
@@ -130,6 +129,7 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     const active = context.active();
     const call: InboxCall = {
       events,
+      subscription: tasks[0]!.name.split("/").at(-3),
       options: client,
       signal: ended.signal,
       maxLeaseMs,
@@ -172,7 +172,7 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
   } catch (error) {
     const isDatabaseAtFault =
       stage === "beginning"
-        ? !INVALID_DATA.some((code) => hasSqlState(error, code))
+        ? !CANNOT_BE_MARKED.some((code) => hasSqlState(error, code))
         : (wasReadOnly && !isDeliveryOutcome(error)) ||
           (error instanceof InboxError && ["CONNECTION_TIMEOUT", "DATABASE_ERROR"].includes(error.reason));
     if (stage === "beginning" && error instanceof ReleaseDelivery) rest = { kind: "notStarted" };
@@ -185,16 +185,31 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
   return interpret(tasks, { failed: new Map(failed), rest }, inbox !== undefined);
 }
 
-/** Keeps a handler with a transaction of its own from skipping work, because of marks that it has committed too early. */
-function judgeOwnMarks(running: RunningHandler, tasks: readonly Task[], failed: Map<Task, unknown>): void {
-  const { events, skipped } = running;
-  const unacknowledged = new Set<Task | undefined>(failed.keys());
+/** Fails those tasks permanently whose retry would be skipped, because of marks that the handler has committed too early. */
+async function judgeOwnMarks(
+  running: RunningHandler,
+  tasks: readonly Task[],
+  failed: Map<Task, unknown>,
+  returned: ReturnedFailure | undefined,
+  callAgain: (events: readonly object[]) => Promise<unknown>,
+): Promise<void> {
+  const isPostponed = [...failed.values()].some(isWholeBatchPostponement);
+  const unacknowledged = new Set(isPostponed ? tasks : failed.keys());
   for (const task of tasks) if (task.previous && unacknowledged.has(task.previous)) unacknowledged.add(task);
   const eventsOf = (chosen: Pick<Set<Task>, "has">): object[] =>
-    events.filter((_, index) => chosen.has(tasks[index]!));
-  doubtFailed(running, eventsOf(failed), eventsOf(unacknowledged));
-  for (const [index, task] of tasks.entries())
-    if (skipped.has(events[index]!)) failed.set(task, new MarkedWithoutWork(EARLIER_MISTAKE));
+    running.events.filter((_, index) => chosen.has(tasks[index]!));
+  const mistakes = await findMarkedWithoutWork(
+    running,
+    eventsOf(failed),
+    eventsOf(unacknowledged),
+    returned,
+    callAgain,
+  );
+  for (const [index, task] of tasks.entries()) {
+    const mistake = mistakes.get(running.events[index]!);
+    if (mistake)
+      failed.set(task, new MarkedWithoutWork(mistake, { cause: failed.get(task) ?? returned?.error }));
+  }
 }
 
 /** Handles the errors that say something about other events than the one for which they were given. */

@@ -1,7 +1,6 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
 import { type DeliveryService, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
-import { noteInboxUse } from "../inbox/shared-names.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { isRetryable } from "../rpc/retry.ts";
 import { type WeirClientOptions } from "../rpc/transport.ts";
@@ -175,7 +174,6 @@ export async function consume(
     scheduler.add(tasks, isMoreDue);
   }
 
-  const endInboxUse = inbox && noteInboxUse(inbox.name, subscription, client);
   const leavePool = inbox?.join?.(settings);
   signal?.addEventListener("abort", stop);
   try {
@@ -187,7 +185,6 @@ export async function consume(
     stop();
     while (!isDone()) await nextChange();
     ended.abort();
-    endInboxUse?.();
     leavePool?.();
     timers.clearAll();
     eventLoop.close();

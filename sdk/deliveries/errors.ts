@@ -116,7 +116,7 @@ export class MarkedWithoutWork extends RejectDelivery {
 
   constructor(mistake: string, options?: ErrorOptions) {
     super(
-      `The event is marked as handled, but its work may not be done: ${mistake} ` +
+      `The event may be marked as handled although its work is not done: ${mistake} ` +
         "If the work is missing, delete the event's row from weir.handled, and then retry the delivery.",
       options,
     );

@@ -13,8 +13,6 @@ import { type CallResult } from "./verdicts.ts";
 
 /** Troubles that last would fill the log, so each kind is written at most this often. */
 const REPEAT_MS = 60_000;
-/** A lost handover also makes the inbox skip a first attempt, so fewer skips are not worth a warning. */
-const MIN_SKIPS_FOR_WARNING = 5;
 
 /** Tells the application what goes wrong in a consumer, through `onError`, the logger and traces. No method throws. */
 export interface Reporter {
@@ -31,12 +29,11 @@ export interface Reporter {
 export function createReporter(
   name: string,
   options: LoggerOptions,
-  { onError, inbox }: Pick<Settings, "onError" | "inbox">,
+  { onError }: Pick<Settings, "onError">,
 ): Reporter {
   const outer = context.active();
   const logLoss = createLossLog(options);
   const loggedAt = new Map<string, number>();
-  let skipCount = 0;
 
   function logRarely(kind: string, level: "warn" | "error", message: () => string): void {
     if (performance.now() - (loggedAt.get(kind) ?? -Infinity) < REPEAT_MS) return;
@@ -47,18 +44,6 @@ export function createReporter(
   function logError({ name, pulled, state }: Task, error: unknown): void {
     const outcome = state === "interrupted" ? "was interrupted" : "failed";
     log(options, "error", `attempt ${pulled.attempt} of ${name} ${outcome}. ${describeErrorForLog(error)}`);
-  }
-
-  /** The skips need not be consecutive, because two subscriptions that race each skip some of their events. */
-  function noteSkippedFirstAttempt(): void {
-    skipCount += 1;
-    if (skipCount < MIN_SKIPS_FOR_WARNING) return;
-    const skips = `the inbox ${JSON.stringify(inbox?.name)} has skipped ${skipCount} events of ${name} on their first attempt`;
-    logRarely(
-      "skipped",
-      "warn",
-      () => `${skips}, because they were already marked as handled. ${SKIP_ADVICE}`,
-    );
   }
 
   function report(task: Task, error: unknown): void {
@@ -92,9 +77,7 @@ export function createReporter(
         trace.end({ error: reason });
         for (const task of tasks) report(task, reason);
       },
-      report({ rest }, { ack, fail, backOff, retry }) {
-        for (const task of ack)
-          if (!task.hasReachedHandler && task.pulled.attempt === 1) noteSkippedFirstAttempt();
+      report({ rest }, { fail, backOff, retry }) {
         // The end of a lease has been reported already.
         const isNews = (task: Task, error: unknown): boolean =>
           error === undefined || error !== task.lease.endReason;
@@ -138,7 +121,5 @@ export function createReporter(
   };
 }
 
-const SKIP_ADVICE =
-  "That is expected after a recovery, a restore or a crash. Otherwise another subscription probably has the same inbox name, so give each subscription its own.";
 const SPLIT_ADVICE =
   "The handler gets its other events again. To avoid that, call fail on the delivery that has failed, or use consume for work on single events.";

@@ -10,9 +10,12 @@ import { createTransactionRunner } from "./transaction.ts";
 export interface InboxOptions extends Pick<OutboxOptions, "limits"> {
   /**
    * The inbox name, such as "billing". An event is handled once per inbox name. Give each subscription its own inbox
-   * name, and use that name in every instance of your service.
+   * name, and use that name in every instance of your service. An attempt fails if another subscription has handled
+   * its event under the same name.
    */
   readonly name: string;
+  /** The ids of earlier subscriptions with this inbox name. The events that they have handled are skipped as duplicates. */
+  readonly replaces?: readonly string[] | undefined;
   /**
    * The pg pool behind Kysely, Prisma or a transaction function. With it, the inbox knows the pool's size, and gives an
    * exhausted pool one more connection instead of rolling a handler back. Inboxes that name the same pool share one
@@ -84,13 +87,15 @@ export function createInbox(database: unknown, options: InboxOptions): Inbox {
     throw new TypeError(
       'createInbox takes the database, and then the name of the consumer: createInbox(pool, { name: "billing" }).',
     );
-  checkKeys(options, ["name", "limits", "pool"]);
-  const { name } = options;
+  checkKeys(options, ["name", "replaces", "limits", "pool"]);
+  const { name, replaces = [] } = options;
+  if (!Array.isArray(replaces) || !replaces.every((id) => typeof id === "string" && /^[^\s/]+$/.test(id)))
+    throw new TypeError('replaces must be an array of the ids of subscriptions, such as ["invoicing"].');
   const limits = readLimits({ limits: options.limits });
   const driver = driverFor(database, options.pool);
   return {
     name,
-    run: createTransactionRunner(driver, name, limits),
+    run: createTransactionRunner(driver, name, replaces, limits),
     join: (consumer) => connectionLimitOf(driver).join(consumer),
   };
 }

@@ -20,6 +20,8 @@ export interface Inbox<Tx = unknown> {
 /** One call of a handler, as the inbox sees it. */
 export interface InboxCall {
   readonly events: readonly ReceivedEvent[];
+  /** The id of the events' subscription. */
+  readonly subscription?: string | undefined;
   /** The client's options. */
   readonly options: SchemaOptions & LoggerOptions;
   /** When it aborts, the inbox stops waiting for the handler, and rolls back. */
@@ -57,6 +59,7 @@ export class InboxError extends Error {
     | "EVENT_LOCKED"
     | "DATABASE_ERROR"
     | "CONNECTION_LOST"
+    | "NAME_IN_USE"
     | "NOT_COMMITTED"
     | "TRANSACTION_ENDED";
 

@@ -1,10 +1,10 @@
 import { type ReceivedEvent } from "../cloudevents/received-event.ts";
 import { hasSqlState } from "../deliveries/describe-error.ts";
-import { warnOnce } from "../logger.ts";
 import { queryText, type Transaction } from "../outbox-transaction.ts";
 import { identify } from "./marks.ts";
-import { handlerOf, noteMark, sharesConnection } from "./running-handlers.ts";
-import { COMMIT_DURABLY, FULL_TRANSACTION_ID, HAS_COMMITTED, markAllSql } from "./shared-sql.ts";
+import { keepForLater } from "./query-after-end.ts";
+import { handlerOf, refuseSharedConnection } from "./running-handlers.ts";
+import { COMMIT_DURABLY, FULL_TRANSACTION_ID, MARKED_IN, markAllSql } from "./shared-sql.ts";
 import { READ_ONLY } from "./statements.ts";
 
 const NO_TRANSACTION = "no transaction";
@@ -14,16 +14,10 @@ const NO_TRANSACTION = "no transaction";
  * The result is text, so that a driver's own type parsers cannot change its meaning.
  */
 const MARK_ALL = `select case when ${FULL_TRANSACTION_ID} = $1::text
-  then ${markAllSql("$2::text", "$3::text")}::text else '${NO_TRANSACTION}' end as positions,
+  then json_build_array(${markAllSql("$2::text", "$3::text")}, ${MARKED_IN})::text else '${NO_TRANSACTION}' end as marked,
   ${COMMIT_DURABLY} as synchronous_commit`;
 
-const HAVE_COMMITTED = `select bool_and(${HAS_COMMITTED} is true)::text as committed
-  from json_array_elements_text($1::text::json) as id`;
-
 type Caller = "markHandled" | "markAllHandled";
-
-/** The `tx` of each call in progress, by its transaction and connection. */
-const marking = new Map<string, Transaction>();
 
 /**
  * Records as part of `tx` that `consumer` has handled an event, and resolves with true if this is the first time. If
@@ -32,8 +26,8 @@ const marking = new Map<string, Transaction>();
  * also works in webhook handlers.
  *
  * `consumer` is an inbox name of your choice, such as "billing", and `tx` is a transaction as for `recordEvent`.
- * Rejects with a TypeError outside a transaction, for the result of a webhook template, and for a time that is not the
- * event's original RFC 3339 string. Warns once if it finds that concurrent handlers share a transaction.
+ * Rejects with a TypeError outside a transaction, if a consumer's concurrent handlers share a connection, for a webhook
+ * in the format "binary" or "template", and for a time that is not the event's original RFC 3339 string.
  *
  * @example
  * ```ts
@@ -94,6 +88,12 @@ async function mark<Event extends ReceivedEvent>(
     throw new TypeError(
       `The option inbox has already marked this event, so ${caller} would take it for a repeat. Remove the call of ${caller}.`,
     );
+  if (handler?.borrow) {
+    await handler.borrow(tx);
+    throw new Error(
+      `The handler has reported a failure after ${caller}, and was called again only to check that its mark was rolled back.`,
+    );
+  }
   const query = (text: string, values: string[]): Promise<string> =>
     queryText(tx, { text, values }, caller).catch((error: unknown) => {
       if (handler && hasSqlState(error, READ_ONLY)) handler.wasReadOnly = true;
@@ -101,31 +101,20 @@ async function mark<Event extends ReceivedEvent>(
     });
   // A mark that committed on its own would make the retry of a failed handler skip its work. Only PostgreSQL can rule
   // that out: a driver that reports an open transaction may already have another handler's COMMIT in its queue.
-  const connection = await query(`select ${FULL_TRANSACTION_ID} as id`, []);
-  // The second condition finds handlers that `consume` does not run, such as those of webhooks.
-  if ((handler && sharesConnection(handler, connection)) || (marking.get(connection) ?? tx) !== tx)
-    warnOnce(
-      handler?.options ?? {},
-      "concurrent handlers called markHandled in one transaction, on a shared connection. One handler's commit or rollback " +
-        "also applies to the others, which can lose their work. Use a pool, so that each handler has its own connection.",
-    );
-  marking.set(connection, tx);
-  const values = [connection, consumer, JSON.stringify(identities)];
-  const result = await query(MARK_ALL, values).finally(() => marking.delete(connection));
+  const transactionId = await query(`select ${FULL_TRANSACTION_ID} as id`, []);
+  if (handler) await refuseSharedConnection(handler, transactionId);
+  const result = await query(MARK_ALL, [transactionId, consumer, JSON.stringify(identities)]);
   if (result === NO_TRANSACTION)
     throw new TypeError(
       `${caller} needs a transaction, but none is open. Run BEGIN on a connection that only this handler uses, or pass the argument of your library's transaction callback.`,
     );
 
-  const positions = new Set(JSON.parse(result) as number[]);
-  const haveCommitted = new Map<readonly string[], string>();
+  const [positions, markedIn] = JSON.parse(result) as [number[], string];
+  const inserted = new Set(positions);
+  const made = { tx: handler ? await keepForLater(tx) : tx, markedIn };
   for (const [index, event] of events.entries()) {
-    const key = JSON.stringify([consumer, identities[index]]);
-    const earlier = noteMark(event, { key, transactionId: connection, isNew: positions.has(index) });
-    if (earlier === undefined) continue;
-    if (!haveCommitted.has(earlier))
-      haveCommitted.set(earlier, await query(HAVE_COMMITTED, [JSON.stringify(earlier)]));
-    if (haveCommitted.get(earlier) === "true") handlerOf(event)?.skipped.add(event);
+    const marks = handlerOf(event)?.marks;
+    marks?.set(event, [...(marks.get(event) ?? []), ...(inserted.has(index) ? [made] : [])]);
   }
-  return events.filter((_, index) => positions.has(index));
+  return events.filter((_, index) => inserted.has(index));
 }

@@ -8,9 +8,14 @@ export interface EventIdentity {
   readonly time: string | null;
 }
 
-/** Throws a TypeError that names `caller` unless the value is an event with its time as text. */
+/** Throws a TypeError that names `caller` unless the value is an event with a trustworthy id, and with its time as text. */
 export function identify(caller: string, event: ReceivedEvent): EventIdentity {
   checkReceived(caller, event);
+  if ("hasUnsignedAttributes" in event)
+    throw new TypeError(
+      `${caller} cannot use a webhook in the format "binary", whose signature does not cover the event's id. ` +
+        'Give the subscription another format, or mark the signed id: { source: "webhook", id: event.webhookId, extensions: {} }.',
+    );
   return {
     source: event.source,
     id: event.id,

@@ -1,6 +1,6 @@
 import { hasSqlState } from "../deliveries/describe-error.ts";
 import { type InboxCall, InboxError } from "./inbox.ts";
-import { MARK_WAIT_MS, READ_ONLY } from "./statements.ts";
+import { MARK_WAIT_MS, NAME_IN_USE, READ_ONLY } from "./statements.ts";
 
 // What the inbox tells the application about a transaction that has gone wrong.
 
@@ -55,6 +55,13 @@ export function explainFailedBegin(cause: unknown): InboxError {
     return new InboxError(
       "EVENT_LOCKED",
       `Another transaction is handling the same event, and did not end within ${MARK_WAIT_MS / 1_000} s. If this goes on, look for a consumer that hangs.`,
+    );
+  if (hasSqlState(cause, NAME_IN_USE))
+    return new InboxError(
+      "NAME_IN_USE",
+      "Two subscriptions share an inbox name, so the handler was not called. Choose another name for this subscription's inbox. " +
+        "If this subscription replaces the other one, pass the other one's id to createInbox, in the option replaces.",
+      { cause },
     );
   const remedy = ["3F000", "42883"].some((code) => hasSqlState(cause, code))
     ? " Run `weir outbox install` on this database."

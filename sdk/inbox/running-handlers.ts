@@ -1,51 +1,50 @@
-import { type LoggerOptions, warnOnce } from "../logger.ts";
+import type { Transaction } from "../outbox-transaction.ts";
+import { within } from "../timers.ts";
+import { MARK_WAIT_MS } from "./statements.ts";
 
-// Lets `markHandled` and `consume` see what the other has done. A handler with a transaction of its own can commit its marks
-// and still not do the work: libraries commit when their callback returns, even if it returns a postponement. The next attempt
-// would then skip the event. So the process remembers such marks, and rejects the delivery if it finds that they have committed.
+// Lets `markHandled` and `consume` see what the other has done.
 
-/** Twice the largest batch. */
-const MAX_DOUBTFUL_MARKS = 20_000;
+export const SHARED_CONNECTION: string =
+  "Concurrent handlers called markHandled on one connection, where each one's commit or rollback also applies to the others. " +
+  "Give each handler its own connection from a pool, or set the concurrency to 1.";
 
-/** An attempt to mark an event. */
+/** An inbox row that a handler has inserted itself. */
 export interface Mark {
-  /** Identifies the consumer and the event. */
-  readonly key: string;
-  readonly transactionId: string;
-  readonly isNew: boolean;
+  readonly tx: Transaction;
+  /** The full id of the transaction or savepoint. */
+  readonly markedIn: string;
 }
 
 /** One call of a handler of `consume` or `consumeBatch`. */
 export interface RunningHandler {
   readonly events: readonly object[];
-  readonly options: LoggerOptions;
   /** The name of the option `inbox`, which has marked the events already. */
   readonly inboxName: string | undefined;
-  /** The marks that the handler has made itself, by event. */
+  /** The events that the handler has tried to mark. A duplicate has no marks. */
   readonly marks: Map<object, Mark[]>;
-  /** The events that it was told to skip, although an earlier call had not finished their work. */
-  readonly skipped: Set<object>;
-  /** The transaction and the connection with which it last marked an event. */
-  connection?: string;
+  /**
+   * Set if it shares its connection. It is "first" if the others wait for it to end, "disturbed" if one has stopped waiting,
+   * and "refused" if it is one of those others.
+   */
+  sharing?: "first" | "disturbed" | "refused";
   /** Whether it could not mark an event, because its transaction was read-only. */
   wasReadOnly?: boolean;
+  /** Set if it is called only to lend a transaction to this function. `markHandled` then rejects, and marks nothing. */
+  readonly borrow?: (tx: Transaction) => Promise<void>;
+  ended?: Promise<unknown>;
 }
 
-/** The running handlers that have marked an event. */
-const marking = new Set<RunningHandler>();
+/** The running handlers that have called `markHandled`, with the full id of their latest transaction. */
+const transactions = new Map<RunningHandler, string>();
 const handlerOfEvent = new WeakMap<object, RunningHandler>();
-/** By a mark's key, the transactions that must all have committed for its work to have been skipped. */
-const doubtful = new Map<string, readonly string[]>();
 
 /** Runs a handler, and lets `markHandled` find it by its events meanwhile. */
-export async function trackHandler<T>(handler: RunningHandler, handle: () => Promise<T>): Promise<T> {
+export function trackHandler<T>(handler: RunningHandler, handle: () => Promise<T>): Promise<T> {
   for (const event of handler.events) handlerOfEvent.set(event, handler);
-  try {
-    return await handle();
-  } finally {
-    marking.delete(handler);
+  return (handler.ended = handle().finally(() => {
+    transactions.delete(handler);
     for (const event of handler.events) handlerOfEvent.delete(event);
-  }
+  }));
 }
 
 /** The running handler that was given this event, if there is one. */
@@ -53,48 +52,22 @@ export function handlerOf(event: object | undefined): RunningHandler | undefined
   return event && handlerOfEvent.get(event);
 }
 
-/** Notes a handler's connection, and returns whether another running handler has the same one. */
-export function sharesConnection(handler: RunningHandler, connection: string): boolean {
-  handler.connection = connection;
-  return [...marking.add(handler)].some((other) => other !== handler && other.connection === connection);
-}
-
-/** Notes a mark. If an earlier call may have left the event's work undone, it returns the transactions that decide that. */
-export function noteMark(event: object, mark: Mark): readonly string[] | undefined {
-  const handler = handlerOf(event);
-  handler?.marks.set(event, [...(handler.marks.get(event) ?? []), mark]);
-  if (mark.isNew) doubtful.delete(mark.key);
-  return handler && doubtful.get(mark.key);
-}
-
-/** Remembers the new marks of events that a handler has failed by name, or that wait behind those in the same transaction. */
-export function doubtFailed(
-  { marks }: RunningHandler,
-  failed: readonly object[],
-  waiting: readonly object[],
-): void {
-  const marksOf = (events: readonly object[]): Mark[] => events.flatMap((event) => marks.get(event) ?? []);
-  const transactions = new Set(marksOf(failed).map(({ transactionId }) => transactionId));
-  for (const mark of marksOf([...failed, ...waiting]))
-    if (transactions.has(mark.transactionId)) doubt(mark, [mark.transactionId]);
-}
-
-/** Remembers the new marks of a handler that has returned a failure, unless that may belong to an event that it did not mark. */
-export function doubtReturned({ events, marks, options }: RunningHandler, wasThrown: boolean): void {
-  if (marks.size < events.length) return;
-  const all = [...marks.values()].flat().filter(({ isNew }) => isNew);
-  const transactions = [...new Set(all.map(({ transactionId }) => transactionId))];
-  // An error that is thrown in an event's own transaction rolls that back. So this one came after the commit.
-  if (all.length === 0 || (wasThrown && (transactions.length > 1 || events.length === 1))) return;
-  for (const mark of all) doubt(mark, transactions);
-  warnOnce(
-    options,
-    "a handler returned an error or a postponement after it called markHandled. If its transaction has committed, the next " +
-      "attempt will skip the work. Throw instead, so that the transaction rolls back, or use the option inbox.",
-  );
-}
-
-function doubt({ key, isNew }: Mark, transactions: readonly string[]): void {
-  if (isNew) doubtful.set(key, transactions);
-  if (doubtful.size > MAX_DOUBTFUL_MARKS) doubtful.delete(doubtful.keys().next().value!);
+/** Rejects if another running handler has the same transaction, or was refused on this connection and will roll back. */
+export async function refuseSharedConnection(handler: RunningHandler, transactionId: string): Promise<void> {
+  // A handler that has ended would never be removed again.
+  if (handlerOf(handler.events[0]) !== handler) return;
+  const connection = transactionId.slice(transactionId.indexOf("/"));
+  const others = [...transactions.set(handler, transactionId)]
+    .filter(([other, id]) => (other.sharing === "refused" ? id.endsWith(connection) : id === transactionId))
+    .flatMap(([other]) => (other === handler ? [] : [other]));
+  if (others.length === 0 || handler.sharing === "first") return;
+  handler.sharing ??= "refused";
+  const first = others.find(({ sharing }) => sharing !== "refused");
+  if (first) {
+    first.sharing ??= "first";
+    // The error leads to a ROLLBACK, after which each statement of the first handler would commit on its own.
+    await within(MARK_WAIT_MS, Promise.allSettled([first.ended]));
+    if (transactions.has(first)) first.sharing = "disturbed";
+  }
+  throw new TypeError(SHARED_CONNECTION);
 }

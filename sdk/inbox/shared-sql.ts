@@ -12,9 +12,15 @@ export const SERVER = `concat(extract(epoch from pg_postmaster_start_time()), '+
 /** A transaction's number, server and process. The number alone can belong to another transaction on another server. */
 export const FULL_TRANSACTION_ID: string = `concat_ws('/', txid_current(), ${SERVER}, pg_backend_pid())`;
 
-/** Whether the transaction whose full id is in the column `id` has committed. It is null on another server. */
-export const HAS_COMMITTED: string = `case when split_part(id, '/', 2) = ${SERVER}
-  then txid_status(split_part(id, '/', 1)::bigint) = 'committed' end`;
+/** After `weir.mark_handled` has inserted a row, the full id of the transaction or savepoint on which that row depends. */
+export const MARKED_IN: string = `concat_ws('/', coalesce(nullif(current_setting('weir.marked_in', true), ''), txid_current()::text), ${SERVER})`;
+
+/**
+ * Returns a JSON object with the outcome of each full id in the JSON array $1: "committed", "aborted", "in progress", or null
+ * on another server.
+ */
+export const OUTCOMES: string = `select json_object_agg(id, case when split_part(id, '/', 2) = ${SERVER}
+  then txid_status(split_part(id, '/', 1)::bigint) end)::text from json_array_elements_text($1::text::json) as id`;
 
 /** Cancels what the transaction with the full id $1 is running, which frees its locks. A role may do that to its own sessions. */
 export const CANCEL: string = `select count(pg_cancel_backend(pid))::text from pg_stat_activity, (select $1::text as id) as given

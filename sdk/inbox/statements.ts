@@ -18,6 +18,8 @@ import {
 export const MARK_WAIT_MS = 2_000;
 /** The SQLSTATE of a write in a read-only transaction. */
 export const READ_ONLY = "25006";
+/** The SQLSTATE with which `weir.mark_handled` refuses an event that another subscription has marked. */
+export const NAME_IN_USE = "WR001";
 /** PostgreSQL's largest timeout. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
@@ -34,7 +36,8 @@ export interface Begun {
 // Each step uses the one before it, which fixes their order. The timeouts free the locks of a process that has frozen.
 const beginSql = (markSql: string): string => `
 with given as materialized (
-  select $1::text::int as timeout, current_setting('lock_timeout') as lock_timeout
+  select $1::text::int as timeout, current_setting('lock_timeout') as lock_timeout,
+    set_config('weir.subscriptions', $2::text, true) as subscriptions
 ), limited as materialized (
   select lock_timeout, ${lowerTimeoutSql("idle_in_transaction_session_timeout", "timeout")} as idle,
     ${lowerTimeoutSql("statement_timeout", "timeout")} as statement, ${lowerTimeoutSql("lock_timeout", MARK_WAIT_MS)} as lock
@@ -44,26 +47,30 @@ with given as materialized (
 )
 select json_build_object('transactionId', txid_current()::text, 'processId', pg_backend_pid()::text, 'positions', positions,
   'server', ${SERVER}, 'synchronousCommit', ${COMMIT_DURABLY},
-  'lockTimeout', set_config('lock_timeout', lock_timeout, true))::text as begun
+  'lockTimeout', set_config('lock_timeout', lock_timeout, true), 'subscriptions', set_config('weir.subscriptions', '', true))::text as begun
 from done`;
 
-const BEGIN_BATCH = beginSql(markAllSql("$2::text", "$3::text"));
+const BEGIN_BATCH = beginSql(markAllSql("$3::text", "$4::text"));
 /** PostgreSQL plans the statement for every transaction, and one event needs no JSON, sorting or aggregate. */
-const BEGIN_ONE = beginSql(`case when weir.mark_handled($2::text, $3::text, $4::text, $5::text::timestamptz)
+const BEGIN_ONE = beginSql(`case when weir.mark_handled($3::text, $4::text, $5::text, $6::text::timestamptz)
   then '[0]'::json else '[]' end`);
 
-/** Sets the transaction's timeouts, makes its commit durable and marks events, in one round trip. It returns {@link Begun} as JSON. */
+/**
+ * Sets the transaction's timeouts, makes its commit durable and marks events, in one round trip. It returns {@link Begun} as JSON.
+ * `subscriptions` has the id of the events' subscription, and then the ids that it replaces.
+ */
 export function beginStatement(
   consumer: string,
+  subscriptions: readonly string[],
   events: readonly ReceivedEvent[],
   timeoutMs: number,
 ): Statement {
   const timeout = String(Math.ceil(Math.min(timeoutMs, MAX_TIMEOUT_MS)));
   const identities = events.map((event) => identify("The inbox", event));
-  if (identities.length !== 1)
-    return { text: BEGIN_BATCH, values: [timeout, consumer, JSON.stringify(identities)] };
+  const values = [timeout, subscriptions.join(" "), consumer];
+  if (identities.length !== 1) return { text: BEGIN_BATCH, values: [...values, JSON.stringify(identities)] };
   const { source, id, time } = identities[0]!;
-  return { text: BEGIN_ONE, values: [timeout, consumer, source, id, time] };
+  return { text: BEGIN_ONE, values: [...values, source, id, time] };
 }
 
 /** Returns the id of the transaction in which it runs. */

@@ -32,6 +32,7 @@ const TIMEOUT_MARGIN_MS = 5_000;
 export function createTransactionRunner(
   driver: Driver,
   inboxName: string,
+  replaces: readonly string[],
   limits: OutboxOptions["limits"],
 ): Inbox["run"] {
   const connectionLimit = connectionLimitOf(driver);
@@ -40,8 +41,13 @@ export function createTransactionRunner(
   const open = new Set<string>();
   const keyOf = ({ server, transactionId }: Begun): string => `${server}/${transactionId}`;
 
-  const markOf = ({ events, maxLeaseMs }: InboxCall): Statement =>
-    beginStatement(inboxName, events, maxLeaseMs + TIMEOUT_MARGIN_MS);
+  const markOf = ({ events, subscription, maxLeaseMs }: InboxCall): Statement =>
+    beginStatement(
+      inboxName,
+      subscription ? [subscription, ...replaces] : [],
+      events,
+      maxLeaseMs + TIMEOUT_MARGIN_MS,
+    );
 
   async function mark(connection: Connection, call: InboxCall): Promise<Begun> {
     const query = (statement: Statement): Promise<string> =>

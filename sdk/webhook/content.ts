@@ -16,12 +16,12 @@ export function readEvent<Data>(
   headers: ReadonlyMap<string, string>,
   body: Uint8Array,
   allowsBinary: boolean,
-): Omit<PlainEvent<Data>, "receiveTime"> {
+): Omit<PlainEvent<Data>, "receiveTime"> & { readonly hasUnsignedAttributes?: true } {
   const isBinary = httpContentMode([...headers]).mode === "binary";
   if (isBinary && !allowsBinary) throw wrongFormat("has its attributes in ce- headers");
   const decoded = isBinary ? decodeHttpBinary([...headers], body) : decodeStructuredJson(body);
   if (!decoded.ok) throw wrongFormat(`is not a CloudEvent (${decoded.violations[0].description})`);
-  return plainEventOf(decoded.value);
+  return { ...plainEventOf<Data>(decoded.value), ...(isBinary && { hasUnsignedAttributes: true }) };
 }
 
 /** Converts a decoded event to a plain object. */

@@ -1,9 +1,12 @@
 import type pg from "pg";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 
-import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+import { IS_CURRENT_SQL, OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 
+import { createInbox } from "../../sdk/outbox.ts";
 import { type Application, begin, createApplication } from "../support/outbox/application.ts";
+import { checkOutReleased, libraryFile, RELEASES } from "../support/programs/released.ts";
+import { hasHistory } from "../support/repository.ts";
 
 const EVENT = { consumer: "billing", source: "/shop", id: "1", time: "2026-11-01T09:30:00.000001Z" };
 
@@ -81,3 +84,74 @@ it("needs a grant, which gives no access to the table", async () => {
 it.each([{ consumer: "" }, { source: null }, { id: null }])("rejects %o", async (changes) => {
   await expect(mark(shop.app, changes)).rejects.toThrow("one is null or empty");
 });
+
+/** Handles the event as a consumer of this subscription would, and resolves with whether the handler has run. */
+async function consume(
+  subscription: string,
+  id: string,
+  work?: (tx: pg.PoolClient) => unknown,
+): Promise<boolean> {
+  const events = [{ ...EVENT, id, extensions: {} }];
+  const call = {
+    events,
+    subscription,
+    options: {},
+    signal: new AbortController().signal,
+    maxLeaseMs: 60_000,
+  };
+  let hasRun = false;
+  await createInbox(shop.app, { name: EVENT.consumer }).run(call, async ({ tx }) => {
+    hasRun = true;
+    await work?.(tx);
+  });
+  return hasRun;
+}
+
+it("lets subscriptions share a name until they get the same event", async () => {
+  await mark(shop.app, { id: "own" });
+  expect([await consume("a", "1"), await consume("b", "2")]).toEqual([true, true]);
+  expect([await consume("a", "1"), await consume("b", "own"), await mark(shop.app)]).toEqual([
+    false,
+    false,
+    false,
+  ]);
+  await expect(consume("b", "1")).rejects.toMatchObject({
+    reason: "NAME_IN_USE",
+    cause: { message: 'The subscription "a" has handled this event under the inbox name "billing".' },
+  });
+});
+
+it("refuses a handler's own mark of the event that its inbox has marked, but not one under another name", async () => {
+  await expect(consume("a", "1", (tx) => mark(tx))).rejects.toThrow("already marked");
+  for (const id of ["a", "b"]) await consume(id, id, (tx) => mark(tx, { consumer: "mail" }));
+});
+
+it.runIf(hasHistory())(
+  "works with the schema of 0.12.0, and keeps its rows through either installer",
+  async () => {
+    using released = await checkOutReleased(RELEASES["0.12.0"]);
+    const old = await import(libraryFile(released.root, "core/outbox/install-sql.ts"));
+    const isCurrent = async () => (await shop.owner.query(`select ${IS_CURRENT_SQL} as value`)).rows[0].value;
+    await shop.owner.query(`drop table weir.handled; ${old.OUTBOX_INSTALL_SQL}`);
+    expect([await consume("a", "1"), await consume("a", "1"), await isCurrent()]).toEqual([
+      true,
+      false,
+      false,
+    ]);
+    await shop.owner.query(OUTBOX_INSTALL_SQL);
+    expect([await consume("b", "1"), await consume("a", "2"), await isCurrent()]).toEqual([
+      false,
+      true,
+      true,
+    ]);
+    await shop.owner.query(old.OUTBOX_INSTALL_SQL);
+    expect([await consume("a", "2"), await consume("a", "3"), await isCurrent()]).toEqual([
+      false,
+      true,
+      false,
+    ]);
+    await shop.owner.query(OUTBOX_INSTALL_SQL);
+    await expect(consume("b", "2")).rejects.toMatchObject({ reason: "NAME_IN_USE" });
+  },
+  60_000,
+);

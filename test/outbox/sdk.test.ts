@@ -1,13 +1,15 @@
 import { context, createTraceState, ROOT_CONTEXT, trace } from "@opentelemetry/api";
 import { drizzle } from "drizzle-orm/node-postgres";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
 
 import { inTransaction } from "../../examples/shop/database.ts";
 import { type ReceivedEvent } from "../../sdk/cloudevents/received-event.ts";
+import { callHandler } from "../../sdk/deliveries/call.ts";
 import { PostponeDelivery } from "../../sdk/deliveries/errors.ts";
-import { trackHandler } from "../../sdk/inbox/running-handlers.ts";
+import { toSingleHandler } from "../../sdk/deliveries/handler.ts";
+import { type Task } from "../../sdk/deliveries/task.ts";
 import {
   createOutbox,
   markAllHandled,
@@ -17,7 +19,8 @@ import {
   recordEventStatement,
   type Transaction,
 } from "../../sdk/outbox.ts";
-import { createTestOutbox, runBatchHandler } from "../../sdk/testing.ts";
+import { createTestOutbox, runBatchHandler, runHandler, signWebhook } from "../../sdk/testing.ts";
+import { verifyWebhook } from "../../sdk/webhook.ts";
 import { type Application, begin, createApplication } from "../support/outbox/application.ts";
 import { LIBRARIES, type Library } from "./libraries.ts";
 
@@ -117,6 +120,36 @@ describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
       expect(await library.transaction((tx) => markHandled(tx, consumer, { ...RECEIVED, time }))).toBe(
         isFirst,
       );
+  });
+
+  it("rejects a delivery at once if its handler returns an error, unless its mark has rolled back", async () => {
+    const error = new Error("No stock");
+    let calls = 0;
+    const handler = toSingleHandler((event: ReceivedEvent) => {
+      calls += 1;
+      const ending = library.transaction(async (tx) => {
+        await markHandled(tx, consumer, event);
+        if (event.id === "rolls back") throw error;
+        return error;
+      });
+      return ending.catch(() => error);
+    });
+    async function handle(id: string): Promise<unknown[]> {
+      const task = { pulled: { attempt: 1 }, takeEvent: () => ({ ...RECEIVED, id }) } as unknown as Task;
+      const { failed, rest } = await callHandler([task], {
+        handler,
+        inbox: undefined,
+        maxLeaseMs: 60_000,
+        client: {},
+      });
+      expect(rest).toEqual({ kind: "threw", error });
+      return [...failed.values()];
+    }
+    expect(await handle("commits")).toMatchObject([
+      { name: "RejectDelivery", message: expect.stringContaining("committed its mark"), cause: error },
+    ]);
+    expect(await handle("rolls back")).toEqual([]);
+    expect(calls).toBe(consumer.includes("postgres.js") ? 4 : 2);
   });
 
   it("marks a batch, and returns each new event once, in the given order", async () => {
@@ -246,66 +279,84 @@ it("markAllHandled does not deadlock on batches in opposite orders", async () =>
   expect((await marked).flat()).toHaveLength(3);
 });
 
-it("markHandled warns once of transactions that share a connection, but not of a batch", async () => {
-  using warn = vi.spyOn(console, "warn").mockImplementation(() => {});
-  const ids = ["a", "b", "c"];
-  const mark = (tx: Transaction, id: string) => markHandled(tx, "sharing", { ...RECEIVED, id });
-  const pooled = drizzle(shop.app);
-  const batch = ids.map((id) => ({ ...RECEIVED, id }));
-  await trackHandler(
-    { events: batch, options: {}, inboxName: undefined, marks: new Map(), skipped: new Set() },
-    () =>
-      pooled.transaction(async (tx) => {
-        for (const event of batch) await markHandled(tx, "batch", event);
-      }),
-  );
-  await Promise.all(ids.map((id) => pooled.transaction((tx) => mark(tx, id))));
-  await pooled.transaction(async (tx) => {
-    await Promise.all(ids.map((id) => mark(tx, id)));
-    for (const id of ids) await tx.transaction((savepoint) => mark(savepoint, id));
-  });
-  expect(warn).not.toHaveBeenCalled();
+it("markHandled refuses a webhook whose id is not signed", async () => {
+  const secret = `whsec_${btoa("a secret of thirty-two characters")}`;
+  async function mark(format: "binary" | "structured"): Promise<boolean> {
+    const request = await signWebhook({ source: "/shop", type: "t", data: 1 }, { secret, format });
+    const event = await verifyWebhook(request, { secret, format });
+    return await inTransaction(shop.app, (tx) => markHandled(tx, "webhooks", { ...event }));
+  }
+  await expect(mark("binary")).rejects.toThrow("does not cover the event's id");
+  expect(await mark("structured")).toBe(true);
+});
 
-  using client = await begin(shop.app);
-  await Promise.all(ids.map((id) => drizzle(client).transaction((tx) => mark(tx, id))));
-  expect(warn.mock.calls).toEqual([[expect.stringContaining("shared connection")]]);
+it("handlers on one connection both fail if they run at once, and no work commits without its mark", async () => {
+  const client = await shop.app.connect();
+  onTestFinished(() => client.release());
+  const time = new Date();
+  const handle = (id: string, work: () => unknown): Promise<unknown> =>
+    runHandler(
+      (event) =>
+        drizzle(client).transaction(async (tx) => {
+          if (!(await markHandled(tx, "sharing", event))) return;
+          await work();
+          await recordEvent(tx, { source: "/shop", type: "t", id });
+        }),
+      { source: "/shop", type: "t", id, time },
+    ).catch(String);
+  const both = [
+    handle("a", () => client.query("select 1")),
+    handle("b", () => Promise.reject(new Error("bad"))),
+  ];
+  expect(await Promise.all(both)).toEqual(both.map(() => expect.stringContaining("its own connection")));
+  for (const id of ["a", "b"]) expect(await handle(id, () => {})).toEqual({ recorded: [] });
+  expect(await pending()).toMatchObject([{ id: "a" }, { id: "b" }]);
 });
 
 describe("a handler that marks its events itself", () => {
   const later = new PostponeDelivery({ delayMs: 1_000 });
-  const logger = { warn() {}, error() {} };
   const time = new Date();
   /** Handles the same two events at each call, and returns the names of their errors. */
   async function handle(handler: Parameters<typeof runBatchHandler>[0]): Promise<string[]> {
     const events = ["a", "b"].map((id) => ({ source: "/shop", type: "t", id, time }));
-    const { failures } = await runBatchHandler(handler, events, { logger });
+    const { failures } = await runBatchHandler(handler, events);
     return failures.map(({ index, error }) => `${events[index]!.id} ${(error as Error).name}`);
   }
   const markAll = (consumer: string) =>
     handle((events) => transact((tx) => markAllHandled(tx, consumer, events)));
   const transact = <T>(work: (tx: Transaction) => Promise<T>) => drizzle(shop.app).transaction(work);
 
-  it("has them rejected if it has committed their marks and returned a postponement, until the marks are deleted", async () => {
-    const rejected = ["a RejectDelivery", "b RejectDelivery"];
-    expect(
-      await handle((events) =>
-        transact(async (tx) =>
-          (await markAllHandled(tx, "returning", events)).length > 0 ? later : undefined,
-        ),
+  it("has them rejected if it has committed their marks and returned a postponement", async () => {
+    const failures = await handle((events) =>
+      transact(async (tx) =>
+        (await markAllHandled(tx, "returning", events)).length > 0 ? later : undefined,
       ),
-    ).toEqual(rejected);
-    expect(await markAll("returning")).toEqual(rejected);
-    await shop.owner.query("delete from weir.handled where consumer = 'returning'");
-    expect([await markAll("returning"), await markAll("returning")]).toEqual([[], []]);
+    );
+    expect(failures).toEqual(["a RejectDelivery", "b RejectDelivery"]);
   });
 
   it("has an event rejected that it has failed by name in a transaction that commits", async () => {
-    await handle((events, deliveries) =>
+    const failures = await handle((events, deliveries) =>
       transact(async (tx) => {
         if ((await markAllHandled(tx, "failing", events)).length === 2) deliveries[1]!.fail(new Error("bad"));
       }),
     );
-    expect(await markAll("failing")).toEqual(["b RejectDelivery"]);
+    expect(failures).toEqual(["b RejectDelivery"]);
+  });
+
+  it("may give each event a savepoint, and fail one by name that it has rolled back", async () => {
+    const failures = await handle((events, deliveries) =>
+      drizzle(shop.app).transaction(async (tx) => {
+        for (const [index, event] of events.entries())
+          await tx
+            .transaction(async (savepoint) => {
+              if ((await markHandled(savepoint, "savepoints", event)) && event.id === "b")
+                throw new Error("bad");
+            })
+            .catch(deliveries[index]!.fail);
+      }),
+    );
+    expect(failures).toEqual(["b Error"]);
   });
 
   it("may roll back and return a postponement, although another process then handles the events", async () => {

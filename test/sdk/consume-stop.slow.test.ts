@@ -224,27 +224,37 @@ describe("a skipped duplicate", () => {
     return skipped.map(({ event }) => event.split(":").at(-1)!).toSorted();
   }
 
-  test.each([
-    ["consume", 10, 1],
-    ["consumeBatch", 5, 1],
-    ["consume", 4, 0],
-  ] as const)(
-    "is recorded if %s shares its inbox name for %i events, with %i warnings",
-    async (method, count, warnings) => {
-      const first = await fixture.pull();
-      const second = await fixture.pull({}, { filter: `source = "${first.source}"` });
-      await first.publish(...ids.slice(0, count));
-      expect(await drain(first, method)).toEqual([]);
-      await first.publish(...ids.slice(count));
-      expect(await drain(second, method)).toEqual(ids.slice(0, count));
-      expect(logsOf(first)).toEqual([]);
-      expect(logsOf(second)).toEqual(
-        Array(warnings).fill(expect.stringMatching(/"billing" has skipped 5 events.*same inbox name/)),
-      );
+  test.each(["consume", "consumeBatch"] as const)(
+    "of another subscription fails the attempt of %s, unless one replaces the other",
+    async (method) => {
+      const old = await fixture.pull();
+      const sameFilter = { filter: `source = "${old.source}"` };
+      const [other, next] = [await fixture.pull({}, sameFilter), await fixture.pull({}, sameFilter)];
+      const [first, rest] = [ids.slice(0, 5), ids.slice(5)];
+      await old.publish(...first);
+      expect(await drain(old, method)).toEqual([]);
+
+      const [stop, handler] = [new AbortController(), vi.fn<() => void>()];
+      const options = { inbox, signal: stop.signal, onError() {} };
+      const ended =
+        method === "consume"
+          ? weir.consume(other.name, handler, options)
+          : weir.consumeBatch(other.name, handler, options);
+      const errors = async () => (await other.deliveries()).map(({ lastAttempt }) => lastAttempt?.error);
+      await expect.poll(errors).toEqual(first.map(() => expect.stringContaining("Choose another name")));
+      stop.abort();
+      await ended;
+      expect(handler).not.toHaveBeenCalled();
+
+      await old.publish(...rest);
+      await expect.poll(() => next.deliveries()).toHaveLength(ids.length);
+      const replacing = createInbox(pool, { name: inbox.name, replaces: [old.name.split("/")[1]!] });
+      expect(await drain(next, method, replacing)).toEqual(first);
+      expect(await drain(old, method)).toEqual(rest);
     },
   );
 
-  test("causes no warning on a later attempt", async () => {
+  test("is recorded on a later attempt", async () => {
     const subscription = await fixture.pull();
     await subscription.publish(...ids);
     await drain(subscription, "consume");

@@ -1,12 +1,10 @@
-import { createRouterTransport } from "@connectrpc/connect";
 import { drizzle, type NodePgDatabase } from "drizzle-orm/node-postgres";
 import type { Kysely, Transaction } from "kysely";
 import type pg from "pg";
-import { expect, expectTypeOf, test, vi } from "vitest";
+import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 
 import { type InboxHandlers, PostponeDelivery, RejectDelivery } from "../../sdk/index.ts";
-import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { createInbox, markHandled } from "../../sdk/outbox.ts";
 import { createTestClient, runBatchHandler, runHandler } from "../../sdk/testing.ts";
 
@@ -65,19 +63,6 @@ test("record checks its data with the schemas, even if the handler does not awai
     { schemas },
   );
   await expect(run).rejects.toThrow("does not fit its schema");
-});
-
-test("warns if two subscriptions share the name of an inbox, because each would skip the other's events", async () => {
-  const logger = { warn: vi.fn<() => void>(), error() {} };
-  const weir = createWeirDeliveryClient({ logger, transport: createRouterTransport(() => {}) });
-  const consume = (id: string, name: string) =>
-    weir.consume(id, () => {}, { inbox: createInbox(() => Promise.resolve(), { name }) });
-  await Promise.allSettled([consume("a", "one"), consume("a", "one"), consume("b", "two")]);
-  expect(logger.warn).not.toHaveBeenCalled();
-  await Promise.allSettled([consume("a", "one"), consume("b", "one")]);
-  expect(logger.warn.mock.calls).toEqual([
-    [expect.stringContaining("subscriptions/a and subscriptions/b share")],
-  ]);
 });
 
 test("markHandled refuses to take the inbox's own mark for a repeat", async () => {

@@ -28,7 +28,7 @@ test.skipIf("missing" in python)("both SDKs build their statements of the same S
     execFileSync("python3", ["-c", READ_CONSTANTS, ...files], { encoding: "utf8" }),
   );
   const inPython = (name: string): string => withSingleSpaces(constants[name] ?? `no constant ${name}`);
-  const { lowerTimeoutSql, markAllSql, FULL_TRANSACTION_ID, HAS_COMMITTED, ...withSameNames } = shared;
+  const { lowerTimeoutSql, markAllSql, FULL_TRANSACTION_ID, ...withSameNames } = shared;
 
   const record = recordEventStatement({ source: "/shop", type: "sold" }).text;
   for (const [name, sql] of Object.entries({
@@ -48,7 +48,6 @@ test.skipIf("missing" in python)("both SDKs build their statements of the same S
     ],
     MARK_ALL: marking,
     STATUS: [shared.COMMIT_DURABLY],
-    COMMITTED: [HAS_COMMITTED],
   };
   for (const [name, parts] of Object.entries(partsOf))
     for (const part of parts) expect.soft(inPython(name)).toContain(withSingleSpaces(part));

@@ -92,7 +92,14 @@ describe.each([
         const request = sign(encode(eventWith(type, payload), format), [signing]);
         const event = await verifyWebhook(request, { secret: verifying, format });
         const dataJson = "data" in expected ? payload : undefined;
-        expect(event).toEqual({ ...PLAIN, datacontenttype: type, ...expected, dataJson });
+        const hasUnsignedAttributes = "ce-id" in request.headers || undefined;
+        expect(event).toEqual({
+          ...PLAIN,
+          datacontenttype: type,
+          ...expected,
+          dataJson,
+          hasUnsignedAttributes,
+        });
       }
     },
   );

@@ -1,5 +1,5 @@
 import { CHANGE_FUNCTIONS_SQL } from "./change-sql.ts";
-import { INBOX_SQL } from "./inbox-sql.ts";
+import { INBOX_SQL, UPGRADE_INBOX_SQL } from "./inbox-sql.ts";
 import { ORDER_SQL } from "./order-sql.ts";
 import { RECORD_FUNCTIONS_SQL } from "./record-sql.ts";
 import { RELAY_FUNCTIONS_SQL } from "./relay-sql.ts";
@@ -23,7 +23,7 @@ export const IS_VERSION_2_SQL = `exists (
 /** The same for whether its functions are current. An older installer of version 2 puts its own functions back. */
 export const IS_CURRENT_SQL = `exists (
   select from pg_catalog.pg_proc
-  where pronamespace = to_regnamespace('weir') and proname = 'repair_sequence' and prosrc like '%weir.highest_seq%')`;
+  where pronamespace = to_regnamespace('weir') and proname = 'mark_handled' and prosrc like '%weir.subscriptions%')`;
 
 const FUNCTIONS_SQL = [
   SETTINGS_SQL,
@@ -114,7 +114,8 @@ end if;
 perform weir.repair_sequence();
 
 -- Last, because the application's writes wait from here until the commit.
-${withBriefLocks(`if not was_version_2 then
+${withBriefLocks(`${UPGRADE_INBOX_SQL}
+        if not was_version_2 then
           -- Without a replica identity, a table that is in a publication cannot be changed.
           alter table weir.outbox_version replica identity full;
           create trigger check_sequence after insert on weir.published execute function weir.check_sequence();

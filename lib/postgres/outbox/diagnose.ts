@@ -23,7 +23,7 @@ const PRIVILEGES: Readonly<Record<string, readonly string[]>> = {
 };
 
 const outdated = ({ isVersion2 }: Inspection): { message: string; remedy: string } => ({
-  message: `Its schema is from an older Weir. It is relayed, but ${isVersion2 ? "can reuse sequence numbers after a move by logical replication" : "lacks a security fix"}.`,
+  message: `Its schema is from an older Weir. It is relayed, but ${isVersion2 ? "lacks fixes that prevent lost work, such as the check for two subscriptions with one inbox name" : "lacks a security fix"}.`,
   remedy: `Upgrade it: run \`${weirCommand("outbox install URL")}\` as the role that installed it.`,
 });
 

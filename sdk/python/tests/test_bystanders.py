@@ -80,8 +80,6 @@ def test_an_engine_and_its_session_factory(client: weir.Client, source: str, dri
         assert consume_once(client, name, factory, handle) == ""
         with factory() as shared:
             assert shared.execute(sqlalchemy.text(STATE)).one() == state
-            # The inbox would refuse this statement from its handler.
-            shared.execute(sqlalchemy.text("select weir.mark_handled('billing', '/', 'a', null)"))
             weir.record(shared, {"source": source, "type": "t"})
         assert other.scalar(sqlalchemy.text(TRANSACTION)) == before
     assert (factory.kw, engine.pool) == (options, pool)

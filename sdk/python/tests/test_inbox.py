@@ -5,23 +5,25 @@ import inspect
 import os
 import threading
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import suppress
+from contextlib import closing, nullcontext, suppress
 from decimal import Decimal
 from typing import Any, assert_type
 
 import asyncpg
 import psycopg
 import pytest
-from conftest import LIMIT, async_client, stored, until
+from conftest import LIMIT, Consuming, async_client, stored, until
 from opentelemetry import trace
 from psycopg.rows import DictRow, TupleRow, dict_row
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 from test_consume import DELIVERED, deliveries, subscribe
 
 import weir
+from weir._inbox import own_marks
 
 Connection = psycopg.Connection[TupleRow]
 URL = os.environ.get("DATABASE_URL", "")
+MARK_IN_SQL = "select weir.mark_handled('billing', %s, %s, %s)"
 ASYNC_DRIVERS = ["psycopg", "asyncpg"]
 
 
@@ -209,15 +211,50 @@ def test_a_thread_that_hangs_in_a_copy_does_not_keep_its_connection(
     may_end.set()
 
 
-def test_it_warns_while_two_subscriptions_share_a_name(
-    client: weir.Client, source: str, pool: ConnectionPool, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize("consuming", ["blocking"], indirect=True)
+def test_two_subscriptions_share_a_name_only_if_one_replaces_the_other(
+    client: weir.Client, source: str, pool: ConnectionPool, consuming: Consuming
 ) -> None:
-    first, second, third = (subscribe(client, source + each, "a") for each in "123")
-    consume_once(client, first, pool, print)
-    assert caplog.text == ""
-    with ConnectionPool(URL, min_size=1) as other:
-        consume_once(client, second, pool, lambda *_: consume_once(client, third, other, print))
-    assert caplog.text.count("share the inbox name billing") == 1
+    old, other, new = (f"{source[1:]}-{each}" for each in ("old", "other", "new"))
+    for each in (old, other, new):
+        client.ensure_subscription(each, filter=f'source = "{source}"')
+    client.publish({"source": source, "type": "t"})
+    consume_once(client, old, pool, print)
+    inbox, calls, errors = weir.create_inbox(pool, name="billing"), list[object](), list[BaseException]()
+    with consuming(other, lambda *it: calls.append(it), inbox=inbox, on_error=lambda error, _: errors.append(error)):
+        until(lambda: deliveries(client, f"subscriptions/{other}")[0].attempt_count)
+    assert "Choose another name" in str(errors[0])
+    with consuming(new, lambda *it: calls.append(it), inbox=weir.create_inbox(pool, name="billing", replaces=[old])):
+        until(lambda: deliveries(client, f"subscriptions/{new}")[0].state == DELIVERED)
+    assert calls == []
+    with pytest.raises(TypeError, match="must be a list"):
+        weir.create_inbox(pool, name="billing", replaces=old)
+
+
+@pytest.mark.parametrize("has_blocks", [False, True])
+def test_concurrent_handlers_that_mark_on_one_connection_both_fail(
+    client: weir.Client, source: str, table: str, consuming: Consuming, has_blocks: bool
+) -> None:
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        if event.id == "b":
+            assert has_marked.wait(LIMIT)
+        with shared.transaction() if has_blocks else nullcontext():
+            if not weir.mark_all_handled(shared, "billing", [event]):
+                return
+            has_marked.set()
+            until(lambda: any(call.sharing for call in [*own_marks.transactions]))
+            shared.execute(f"insert into {table} values ('{event.id}')")
+        shared.commit()
+
+    name, has_marked, errors = subscribe(client, source, "ab"), threading.Event(), dict[str, BaseException]()
+    with (
+        closing(psycopg.connect(URL)) as shared,
+        consuming(name, handle, on_error=lambda error, delivery: errors.setdefault(delivery.name, error)),
+    ):
+        until(lambda: len(errors) == 2)
+    delivered = [each.event.rpartition(":")[2] for each in deliveries(client, name) if each.state == DELIVERED]
+    assert set(delivered) <= set(rows(table))
+    assert has_blocks or all("own connection" in str(each) for each in errors.values())
 
 
 def test_a_stop_ends_the_wait_for_a_connection_and_loses_none(client: weir.Client, source: str) -> None:
@@ -240,7 +277,7 @@ def test_a_stop_ends_the_wait_for_a_connection_and_loses_none(client: weir.Clien
     ("mistake", "error"),
     [
         (lambda event, it: weir.mark_all_handled(it.tx, "billing", [event]), "already marked"),
-        (lambda _, it: it.tx.execute("select weir.mark_handled(%s, '/', 'a', null)", ["billing"]), "already marked"),
+        (lambda event, it: it.tx.execute(MARK_IN_SQL, [event.source, event.id, event.time]), "already marked"),
         (lambda _, it: it.record({"source": "/a", "type": "t", "extensions": {"Bad": "a"}}), "not a valid name"),
     ],
 )
@@ -390,9 +427,7 @@ def test_stop_timeout_rolls_back_and_uses_no_attempt(
 
 
 @pytest.mark.parametrize("count", [1, 7])
-def test_skipped_events_are_recorded_and_many_cause_a_warning(
-    client: weir.Client, source: str, pool: ConnectionPool, caplog: pytest.LogCaptureFixture, count: int
-) -> None:
+def test_skipped_events_are_recorded(client: weir.Client, source: str, pool: ConnectionPool, count: int) -> None:
     name = subscribe(client, source, [*"abcdefg"[:count], "new"], ordered=True)
     with pool.connection() as connection:
         weir.mark_all_handled(connection, "billing", [each for each in stored(client, source, 1) if each.id != "new"])
@@ -407,7 +442,6 @@ def test_skipped_events_are_recorded_and_many_cause_a_warning(
         for each in deliveries(client, name)
     }
     assert skipped == {**dict.fromkeys("abcdefg"[:count], True), "new": False}
-    assert caplog.text.count(f'"billing" of {name} keeps skipping') == (0 if count == 1 else 1)
 
 
 def test_before_libpq_17_a_statement_is_cancelled_from_another_connection(

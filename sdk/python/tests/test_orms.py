@@ -283,6 +283,50 @@ def test_an_error_that_is_caught_inside_the_handlers_own_atomic_fails_the_attemp
     assert invoices() == ["a", "b", "c"]
 
 
+@pytest.mark.parametrize("library", ["django", "django with a pool", "sqlalchemy", "async sqlalchemy", "asyncpg"])
+def test_a_returned_error_is_permanent_only_if_the_mark_has_committed(
+    client: weir.Client, source: str, factory: sessionmaker[Session], library: str
+) -> None:
+    def end(event: weir.Event) -> None:
+        if event.id == "b":
+            raise LookupError
+
+    def handle(event: weir.Event, delivery: object) -> Exception:
+        with suppress(LookupError), factory.begin() if library == "sqlalchemy" else transaction.atomic(using) as tx:
+            weir.mark_all_handled(tx or connections[using], "billing", [event])
+            end(event)
+        return ValueError(event.id)
+
+    async def handle_async(event: weir.Event, delivery: object) -> Exception:
+        with suppress(LookupError):
+            if library == "asyncpg":
+                async with asyncpg.create_pool(URL, min_size=1) as pool, pool.acquire() as tx, tx.transaction():
+                    await weir.mark_all_handled_async(tx, "billing", [event])
+                    end(event)
+            else:
+                engine = create_async_engine(url_for("asyncpg"), poolclass=sqlalchemy.NullPool)
+                async with async_sessionmaker(engine).begin() as session:
+                    await weir.mark_all_handled_async(session, "billing", [event])
+                    end(event)
+        return ValueError(event.id)
+
+    def on_error(error: BaseException, delivery: object) -> None:
+        errors[str(error.__cause__ or error)] = error
+        if len(errors) == 2:
+            stop.set()
+
+    name, errors = subscribe(client, source, "ab"), dict[str, BaseException]()
+    stop: Any = threading.Event()
+    with django_database("pool" in library) as using:
+        if "async" in library:
+            asyncio.run(async_client().consume(name, handle_async, stop=stop, on_error=on_error))
+        else:
+            client.consume(name, handle, stop=stop, on_error=on_error)
+    assert isinstance(errors["a"], weir.RejectDelivery)
+    assert "committed its mark" in str(errors["a"])
+    assert type(errors["b"]) is ValueError
+
+
 def test_a_frozen_replica_blocks_no_handler_that_marks_its_own_events(
     client: weir.Client, source: str, consuming: Consuming
 ) -> None:
@@ -384,7 +428,6 @@ def roll_back_and_commit(session: Session) -> None:
         (roll_back_and_commit, "rolled back the inbox's transaction"),
         (Session.rollback, "begin_nested()"),
         (Session.close, "closed its session"),
-        (lambda it: it.scalar(sqlalchemy.func.weir.mark_handled("billing", "/", "a", None)), "already marked"),
     ],
 )
 def test_a_mistake_with_a_session_fails_the_attempt_and_commits_nothing(

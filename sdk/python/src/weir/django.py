@@ -1,5 +1,7 @@
 """Weir for Django's ORM. Only this module of the package needs Django."""
 
+from collections.abc import Sequence
+
 from django.db import DEFAULT_DB_ALIAS
 from django.db.backends.base.base import BaseDatabaseWrapper
 
@@ -12,14 +14,16 @@ from ._outbox import to_entry
 __all__ = ["create_inbox", "record"]
 
 
-def create_inbox(*, name: str, using: str = DEFAULT_DB_ALIAS) -> Inbox[BaseDatabaseWrapper]:
+def create_inbox(
+    *, name: str, using: str = DEFAULT_DB_ALIAS, replaces: Sequence[str] = ()
+) -> Inbox[BaseDatabaseWrapper]:
     """Creates the option `inbox` of a `Client`, like `weir.create_inbox`, for the database with the alias `using`.
 
     The handler runs inside `transaction.atomic(using)`, and uses its models as usual. Another alias or another thread
     is outside that transaction. `on_commit` callbacks run after the commit. If one raises, the error is logged, and the
     delivery is still acknowledged.
     """
-    return Inbox(name, DjangoLender(using))
+    return Inbox(name, DjangoLender(using), replaces)
 
 
 def record(event: NewEvent, using: str = DEFAULT_DB_ALIAS, *, limits: Limits | None = None) -> str:

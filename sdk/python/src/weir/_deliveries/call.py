@@ -14,8 +14,8 @@ from .._event import Event, to_event
 from .._gevent import uses_gevent
 from .._inbox.adapters import follows_failure
 from .._inbox.base_transaction import BaseTransaction
-from .._inbox.errors import INVALID_DATA, InboxError, MarkedWithoutWork, sqlstate_of
-from .._inbox.own_marks import OwnMarks
+from .._inbox.errors import CANNOT_BE_MARKED, InboxError, MarkedWithoutWork, sqlstate_of
+from .._inbox.own_marks import SHARED_CONNECTION, OwnMarks
 from .callbacks import Callbacks
 from .django_connections import is_refused_in_event_loop, with_working_pools
 from .handler import (
@@ -37,17 +37,9 @@ from .verdicts import CallResult, Verdicts
 # The error for rolling back, when there is nothing to report but the events that have failed by name.
 ROLL_BACK = RuntimeError("Some events of the batch have failed.")
 NOT_WANTED = "The consumer was stopped, or the delivery withdrawn, while the inbox waited for the database."
-EARLIER_MISTAKE = (
-    "an earlier attempt committed its mark, and then returned a failure or called fail. "
-    "Raise inside a transaction, or use the option inbox."
-)
 SILENT_ROLLBACK = (
     "The handler caught an SQL error inside atomic(), so the transaction rolled back, and nothing was committed. "
     "Catch such an error only around a nested atomic()."
-)
-MARKED_AND_RETURNED = (
-    "A handler of %s returned an error or a postponement after it called mark_all_handled. If its transaction has "
-    "committed, the next attempt will skip the work. Raise instead, so that it rolls back, or use the option inbox."
 )
 DJANGO_UNDER_GEVENT = (
     "Django refuses all queries while an event loop runs in a process that gevent has patched. "
@@ -122,7 +114,7 @@ class Call:
             return CallResult({}, "released")
         if transaction.is_database_at_fault:
             return CallResult({}, "not_called", error)
-        if error is not None and not self.deliveries and sqlstate_of(error.__cause__) not in INVALID_DATA:
+        if error is not None and not self.deliveries and sqlstate_of(error.__cause__) not in CANNOT_BE_MARKED:
             return CallResult({}, "not_called", error)
         return self.interpret(error)
 
@@ -145,7 +137,7 @@ class Call:
             # The handler may change its lists.
             arguments = [[*events], [*deliveries], *([self.transaction.tx] if self.transaction else [])]
         returned = Returned(self.callbacks.threads, is_async=self.callbacks.is_async)
-        marks, error = OwnMarks(events, self.transaction.name if self.transaction else None), None
+        marks, error, failure = OwnMarks(events, self.transaction.name if self.transaction else None), None, None
         self.own_marks, call = marks, self.transaction.call_handler if self.transaction else with_working_pools
         try:
             with marks.watching():
@@ -160,12 +152,12 @@ class Call:
                 raise
             error = raised
         else:
-            error = returned.error()
-            if error is not None and marks.doubt_returned(error, was_raised=returned.has_raised):
-                self.callbacks.log.warn_once(MARKED_AND_RETURNED, self.handling.subscription)
+            error = failure = returned.error()
         self.collect_failures()
         if marks.marks:
-            self.judge_own_marks(marks, tasks)
+            await self.judge_own_marks(marks, tasks, failure, was_raised=returned.has_raised)
+        if marks.sharing and error is None:
+            return TypeError(SHARED_CONNECTION)
         return self.implied_error() if error is None else error
 
     def implied_error(self) -> BaseException | None:
@@ -196,17 +188,23 @@ class Call:
             delivery._record = partial(transaction.record_async if is_async else transaction.record, event)
         return delivery  # type: ignore[no-any-return]
 
-    def judge_own_marks(self, marks: OwnMarks, tasks: Sequence[Task]) -> None:
+    async def judge_own_marks(
+        self, marks: OwnMarks, tasks: Sequence[Task], returned: BaseException | None, *, was_raised: bool
+    ) -> None:
         """Keeps a handler with a transaction of its own from skipping work, because of marks that came too early."""
         for at in marks.rolled_back:
             self.failed.setdefault(tasks[at], InboxError("NOT_COMMITTED", SILENT_ROLLBACK))
         failed = {task: at for at, task in enumerate(tasks) if task in self.failed}
-        unacknowledged = dict(failed)
+        unacknowledged, is_postponed = dict(failed), any(map(postpones_whole_batch, self.failed.values()))
         for at, task in enumerate(tasks):
-            if task.previous in unacknowledged:
+            if is_postponed or task.previous in unacknowledged:
                 unacknowledged[task] = at
-        marks.doubt_failed([*failed.values()], [*unacknowledged.values()])
-        self.failed |= {tasks[at]: MarkedWithoutWork(EARLIER_MISTAKE) for at in marks.skipped}
+        has_returned = returned is not None and marks.may_hide_commit(returned, was_raised=was_raised)
+        mistakes = await marks.find_without_work(
+            failed.values(), unacknowledged.values(), self.callbacks.threads, has_returned=has_returned
+        )
+        for at, mistake in mistakes.items():
+            self.failed[tasks[at]] = MarkedWithoutWork(mistake, self.failed.get(tasks[at], returned))
 
     def interpret(self, error: BaseException | None) -> CallResult:
         """Ends the call, and handles the errors that say something about other events than their own."""
@@ -259,9 +257,6 @@ class Call:
 
     def report(self, result: CallResult, verdicts: Verdicts) -> None:
         """Passes the errors behind the verdicts to the application."""
-        if self.transaction is not None:
-            for task in verdicts.ack:
-                self.callbacks.note_ack(task.lease, self.transaction.name, self.handling.subscription)
         # The end of a lease has been reported already.
         known = {id(lease.end_reason) for lease in self.leases}
         for task, error in verdicts.fail.items():

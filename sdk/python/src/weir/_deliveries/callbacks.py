@@ -17,13 +17,6 @@ from .tracing import ProcessSpans, within
 
 # Further errors are logged instead.
 MAX_ERROR_CALLS = 100
-# A lost handover can make the inbox skip a few first attempts, so fewer than this cause no warning.
-MIN_SKIPS = 5
-SKIP_WARNING = (
-    "The inbox %s keeps skipping events on their first attempt, because they were already marked as handled. "
-    "That is expected after a recovery, a restore or a crash. "
-    "Otherwise another subscription probably has the same inbox name, so give each subscription its own."
-)
 
 
 @dataclass
@@ -38,14 +31,6 @@ class Callbacks:
     """Stops the consumer with an error."""
     error_tasks: set[asyncio.Task[None]] = field(default_factory=set)
     unlogged_losses: dict[str, list[str]] = field(default_factory=dict)
-    skipped_first_attempts: int = 0
-
-    def note_ack(self, lease: Lease, inbox_name: str, subscription: str) -> None:
-        """Warns at most once a minute if the inbox keeps skipping first attempts."""
-        if not lease.was_handled and lease.pulled.attempt == 1:
-            self.skipped_first_attempts += 1
-            if self.skipped_first_attempts >= MIN_SKIPS:
-                self.log.warn_once(SKIP_WARNING, f'"{inbox_name}" of {subscription}', per=60)
 
     def notify(self, error: BaseException, lease: Lease, message: str = "The handler failed on %s") -> None:
         if not self.start_on_error(error, lease):

@@ -126,7 +126,8 @@ class Consumer:
         leases = Leases(calls, self.watch, self.is_async, self.callbacks.notify_loss)
         self.key, transact = object(), None
         if self.inbox:
-            user = InboxUser(self.inbox, self.key, max_lease, self.threads, self.log, self.should_stop)
+            subscription_id = self.subscription.rpartition("/")[2]
+            user = InboxUser(self.inbox, subscription_id, self.key, max_lease, self.threads, self.log, self.should_stop)
             transact = partial(Transaction, user)
         handling = Handling(self.subscription, handlers, self.takes_batches, transact, self.callbacks)
         self.scheduler = Scheduler(
@@ -171,7 +172,7 @@ class Consumer:
         try:
             with (
                 suppress(TimeoutError),
-                self.inbox.used_by(self.key, self.subscription, self.log) if self.inbox else nullcontext(),
+                self.inbox.used_by(self.key) if self.inbox else nullcontext(),
             ):
                 async with asyncio.timeout(None) as deadline, self.tasks:
                     await self.schedule(deadline)

@@ -5,15 +5,23 @@ from typing import Literal
 from .._deliveries.handler import RejectDelivery
 
 Reason = Literal[
-    "CONNECTION_TIMEOUT", "EVENT_LOCKED", "DATABASE_ERROR", "CONNECTION_LOST", "NOT_COMMITTED", "TRANSACTION_ENDED"
+    "CONNECTION_TIMEOUT",
+    "EVENT_LOCKED",
+    "DATABASE_ERROR",
+    "CONNECTION_LOST",
+    "NAME_IN_USE",
+    "NOT_COMMITTED",
+    "TRANSACTION_ENDED",
 ]
 
 # PostgreSQL's code for "current transaction is aborted".
 IN_FAILED_TRANSACTION = "25P02"
 # Its code for a write in a read-only transaction.
 READ_ONLY = "25006"
-# Its codes for an event that cannot be marked, such as one whose id has a character that the database's encoding lacks.
-INVALID_DATA = ("22008", "22021", "22P05")
+# The code with which `weir.mark_handled` refuses an event that another subscription has marked.
+NAME_IN_USE = "WR001"
+# The codes for an event that cannot be marked, such as one whose id has a character that the database's encoding lacks.
+CANNOT_BE_MARKED = ("22008", "22021", "22P05", NAME_IN_USE)
 
 NO_TRANSACTION = "The outbox needs a transaction, but none is open, so the event would commit on its own. %s"
 
@@ -32,7 +40,7 @@ class MarkedWithoutWork(RejectDelivery):
 
     def __init__(self, mistake: str, cause: BaseException | None = None) -> None:
         super().__init__(
-            f"The event is marked as handled, but its work may not be done: {mistake} "
+            f"The event may be marked as handled although its work is not done: {mistake} "
             "If the work is missing, delete the event's row from weir.handled, and then retry the delivery."
         )
         self.__cause__ = cause
@@ -44,13 +52,6 @@ def rolled_back_by_handler(savepoint: str) -> InboxError:
         "The handler rolled back the inbox's transaction, or closed its session. "
         f"To go on after an SQL error, catch it around a savepoint, which {savepoint} makes. "
         "Otherwise raise an error to roll back, or return to commit.",
-    )
-
-
-def marked_twice(name: str) -> TypeError:
-    return TypeError(
-        f"The option inbox has already marked this event for {name!r}, so marking it again would report a repeat, "
-        "and the work would be skipped. Remove that from the handler."
     )
 
 

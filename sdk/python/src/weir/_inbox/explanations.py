@@ -4,9 +4,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from .adapters import follows_failure
-from .errors import InboxError, sqlstate_of
+from .errors import NAME_IN_USE, InboxError, sqlstate_of
 from .statements import MARK_WAIT_MS
 
+SHARED_NAME = (
+    "Two subscriptions share an inbox name, so the handler was not called. "
+    "Choose another name for this subscription's inbox. "
+    "If this subscription replaces the other one, pass the other one's id to create_inbox, in the option replaces."
+)
 CAUGHT_ERROR = (
     "Catch an SQL error only around a savepoint, which %s makes. "
     "The transaction was rolled back, because one of its statements failed and the handler went on."
@@ -31,6 +36,8 @@ def explained_begin() -> Iterator[None]:
         message = "The pool's attempt to reach the database timed out. Check the database and the network."
         raise InboxError("CONNECTION_TIMEOUT", message) from error
     except Exception as error:
+        if sqlstate_of(error) == NAME_IN_USE:
+            raise InboxError("NAME_IN_USE", SHARED_NAME) from error
         message = "The inbox could not begin its database transaction, so the handler was not called."
         match sqlstate_of(error):
             case "55P03":

@@ -9,7 +9,7 @@ from types import MethodType
 from typing import Any, ClassVar, Literal, Protocol, TypeVar, cast
 
 from .._libraries import is_a
-from .errors import InboxError, marked_twice, rolled_back_by_handler
+from .errors import InboxError, rolled_back_by_handler
 
 T = TypeVar("T")
 
@@ -89,7 +89,7 @@ class Gate:
         return self.guard(method(*arguments, **options))
 
     def check_query(self, sql: object, values: object) -> None:
-        """Refuses a statement that would run outside the transaction, or mark its events again."""
+        """Refuses a statement that would run outside the transaction."""
         if self.loan is not None and self.loan.is_idle():
             self.ended_with = self.ended_with or "other"
             # After its own commit, a handler may go on, because its event is marked and will not come again.
@@ -101,9 +101,6 @@ class Gate:
             return
         if ROLLBACK.search(sql):
             self.note_rollback()
-        # A handler that has moved to the option inbox may still call the SQL function.
-        if "mark_handled" in sql and (f"'{self.name}'" in sql or repr(self.name) in repr(values)):
-            raise marked_twice(self.name)
 
     def note_rollback(self) -> None:
         if self.ended_with is None and self.loan is not None:

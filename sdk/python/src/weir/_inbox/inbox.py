@@ -1,22 +1,14 @@
 """The option `inbox` of `consume` and `consume_batch`."""
 
-from collections.abc import Awaitable, Iterator
+import re
+from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Generic, Protocol, TypeVar, overload
 
 from .._deliveries.handler import Tx
-from .._log import Log
 from .adapters import lender_of
 from .loan import Lender
-
-SHARED_NAME = (
-    "Two subscriptions share the inbox name %s. Of an event that matches both, only one will do its work. "
-    "Give each subscription an inbox with a name of its own."
-)
-
-# The inbox name and the subscription of each consumer that this process is running.
-in_use: list[tuple[str, str]] = []
 
 
 @dataclass(frozen=True)
@@ -24,26 +16,23 @@ class BaseInbox:
     name: str
     """The inbox name, which is stored in each inbox row."""
     lender: Lender = field(repr=False)
+    replaces: Sequence[str] = field(default=(), hash=False)
 
     def __post_init__(self) -> None:
         if not (isinstance(self.name, str) and self.name):
             raise TypeError('create_inbox needs the name of the consumer, as in name="billing".')
+        is_list = isinstance(self.replaces, list | tuple)
+        if not (is_list and all(isinstance(each, str) and re.fullmatch(r"[^\s/]+", each) for each in self.replaces)):
+            raise TypeError('replaces must be a list of the ids of subscriptions, such as ["invoicing"].')
 
     @contextmanager
-    def used_by(self, consumer: object, subscription: str, log: Log) -> Iterator[None]:
-        """Gives a running consumer its share of the pool.
-
-        Warns if another subscription has the same name. That is right only if no event matches both.
-        """
-        in_use.append((self.name, subscription))
+    def used_by(self, consumer: object) -> Iterator[None]:
+        """Gives a running consumer its share of the pool."""
         try:
-            if any(name == self.name and other != subscription for name, other in [*in_use]):
-                log.warn_once(SHARED_NAME, self.name)
             with self.lender.permits.shared_with(consumer):
                 yield
         finally:
             self.lender.close_idle()
-            in_use.remove((self.name, subscription))
 
 
 class Inbox(BaseInbox, Generic[Tx]):
@@ -84,14 +73,18 @@ class SessionFactory(Protocol[Tx]):
 
 
 @overload
-def create_inbox(pool: AsyncpgPool[Tx] | AsyncPsycopgPool[Tx], *, name: str) -> AsyncInbox[Tx]: ...  # type: ignore[overload-overlap]
+def create_inbox(  # type: ignore[overload-overlap]
+    pool: AsyncpgPool[Tx] | AsyncPsycopgPool[Tx], *, name: str, replaces: Sequence[str] = ()
+) -> AsyncInbox[Tx]: ...
 @overload
-def create_inbox(pool: PsycopgPool[Tx], *, name: str) -> Inbox[Tx]: ...
+def create_inbox(pool: PsycopgPool[Tx], *, name: str, replaces: Sequence[str] = ()) -> Inbox[Tx]: ...
 @overload
-def create_inbox(pool: SessionFactory[AnyAsyncSession], *, name: str) -> AsyncInbox[AnyAsyncSession]: ...
+def create_inbox(
+    pool: SessionFactory[AnyAsyncSession], *, name: str, replaces: Sequence[str] = ()
+) -> AsyncInbox[AnyAsyncSession]: ...
 @overload
-def create_inbox(pool: SessionFactory[AnySession], *, name: str) -> Inbox[AnySession]: ...
-def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
+def create_inbox(pool: SessionFactory[AnySession], *, name: str, replaces: Sequence[str] = ()) -> Inbox[AnySession]: ...
+def create_inbox(pool: object, *, name: str, replaces: Sequence[str] = ()) -> Inbox[Any] | AsyncInbox[Any]:
     """Creates the option `inbox`, which makes a consumer idempotent.
 
     Each call of the handler runs in a transaction that also inserts an inbox row for each event. Duplicates are
@@ -99,7 +92,8 @@ def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
     inbox rows.
 
     `name` is the inbox name, such as "billing". An event is handled once per inbox name, so give each subscription its
-    own inbox name.
+    own inbox name. An attempt fails if another subscription has handled its event under the same name, unless
+    `replaces` has the id of that subscription.
 
     For a `Client`, `pool` is a ConnectionPool of psycopg_pool, or SQLAlchemy's sessionmaker. For an `AsyncClient`, it
     is an AsyncConnectionPool, a pool of asyncpg, or an async_sessionmaker. The inbox leaves one of the pool's
@@ -109,4 +103,4 @@ def create_inbox(pool: object, *, name: str) -> Inbox[Any] | AsyncInbox[Any]:
     ending the transaction, and its `begin` makes a savepoint.
     """
     lender = lender_of(pool)
-    return AsyncInbox(name, lender) if lender.kind.is_async else Inbox(name, lender)
+    return AsyncInbox(name, lender, replaces) if lender.kind.is_async else Inbox(name, lender, replaces)

@@ -1,19 +1,22 @@
 """Marks events as handled in the application's own PostgreSQL transaction."""
 
+import asyncio
 import json
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Protocol
 
 from .._event import Event
 from .adapters import Row, fetch_row, fetch_row_async, follows_failure, is_async, on_silent_rollback
-from .errors import INVALID_DATA, InboxError, marked_twice, sqlstate_of
-from .own_marks import Mark, note, note_rollback, running
+from .adapters.elsewhere import Query, async_query_for, query_for
+from .errors import CANNOT_BE_MARKED, InboxError, sqlstate_of
+from .own_marks import SHARED_CONNECTION, Mark, find_sharing, note, note_rollback, running
 from .statements import (
     END_IF_READ_ONLY,
     IS_READ_ONLY,
     LIMIT_LOCK_WAIT,
-    SERVER,
+    MARK_WAIT_MS,
     TRANSACTION_ID,
     Statement,
     identities,
@@ -24,8 +27,6 @@ from .statements import (
 IN_SAME_TRANSACTION = f"{TRANSACTION_ID} = argument"
 MARK_ALL = marking_sql(condition=IN_SAME_TRANSACTION)
 MARK_ALL_IN_HANDLER = marking_sql(LIMIT_LOCK_WAIT, condition=IN_SAME_TRANSACTION)
-COMMITTED = f"""select coalesce(json_agg(id), '[]')::text from json_array_elements_text($1::text::json) as id
-where case when split_part(id, '/', 2) = {SERVER} then txid_status(split_part(id, '/', 1)::bigint) = 'committed' end"""
 READ_ONLY = "The database was read-only, so mark_all_handled ended the session. A new one may be able to write."
 
 
@@ -44,7 +45,8 @@ def mark_all_handled(connection: Connection | SqlAlchemyTx, consumer: str, event
     `connection` is a psycopg or Django connection, or a session or connection of SQLAlchemy. An event that is listed
     twice is returned once. Transactions with overlapping batches wait for each other without a deadlock, provided that
     each transaction calls this function once, before its other work. Outside a transaction, the function raises a
-    TypeError and marks nothing. It turns `synchronous_commit` on for the transaction if that is off.
+    TypeError and marks nothing. So it does if concurrent handlers share a connection.
+    It turns `synchronous_commit` on for the transaction if that is off.
 
     In a consumer's handler, it waits at most two seconds for another transaction. If it fails because of that wait or
     of the database, and the handler lets the error through, the delivery comes again without using an attempt.
@@ -54,10 +56,14 @@ def mark_all_handled(connection: Connection | SqlAlchemyTx, consumer: str, event
     marking = Marking(connection, consumer, events)
     if hasattr(connection, "__aenter__") or is_async(connection):
         raise TypeError("The connection is asynchronous. Use mark_all_handled_async.")
-    for statement in marking.statements():
+    for step in marking.steps():
+        if isinstance(step, float):
+            time.sleep(step)
+            continue
         with marking.watching():
-            marking.row = fetch_row(connection, statement)
+            marking.row = fetch_row(connection, step)
     if marking.calls:
+        marking.note_marks(query_for(connection))
         on_silent_rollback(connection, lambda: note_rollback(marking.transaction, marking.calls))
     return marking.new
 
@@ -69,17 +75,23 @@ async def mark_all_handled_async(
     marking = Marking(connection, consumer, events)
     if not (hasattr(connection, "__aenter__") or is_async(connection)):
         raise TypeError("The connection is not asynchronous. Use mark_all_handled.")
-    for statement in marking.statements():
+    for step in marking.steps():
+        if isinstance(step, float):
+            await asyncio.sleep(step)
+            continue
         with marking.watching():
-            marking.row = await fetch_row_async(connection, statement)
+            marking.row = await fetch_row_async(connection, step)
+    if marking.calls:
+        marking.note_marks(await async_query_for(connection))
     return marking.new
 
 
 class Marking:
-    """What the blocking and the asynchronous function share. They run each of its statements, and set `row`."""
+    """What the blocking and the asynchronous function share. They run each of its steps."""
 
     row: Row
     transaction: str
+    marked_in: str
 
     def __init__(self, connection: object, consumer: str, events: Iterable[Event]) -> None:
         self.consumer, self.events, self.new = consumer, list(events), list[Event]()
@@ -96,7 +108,10 @@ class Marking:
         self.calls = {found[0] for each in self.events if (found := running.get(id(each)))}
         """The calls of handlers that have these events."""
         if any(call.inbox_name == consumer for call in self.calls):
-            raise marked_twice(consumer)
+            raise TypeError(
+                "The option inbox has already marked this event, so mark_all_handled would take it for a duplicate. "
+                "Remove the call of mark_all_handled."
+            )
         self.is_read_only = False
 
     @contextmanager
@@ -105,7 +120,7 @@ class Marking:
         try:
             yield
         except Exception as error:
-            if follows_failure(error) or sqlstate_of(error) in INVALID_DATA:
+            if follows_failure(error) or sqlstate_of(error) in CANNOT_BE_MARKED:
                 raise
             for call in self.calls:
                 call.errors.append(error)
@@ -116,28 +131,32 @@ class Marking:
     def value(self) -> Any:  # noqa: ANN401
         return next(iter(self.row.values() if isinstance(self.row, Mapping) else self.row))
 
-    def statements(self) -> Iterator[Statement]:
+    def steps(self) -> Iterator[Statement | float]:
+        """Each is a statement whose result belongs in `row`, or a pause in seconds."""
         yield f"select case when {IS_READ_ONLY if self.calls else 'false'} then '' else {TRANSACTION_ID} end as id", ()
         if not (transaction := self.value()):
             # The application's pool would otherwise hand the session out again and again.
             self.is_read_only = True
             yield f"select {END_IF_READ_ONLY}", ()
         self.transaction = transaction
-        yield MARK_ALL_IN_HANDLER if self.calls else MARK_ALL, (self.consumer, identities(self.events), transaction)
+        if (firsts := find_sharing(self.calls, transaction)) is not None:
+            # The error leads to a rollback, which would undo a part of the first handler's work.
+            deadline = time.monotonic() + MARK_WAIT_MS / 1000
+            while (firsts := [each for each in firsts if not each.has_ended]) and time.monotonic() < deadline:
+                yield 0.02
+            for each in firsts:
+                each.sharing = "disturbed"
+            raise TypeError(SHARED_CONNECTION)
+        yield MARK_ALL_IN_HANDLER if self.calls else MARK_ALL, (self.consumer, identities(self.events), transaction, "")
         if self.value() is None:
             raise TypeError(
                 "mark_all_handled needs a transaction, but none is open. "
                 "Begin one on a connection that only this handler uses."
             )
-        positions = dict.fromkeys(json.loads(self.value())["positions"])
-        self.new, suspects = [self.events[position] for position in positions], list[tuple[Event, list[str]]]()
-        for position, event in enumerate(self.events):
-            key = self.consumer, event.source, event.id, event.time
-            if earlier := note(event, Mark(key, transaction, position in positions)):
-                suspects.append((event, earlier))
-        if suspects:
-            yield COMMITTED, (json.dumps(list({each for _, earlier in suspects for each in earlier})),)
-            committed = set(json.loads(self.value()))
-            for event, earlier in suspects:
-                if committed.issuperset(earlier) and (found := running.get(id(event))):
-                    found[0].skipped.add(found[1])
+        marked = json.loads(self.value())
+        self.new, self.marked_in = [self.events[position] for position in marked["positions"]], marked["markedIn"]
+
+    def note_marks(self, query: Query) -> None:
+        mark, new = Mark(self.transaction, self.marked_in, query), {id(event) for event in self.new}
+        for event in self.events:
+            note(event, mark if id(event) in new else None)

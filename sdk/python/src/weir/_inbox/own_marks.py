@@ -1,29 +1,45 @@
 """Lets `mark_all_handled` and `consume` see what the other has done.
 
 A handler with a transaction of its own can commit its marks and still not do the work: a `with` block commits when the
-handler returns from it, even if it returns a postponement. The next attempt would then skip the event. So the process
-remembers such marks, and rejects the delivery if it finds that they have committed.
+handler returns from it, even if it returns an error. The next attempt would skip the event, in any process.
 """
 
+import asyncio
+import inspect
+import json
 import threading
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
-from typing import NamedTuple
+from collections import defaultdict, deque
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any, Literal, NamedTuple
 
+from .._deliveries.threads import DaemonThreads
 from .._event import Event
+from .adapters.elsewhere import Query
+from .statements import OUTCOMES
 
-# Twice the largest batch.
-MAX_DOUBTFUL_MARKS = 20_000
+# In seconds, the longest wait for PostgreSQL to say what has become of a transaction.
+OUTCOME_WAIT = 5
+POLL = 0.25
+ADVICE = "Raise inside a transaction, or use the option inbox."
+COMMITTED = f"the handler committed its mark, but returned a failure or called fail. {ADVICE}"
+UNKNOWN = (
+    "the handler returned a failure or called fail, and PostgreSQL did not confirm that its mark was rolled back. "
+    + ADVICE
+)
+SHARED_CONNECTION = (
+    "Concurrent handlers called mark_all_handled on one connection, where each one's commit or rollback also applies "
+    "to the others. Give each handler its own connection from a pool, or set the concurrency to 1."
+)
 
 
 class Mark(NamedTuple):
-    """An attempt to mark an event."""
+    """An inbox row that a handler has inserted itself."""
 
-    key: tuple[object, ...]
-    """Identifies the consumer and the event."""
     transaction_id: str
-    is_new: bool
+    marked_in: str
+    """The full id of the transaction or savepoint."""
+    query: Query
 
 
 class OwnMarks:
@@ -32,12 +48,14 @@ class OwnMarks:
     def __init__(self, events: Sequence[Event], inbox_name: str | None) -> None:
         self.events, self.inbox_name = events, inbox_name
         self.marks = defaultdict[int, list[Mark]](list)
-        self.skipped: set[int] = set()
-        """The events that it was told to skip, although an earlier call had not finished their work."""
+        """The events that it has tried to mark. A duplicate has no marks."""
         self.rolled_back: set[int] = set()
         """The events whose transaction has rolled back without an error that the handler could see."""
         self.errors: list[BaseException] = []
         """The errors of marking that are the database's fault, such as a closed connection or a locked row."""
+        self.sharing: Literal["first", "disturbed", "refused"] | None = None
+        """Set if it shares its connection. The refused wait for the first to end, and disturb it if they give up."""
+        self.has_ended = False
 
     def could_not_mark(self, error: BaseException | None) -> bool:
         """Whether the handler's error is one of `errors`, or has one among its causes."""
@@ -53,46 +71,93 @@ class OwnMarks:
         try:
             yield
         finally:
+            with lock:
+                self.has_ended = True
+                transactions.pop(self, None)
             for event in self.events:
                 del running[id(event)]
 
-    def of(self, positions: Iterable[int]) -> list[Mark]:
-        return [mark for position in positions for mark in self.marks.get(position, ())]
+    def ids_of(self, positions: Iterable[int]) -> dict[str, Query]:
+        return {mark.marked_in: mark.query for position in positions for mark in self.marks.get(position, ())}
 
-    def doubt_failed(self, failed: list[int], unacknowledged: list[int]) -> None:
-        """Remembers the marks of events that have failed by name, or wait behind those in the same transaction."""
-        transactions = {mark.transaction_id for mark in self.of(failed)}
-        for mark in self.of(unacknowledged):
-            if mark.is_new and mark.transaction_id in transactions:
-                doubt(mark, [mark.transaction_id])
+    def may_hide_commit(self, returned: BaseException, *, was_raised: bool) -> bool:
+        """An error that is raised in an event's own transaction rolls that back. `gather` returns such errors."""
+        count = len(self.ids_of(self.marks))
+        if count > 1:
+            return returned.__traceback__ is None
+        return not was_raised or len(self.marks) == len(self.events) > 1
 
-    def doubt_returned(self, error: BaseException, *, was_raised: bool) -> bool:
-        """Remembers the marks of a handler that has returned a failure, if any, and returns whether it did."""
-        new = [mark for mark in self.of(range(len(self.events))) if mark.is_new]
-        transactions = list({mark.transaction_id for mark in new})
-        # An error that is raised in an event's own transaction rolls that back, so this one came after the commit.
-        # `gather` returns such errors as values.
-        came_later = error.__traceback__ is not None if len(transactions) > 1 else was_raised and len(self.events) == 1
-        # The failure may also belong to an event that it did not mark.
-        if came_later or len(self.marks) < len(self.events):
-            return False
-        for mark in new:
-            doubt(mark, transactions)
-        return bool(new)
+    async def find_without_work(
+        self, failed: Collection[int], unacknowledged: Collection[int], threads: DaemonThreads, *, has_returned: bool
+    ) -> dict[int, str]:
+        """Returns the events that must not be retried, each with the reason. It queries only after a failure.
+
+        `failed` has the events that were failed by name, and `unacknowledged` also those that must wait for them.
+        """
+        is_disturbed, failed_ids = self.sharing == "disturbed", self.ids_of(failed)
+        asked = self.ids_of(self.marks) if has_returned or is_disturbed else failed_ids
+        outcomes = await ask_for_outcomes(asked, threads, waits_for_end=not self.inbox_name) if asked else {}
+        # A rollback explains the failure, and the work of the other transactions is then done.
+        doubts_all = is_disturbed or (has_returned and "aborted" not in outcomes.values())
+        mistakes = dict[int, str]()
+        for position in self.marks if doubts_all else unacknowledged:
+            for each in self.ids_of([position]).keys() & (asked if doubts_all else failed_ids).keys():
+                if outcomes.get(each) == "committed":
+                    mistakes[position] = SHARED_CONNECTION if is_disturbed else COMMITTED
+                # An inbox's own transaction is still open, and will roll back.
+                elif outcomes.get(each) != "aborted" and not self.inbox_name:
+                    mistakes[position] = UNKNOWN
+        return mistakes
+
+
+async def ask_for_outcomes(ids: dict[str, Query], threads: DaemonThreads, *, waits_for_end: bool) -> dict[str, str]:
+    """An outcome is missing if PostgreSQL does not say. One server answers for all of its transactions."""
+    outcomes, statement = dict[str, str](), (OUTCOMES, (json.dumps([*ids]),))
+    with suppress(Exception):
+        async with asyncio.timeout(OUTCOME_WAIT):
+            for each, query in ids.items():
+                while each not in outcomes or (waits_for_end and outcomes[each] == "in progress"):
+                    await asyncio.sleep(POLL if each in outcomes else 0)
+                    is_async = inspect.iscoroutinefunction(query)
+                    answer: Any = await (query(statement) if is_async else threads.run(query, statement))
+                    found = json.loads(answer)
+                    outcomes |= {key: outcome for key, outcome in found.items() if outcome}
+                    if not found[each]:
+                        break
+    return outcomes
 
 
 # By the id of an Event, the call that has it, and its position there.
 running: dict[int, tuple[OwnMarks, int]] = {}
-# By a mark's key, the transactions that must all have committed for its work to have been skipped.
-doubtful: dict[tuple[object, ...], list[str]] = {}
+# The running calls that have called `mark_all_handled`, with the full id of their latest transaction.
+transactions: dict[OwnMarks, str] = {}
+# psycopg never ends a transaction whose blocks were left out of order, so later handlers would join it.
+shared_transactions = deque[str](maxlen=100)
 lock = threading.Lock()
 
 
-def doubt(mark: Mark, transactions: list[str]) -> None:
+def find_sharing(calls: Collection[OwnMarks], transaction_id: str) -> list[OwnMarks] | None:
+    """Returns None if the calls have their connection to themselves, and otherwise the calls to wait for."""
+    connection = transaction_id[transaction_id.index("/") :]
     with lock:
-        doubtful[mark.key] = transactions
-        if len(doubtful) > MAX_DOUBTFUL_MARKS:
-            del doubtful[next(iter(doubtful))]
+        if not calls or any(call.sharing == "first" for call in calls):
+            return None
+        others = [
+            other
+            for other, each in transactions.items()
+            # A call that was refused will roll back whichever transaction its connection then has.
+            if other not in calls
+            and (each.endswith(connection) if other.sharing == "refused" else each == transaction_id)
+        ]
+        transactions.update({call: transaction_id for call in calls if not call.has_ended})
+        if not others and transaction_id not in shared_transactions:
+            return None
+        shared_transactions.append(transaction_id)
+        for call in calls:
+            call.sharing = call.sharing or "refused"
+        for other in others:
+            other.sharing = other.sharing or "first"
+        return [other for other in others if other.sharing != "refused"]
 
 
 def note_rollback(transaction_id: str, calls: Iterable[OwnMarks]) -> None:
@@ -100,17 +165,12 @@ def note_rollback(transaction_id: str, calls: Iterable[OwnMarks]) -> None:
         call.rolled_back.update(
             position
             for position, marks in call.marks.items()
-            if any(mark.is_new and mark.transaction_id == transaction_id for mark in marks)
+            if any(mark.transaction_id == transaction_id for mark in marks)
         )
 
 
-def note(event: Event, mark: Mark) -> list[str] | None:
-    """If an earlier call may have left the event's work undone, it returns the transactions that decide that."""
-    if mark.is_new:
-        with lock:
-            doubtful.pop(mark.key, None)
-    if (found := running.get(id(event))) is None:
-        return None
-    found[0].marks[found[1]].append(mark)
-    found[0].rolled_back.discard(found[1])
-    return doubtful.get(mark.key)
+def note(event: Event, mark: Mark | None) -> None:
+    """`mark` is None for a duplicate."""
+    if found := running.get(id(event)):
+        found[0].marks[found[1]].extend([mark] if mark else [])
+        found[0].rolled_back.discard(found[1])

@@ -58,17 +58,27 @@ IS_READ_ONLY = """(pg_is_in_recovery()
 # Otherwise, a crash could undo a commit whose delivery was acknowledged. Every other level waits for the disk.
 COMMIT_DURABLY = """case when current_setting('synchronous_commit') = 'off'
   then set_config('synchronous_commit', 'on', true) end"""
+# After `weir.mark_handled` has inserted a row, the full id of the transaction or savepoint on which that row depends.
+MARKED_IN = (
+    f"concat_ws('/', coalesce(nullif(current_setting('weir.marked_in', true), ''), txid_current()::text), {SERVER})"
+)
+# A JSON object with the outcome of each full id in the JSON array $1. That is null on another server.
+OUTCOMES = f"""select json_object_agg(id, case when split_part(id, '/', 2) = {SERVER}
+  then txid_status(split_part(id, '/', 1)::bigint) end)::text from json_array_elements_text($1::text::json) as id"""
 
 
 def marking_sql(*settings: str, condition: str = "true") -> str:
     """Applies the settings, and marks the events in $2 for the consumer in $1. It restores the lock timeout afterwards.
+
+    The settings and the condition can read $3 as `argument`. $4 is the value of `weir.subscriptions`.
 
     Returns JSON with the transaction's id and the positions of the new events, from 0. Each step uses the one before
     it, which fixes their order. All batches take their locks in the order of `order by`, so they cannot deadlock.
     """
     return f"""
 with given as materialized (
-  select $1::text as consumer, $2::text as events, $3::text as argument, current_setting('lock_timeout') as lock_timeout
+  select $1::text as consumer, $2::text as events, $3::text as argument,
+    current_setting('lock_timeout') as lock_timeout, set_config('weir.subscriptions', $4::text, true) as subscriptions
 ), limited as materialized (
   select given.*, array[{", ".join([COMMIT_DURABLY, *settings])}] as settings from given where {condition}
 ), done as materialized (
@@ -82,6 +92,7 @@ with given as materialized (
   ) as positions from limited
 )
 select (select json_build_object('transactionId', {TRANSACTION_ID}, 'positions', positions,
+  'markedIn', {MARKED_IN}, 'subscriptions', set_config('weir.subscriptions', '', true),
   'lockTimeout', set_config('lock_timeout', lock_timeout, true))::text from done)"""
 
 
@@ -108,9 +119,13 @@ RECORD = """select weir.record_event_bytes($1::text, $2::text,
   decode($3::text, 'base64'), $4::text, $5::text, $6::text, $7::text::jsonb, $8::text::timestamptz) as name"""
 
 
-def begin_statement(consumer: str, events: Sequence[Event], timeout: float) -> Statement:
-    """Sets the transaction's timeouts, makes its commit durable and marks events, in one round trip."""
-    return BEGIN, (consumer, identities(events), str(math.ceil(min(timeout * 1000, MAX_TIMEOUT_MS))))
+def begin_statement(consumer: str, subscriptions: Sequence[str], events: Sequence[Event], timeout: float) -> Statement:
+    """Sets the transaction's timeouts, makes its commit durable and marks events, in one round trip.
+
+    `subscriptions` has the id of the events' subscription, and then the ids that it replaces.
+    """
+    timeout_ms = math.ceil(min(timeout * 1000, MAX_TIMEOUT_MS))
+    return BEGIN, (consumer, identities(events), str(timeout_ms), " ".join(subscriptions))
 
 
 def status_statement(transaction_id: str) -> Statement:

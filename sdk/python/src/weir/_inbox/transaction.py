@@ -88,6 +88,7 @@ class InboxUser(NamedTuple):
     """What the transactions of one consumer share."""
 
     inbox: BaseInbox
+    subscription_id: str
     key: object
     """Identifies the consumer to the pool's permits."""
     max_lease: float
@@ -271,7 +272,8 @@ class Transaction(BaseTransaction):
 
     async def mark_and_handle(self, events: Sequence[Event], work: Work) -> None:
         with explained_begin():
-            statement = begin_statement(self.name, events, self.user.max_lease + TIMEOUT_MARGIN)
+            subscriptions = [self.user.subscription_id, *self.user.inbox.replaces]
+            statement = begin_statement(self.name, subscriptions, events, self.user.max_lease + TIMEOUT_MARGIN)
             begun = json.loads(await self.open(statement))
         if self.failure.done():
             return
