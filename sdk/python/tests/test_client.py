@@ -1,6 +1,7 @@
 import asyncio
 import math
 import os
+import re
 import socket
 import traceback
 from dataclasses import dataclass
@@ -10,6 +11,8 @@ from enum import Enum
 from typing import Any
 from uuid import UUID
 
+import pandas  # type: ignore[import-untyped]
+import pydantic
 import pytest
 from conftest import async_client, stored
 from connectrpc.code import Code
@@ -75,6 +78,30 @@ def test_a_value_that_would_be_misread_is_an_error(client: weir.Client, change: 
     with pytest.raises((TypeError, ValueError)) as raised:
         client.publish(event)
     assert message in str(raised.value)
+
+
+class Shipment(pydantic.BaseModel):
+    sent: list[datetime]
+
+
+@pytest.mark.parametrize(
+    ("change", "path"),
+    [
+        ({"time": pandas.NaT}, "time"),
+        ({"extensions": {"at": pandas.NaT}}, "extensions['at']"),
+        ({"data": [{"at": pandas.NaT}]}, "data[0]['at']"),
+        ({"data": Shipment(sent=[pandas.NaT])}, "data['sent'][0]"),
+    ],
+)
+def test_a_missing_time_of_pandas_is_named(client: weir.Client, change: dict[str, Any], path: str) -> None:
+    event: Any = {"source": "/a", "type": "t", **change}
+    with pytest.raises(ValueError, match=f"^{re.escape(path)} is NaT"):
+        client.publish(event)
+
+
+def test_a_byte_order_mark_in_the_key_is_named() -> None:
+    with pytest.raises(ValueError, match=r"byte order mark.*utf-8-sig"):
+        weir.Client(os.environ["WEIR_URL"], f"\ufeff{os.environ['WEIR_TOKEN']}")
 
 
 def test_a_missing_source_is_named(client: weir.Client) -> None:

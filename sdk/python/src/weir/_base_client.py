@@ -2,16 +2,19 @@
 
 import math
 import re
+import sys
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 import pyqwest
 from connectrpc.client import ConnectClient, ConnectClientSync
+from connectrpc.errors import ConnectError
 from connectrpc.request import RequestContext
 
 from ._deliveries.consume import BATCH_DEFAULTS, BatchOptions, ConsumeOptions, Consumer
 from ._deliveries.tracing import UntracedDeliveryClient
 from ._log import Log, Logger
+from ._signals import raise_if_from_signal
 from ._transport import Transport
 from .gen.weir.v1.search_pb import ExportEventsRequest, SearchEventsRequest, Summary
 
@@ -25,6 +28,8 @@ class BaseClient:
         # Neither message quotes its argument, because the two may have been swapped.
         if not isinstance(url, str) or not re.fullmatch(r"https?://[^\s/?#@]+(/[^\s?#]*)?", url):
             raise ValueError('url must be such as "http://127.0.0.1:8080", without credentials or a query.')
+        if isinstance(key, str) and "\ufeff" in key:
+            raise ValueError('key contains a byte order mark. Read its file with encoding="utf-8-sig".')
         if not isinstance(key, str) or not re.fullmatch(r"[!-~]+", key.strip()):
             raise ValueError('key must be an API key or a token: ASCII text without spaces, and without "Bearer".')
         self._url = url.rstrip("/")
@@ -81,24 +86,30 @@ def to_timeout_ms(seconds: float) -> int | None:
 
 
 class Interceptor:
-    """Sends the key with every call and notes whether any call has succeeded, for both kinds of generated client."""
+    """Sends the key, notes whether any call has succeeded, and lets a signal handler's exception through.
+
+    It serves both kinds of generated client.
+    """
 
     def __init__(self, key: str) -> None:
         # In a closure, so that tools that print an object's attributes do not find it.
         self._header: Callable[[], str] = lambda: f"Bearer {key}"
         self.has_succeeded = False
 
-    def on_start_sync(self, ctx: RequestContext[Any, Any]) -> None:
+    def on_start_sync(self, ctx: RequestContext[Any, Any]) -> BaseException | None:
         ctx.request_headers["authorization"] = self._header()
+        return sys.exception()
 
-    def on_end_sync(self, token: None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
+    def on_end_sync(self, token: BaseException | None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
         if error is None:
             self.has_succeeded = True
+        elif isinstance(error, ConnectError):
+            raise_if_from_signal(error, earlier=token)
 
-    async def on_start(self, ctx: RequestContext[Any, Any]) -> None:
-        self.on_start_sync(ctx)
+    async def on_start(self, ctx: RequestContext[Any, Any]) -> BaseException | None:
+        return self.on_start_sync(ctx)
 
-    async def on_end(self, token: None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
+    async def on_end(self, token: BaseException | None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
         self.on_end_sync(token, ctx, error)
 
 

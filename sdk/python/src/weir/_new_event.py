@@ -205,8 +205,22 @@ def simplified(path: str, value: object) -> object:
     # pydantic is no dependency. A program that has a model has imported it.
     if (pydantic := sys.modules.get("pydantic")) and isinstance(value, pydantic.BaseModel):
         load_rows(path, value, set())
-        return value.model_dump(mode="json", by_alias=True)
+        try:
+            return value.model_dump(mode="json", by_alias=True)
+        except TypeError:
+            # pydantic's error for NaT names neither the value nor its field.
+            refuse_nat(path, value.model_dump(by_alias=True))
+            raise
     return value
+
+
+def refuse_nat(path: str, value: object) -> None:
+    """pandas.NaT is a datetime that is unequal to itself."""
+    if isinstance(value, datetime) and value != value:
+        raise ValueError(f"{path} is NaT, which is not a time. Pass a time, send None, or leave it out.")
+    if isinstance(value, dict | list | tuple):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            refuse_nat(f"{path}[{key!r}]", item)
 
 
 def extension(path: str, value: object) -> Attribute:
@@ -246,6 +260,7 @@ def text(path: str, value: object) -> str:
 
 
 def in_utc(path: str, value: datetime) -> datetime:
+    refuse_nat(path, value)
     if value.utcoffset() is None:
         raise ValueError(f"{path} has no time zone. Give it one, as in datetime.now(UTC).")
     return value.astimezone(UTC)
