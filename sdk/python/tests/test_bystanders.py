@@ -63,7 +63,7 @@ def test_an_asyncpg_pool(client: weir.Client, source: str) -> None:
 @pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
 def test_an_engine_and_its_session_factory(client: weir.Client, source: str, driver: str) -> None:
     def handle(event: weir.Event, delivery: weir.InboxDelivery[Session]) -> None:
-        with delivery.tx.begin():
+        with delivery.tx.begin_nested():
             with factory() as neighbour, neighbour.begin():
                 assert (neighbour.bind, neighbour.in_nested_transaction()) == (engine, False)
             assert commits == [neighbour]

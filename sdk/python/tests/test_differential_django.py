@@ -141,6 +141,14 @@ def a_commit_by_hand_is_refused(alias: str, run: Run) -> None:
         cursor.execute("insert into lines (cart_id, amount) values (1, %s)", [10])
 
 
+@same
+def a_write_after_the_sql_commit(alias: str, run: Run) -> None:
+    add(alias, 10)
+    with connections[alias].cursor() as cursor:
+        cursor.execute("commit")
+    add(alias, 20)
+
+
 @pytest.mark.parametrize("service", same)
 def test_the_same_as_inside_atomic(compare: Compare, service: Service) -> None:
     own, inbox = compare(service)
@@ -167,7 +175,8 @@ def test_a_callback_that_raises_does_not_stop_the_others(compare: Compare) -> No
         transaction.on_commit(partial(run.hook, "job"), alias)
 
     own, inbox = compare(service)
-    assert (own.seen, "IndexError" in own.error, inbox.seen, inbox.error) == ([], True, [("job", [])], "")
+    assert (own.seen, "IndexError" in own.error) == ([], True)
+    assert (inbox.seen, "work was committed" in inbox.error) == ([("job", [])], True)
 
 
 def test_a_durable_block_says_what_to_write(compare: Compare) -> None:
@@ -182,7 +191,7 @@ def test_a_durable_block_says_what_to_write(compare: Compare) -> None:
 def test_a_write_after_the_sql_rollback_is_refused(compare: Compare) -> None:
     def service(alias: str, run: Run) -> None:
         with connections[alias].cursor() as cursor:
-            cursor.execute("rollback")
+            cursor.execute("rollback -- why")
             cursor.execute("insert into lines (cart_id, amount) values (1, 10); commit")
 
     inbox = compare(service)[1]

@@ -183,6 +183,12 @@ async def savepoints_by_hand(tx: Any, run: Run) -> None:  # noqa: ANN401
         await tx.transaction(isolation="serializable").start()
 
 
+@for_all
+async def a_text_that_looks_like_a_rollback(tx: Any, run: Run) -> None:  # noqa: ANN401
+    for statement in ("select 'a; rollback; b'", add(10), "commit", add(20)):
+        await done(tx.execute(statement))
+
+
 @for_asyncpg
 async def a_write_after_a_commit(tx: Any, run: Run) -> None:  # noqa: ANN401
     for statement in (add(10), "commit", add(20)):
@@ -219,14 +225,16 @@ def test_asyncpg_ignores_readonly_for_a_savepoint(client: weir.Client) -> None:
 
 @pytest.mark.parametrize(
     ("driver", "roll_back"),
-    [(driver, lambda tx: tx.execute("Rollback;")) for driver in ("psycopg", "async psycopg", "asyncpg")]
+    [(driver, lambda tx: tx.execute("Rollback -- why")) for driver in ("psycopg", "async psycopg", "asyncpg")]
+    + [(driver, lambda tx: tx.cursor().execute("rollback")) for driver in ("psycopg", "async psycopg")]
     + [(driver, lambda tx: tx.rollback()) for driver in ("psycopg", "async psycopg")],
 )
 def test_a_write_after_a_rollback_is_refused(client: weir.Client, driver: str, roll_back: Callable[..., Any]) -> None:
     async def service(tx: Any, run: Run) -> None:  # noqa: ANN401
+        cursor: Any = None if driver == "asyncpg" else tx.cursor()
         await done(roll_back(tx))
         with suppress(weir.InboxError):
-            await done(tx.execute(f"{add(10)}; commit"))
+            await done((tx if driver == "asyncpg" else cursor).execute(f"{add(10)}; commit"))
         with suppress(weir.InboxError, asyncpg.PostgresError):
             async with entered(tx.transaction()):
                 await done(tx.execute(add(20)))

@@ -30,7 +30,6 @@ from test_inbox import consume_once
 from test_orms import attempts, url_for
 
 import weir
-from weir._log import Log
 
 Service = Callable[[Any, Run], Any]
 Compare = Callable[..., tuple[Run, Run]]
@@ -206,18 +205,9 @@ def transactions_that_are_ended_by_hand(session: Session, run: Run) -> None:
     transaction = session.begin()
     session.add(line(10))
     transaction.rollback()
-    watch(session, run)
     session.begin()
     session.add(line(20))
     session.commit()
-
-
-@same
-def listeners_run_around_the_commit_of_a_block(session: Session, run: Run) -> None:
-    watch(session, run, "before_flush", "before_commit", "after_commit")
-    with session.begin():
-        session.add(line(10))
-        session.flush()
 
 
 @same
@@ -236,7 +226,6 @@ def a_listener_reads_attributes_after_the_commit(session: Session, run: Run) -> 
     cart.lines.append(Line(amount=10))
     cart.total = 10
     listen(session, "after_commit", lambda _: run.hook((cart.total, amounts(cart.lines))))
-    session.commit()
 
 
 @same
@@ -246,8 +235,15 @@ def a_flush_adds_work_and_a_listener(session: Session, run: Run) -> None:
         listen(session, "after_commit", lambda _: run.hook("job"), once=True)
 
     listen(session, "after_flush_postexec", after_flush, once=True)
-    with session.begin():
-        session.add(line(10))
+    session.add(line(10))
+
+
+@same
+def a_listener_is_added_after_the_last_commit(session: Session, run: Run) -> None:
+    session.add(line(10))
+    session.commit()
+    watch(session, run, "after_commit")
+    session.add(line(20))
 
 
 @same
@@ -266,20 +262,55 @@ def savepoints_call_their_listeners(session: Session, run: Run) -> None:
 @same
 def a_failure_commits_nothing_and_queues_no_job(session: Session, run: Run) -> None:
     watch(session, run)
-    with session.begin():
-        session.add(line(10))
-        session.flush()
-        raise LookupError
+    session.add(line(10))
+    session.flush()
+    raise LookupError
 
 
 @same
 def a_session_is_closed_after_its_commit(session: Session, run: Run) -> None:
-    watch(session, run, "after_commit")
     with session:
         session.add(added := line(10))
         session.commit()
         amount = added.amount
     assert (amount, added.id, added in session) == (10, 1, False)
+
+
+READS = "with found as (table lines) select * from found", "/* why */ select 1", "select from carts for update"
+
+
+@same
+def a_session_that_has_only_read_is_closed(session: Session, run: Run) -> None:
+    with session:
+        for sql in READS:
+            session.execute(text(sql))
+
+
+@same
+def a_session_is_closed_after_reads_that_follow_its_commit(session: Session, run: Run) -> None:
+    with session:
+        session.execute(text("update carts set total = 5"))
+        session.commit()
+        with suppress(LookupError), session.begin():
+            session.execute(text("update carts set total = 6"))
+            raise LookupError
+        for sql in READS:
+            session.execute(text(sql))
+
+
+@same
+def an_error_passes_through_the_close(session: Session, run: Run) -> None:
+    with pytest.raises(sqlalchemy.exc.DBAPIError, match="division by zero"), session:
+        session.execute(text("select 1 / 0"))
+    raise LookupError
+
+
+@same
+def a_triggers_change_shows_after_a_commit(session: Session, run: Run) -> None:
+    cart = session.get_one(Cart, 1)
+    session.commit()
+    session.execute(text("insert into lines (cart_id) values (1)"))
+    run.read(cart.line_count)
 
 
 @same
@@ -334,124 +365,38 @@ def test_the_same_without_expire_on_commit(compare: Compare) -> None:
     assert inbox == own
 
 
-class Jobs:
-    """Listeners that send the queued jobs after a commit, and discard them after a rollback."""
-
-    def __init__(self, session: Session, run: Run, style: str) -> None:
-        self.session, self.style = session, style
-        self.sent, self.discarded = list[str](), list[str]()
-        run.read(self.sent, self.discarded)
-        session.info["roles"] = ["admin"]
-        listen(session, "before_commit" if style == "before_commit" else "after_commit", self.send)
-        rollback = "after_soft_rollback" if style == "soft" else "after_rollback"
-        listen(session, rollback, lambda *_: self.discarded.extend(self.take()))
-
-    def place(self) -> Any:  # noqa: ANN401
-        if self.style == "nested":
-            return self.session.info.setdefault("shop", {})
-        return vars(self.session) if self.style == "attribute" else self.session.info
-
-    def send(self, session: Session) -> None:
-        assert session.info["roles"] == ["admin"]
-        self.sent.extend(self.take())
-
-    def take(self) -> list[str]:
-        queue = self.place().get("jobs", []) if self.style == "clear" else self.place().pop("jobs", [])
-        jobs = [*queue]
-        queue.clear()
-        return jobs
-
-    def add(self, amount: int, job: str) -> None:
-        self.session.add(line(amount))
-        if self.style == "assign":
-            self.place()["jobs"] = [job]
-        else:
-            self.place().setdefault("jobs", []).append(job)
-        self.session.flush()
-
-
-@pytest.mark.parametrize("style", ["pop", "clear", "assign", "nested", "attribute", "soft", "before_commit"])
-def test_a_rollback_discards_only_its_own_jobs(compare: Compare, style: str) -> None:
-    def service(session: Session, run: Run) -> None:
-        jobs = Jobs(session, run, style)
-        for amount, job in [(10, "mail"), (10, "duplicate"), (20, "mail"), (30, "text")]:
-            with suppress(IntegrityError), session.begin():
-                jobs.add(amount, job)
-        jobs.add(40, "commit")
-        session.commit()
-        with suppress(LookupError), session.begin():
-            jobs.add(50, "block")
-            raise LookupError
-        with suppress(IntegrityError), session.begin_nested():
-            jobs.add(10, "savepoint")
-        jobs.add(60, "last")
-
-    own, inbox = compare(service)
-    assert own.seen == [["mail", "mail", "text", "commit", "last"], ["duplicate", "block", "savepoint"]]
-    assert inbox == own
-
-
-def test_a_job_is_sent_once_and_after_the_commit_although_a_later_block_fails(compare: Compare) -> None:
-    def service(session: Session, run: Run) -> None:
-        jobs = Jobs(session, run, "pop")
+def end_a_block(session: Session, run: Run) -> None:
+    with session.begin():
+        session.add(line(20))
         watch(session, run, "after_commit")
-        for job in ("mail", "duplicate"):
-            with suppress(IntegrityError), session.begin():
-                jobs.add(10, job)
-
-    own, inbox = compare(service)
-    assert (inbox, own.seen) == (own, [["mail"], ["duplicate"], ("after_commit", [10])])
 
 
-def test_each_job_in_a_dictionary_is_sent_once(compare: Compare) -> None:
-    def service(session: Session, run: Run) -> None:
-        listen(session, "after_commit", lambda _: run.read(*session.info.pop("jobs", {}).values()))
-        for jobs in ({1: ("mail", 1), 2: ("text", 2)}, {1: ("mail", 3)}, {1: ("mail", 4)}):
-            with session.begin():
-                session.info.setdefault("jobs", {}).update(jobs)
-
-    own, inbox = compare(service)
-    assert (inbox, len(own.seen)) == (own, 4)
+def commit(session: Session, run: Run) -> None:
+    watch(session, run, "after_commit")
+    session.commit()
 
 
-def test_a_job_that_a_savepoints_listener_has_sent_is_not_sent_again(compare: Compare) -> None:
-    def service(session: Session, run: Run) -> None:
-        jobs = Jobs(session, run, "pop")
-        jobs.add(10, "mail")
-        session.commit()
-        with session.begin_nested():
-            jobs.add(20, "text")
-
-    own, inbox = compare(service)
-    assert inbox == own
+def begin(session: Session, run: Run) -> None:
+    watch(session, run, "before_commit")
+    session.begin()
 
 
-def test_a_commit_that_an_outer_block_undoes_sends_no_job(client: weir.Client, engine: sqlalchemy.Engine) -> None:
-    def service(session: Session, run: Run) -> None:
-        jobs = Jobs(session, run, "pop")
-        jobs.add(10, "mail")
-        session.commit()
-        with suppress(LookupError), session.begin():
-            with session.begin():
-                jobs.add(20, "undone")
-            raise LookupError
-
-    run = in_inbox(client, sessionmaker(engine), service)
-    assert (run.error, run.seen, run.rows) == ("", [["mail"], ["undone"]], (["{1,0,1}"], [10]))
-
-
-def test_jobs_outside_the_session_cause_a_warning(
-    client: weir.Client, engine: sqlalchemy.Engine, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("mistake", [commit, begin, end_a_block])
+def test_a_session_with_commit_listeners_refuses_to_commit(
+    client: weir.Client, engine: sqlalchemy.Engine, mistake: Service
 ) -> None:
     def service(session: Session, run: Run) -> None:
-        watch(session, run, "after_commit", "after_rollback")
-        session.commit()
-        session.begin().rollback()
+        session.add(line(10))
+        with pytest.raises(weir.InboxError):
+            mistake(session, run)
 
-    # The warning comes once in a process.
-    monkeypatch.setattr("weir._inbox.adapters.sqlalchemy_listeners.LOG", Log(None))
-    in_inbox(client, sessionmaker(engine), service)
-    assert caplog.text.count("queue those in a list in session.info") == 1
+    async def async_service(session: AsyncSession, run: Run) -> None:
+        await session.run_sync(service, run)
+
+    blocking = in_inbox(client, sessionmaker(engine), service)
+    assert (blocking.seen, blocking.rows) == ([], (["{1,0,0}"], []))
+    assert "Leave the commit to the inbox" in blocking.error
+    assert asyncio.run(in_async_inbox(client, async_factory("asyncpg"), async_service)) == blocking
 
 
 same_async = Services()
@@ -480,12 +425,19 @@ async def a_query_after_a_block_is_fresh(session: AsyncSession, run: Run) -> Non
 
 
 @same_async
-async def listeners_run_once_in_a_session_that_is_closed(session: AsyncSession, run: Run) -> None:
+async def listeners_run_once_and_see_the_context(session: AsyncSession, run: Run) -> None:
     watch(session.sync_session, run)
     listen(session.sync_session, "after_commit", lambda _: run.read(user.get()))
     user.set("ann")
-    async with session, session.begin():
-        session.add(line(10))
+    session.add(line(10))
+
+
+@same_async
+async def a_session_is_closed_after_a_block_and_a_read(session: AsyncSession, run: Run) -> None:
+    async with session:
+        async with session.begin():
+            session.add(line(10))
+        run.read(await session.scalar(text("with found as (table lines) select amount from found")))
 
 
 @pytest.mark.parametrize("service", same_async)
@@ -503,29 +455,14 @@ def test_a_sessionmaker_can_make_async_sessions(client: weir.Client) -> None:
 # The differences that the inbox reference lists.
 
 
-def test_commit_listeners_run_once_for_several_commits(compare: Compare) -> None:
+def test_a_failure_undoes_an_earlier_commit(compare: Compare) -> None:
     def service(session: Session, run: Run) -> None:
-        listen(session, "before_commit", lambda _: run.read(len(session.new)))
-        watch(session, run, "after_commit")
-        for amount in (10, 20):
-            session.add(line(amount))
-            session.commit()
-
-    own, inbox = compare(service)
-    assert own.seen == [1, ("after_commit", [10]), 1, ("after_commit", [10, 20])]
-    assert (inbox.seen, inbox.rows) == ([0, ("after_commit", [10, 20])], own.rows)
-
-
-def test_a_failure_undoes_an_earlier_commit_and_queues_no_job(compare: Compare) -> None:
-    def service(session: Session, run: Run) -> None:
-        watch(session, run, "after_commit")
         with session.begin():
             session.add(line(10))
         raise LookupError
 
     own, inbox = compare(service)
-    assert (own.seen, own.rows) == ([("after_commit", [10])], (["{1,0,1}"], [10]))
-    assert (inbox.seen, inbox.rows, inbox.error) == ([], (["{1,0,0}"], []), own.error)
+    assert (own.rows, inbox.rows, inbox.error) == ((["{1,0,1}"], [10]), (["{1,0,0}"], []), own.error)
 
 
 def test_a_block_is_a_savepoint(compare: Compare) -> None:
@@ -538,16 +475,6 @@ def test_a_block_is_a_savepoint(compare: Compare) -> None:
     assert [each.seen for each in compare(service)] == [[False, False], [True, True]]
 
 
-def test_an_async_session_sees_what_a_trigger_has_changed_only_after_a_query(client: weir.Client) -> None:
-    async def service(session: AsyncSession, run: Run) -> None:
-        cart = await session.get_one(Cart, 1)
-        await session.commit()
-        await session.execute(text("insert into lines (cart_id) values (1)"))
-        run.read(await cart.awaitable_attrs.line_count, (await session.get_one(Cart, 1)).line_count)
-
-    assert [each.seen for each in compare_async(client, "asyncpg", service)] == [[1, 1], [0, 1]]
-
-
 def test_a_deleted_object_is_detached_only_by_the_real_commit(compare: Compare) -> None:
     def service(session: Session, run: Run) -> None:
         session.delete(cart := session.get_one(Cart, 1))
@@ -557,18 +484,42 @@ def test_a_deleted_object_is_detached_only_by_the_real_commit(compare: Compare) 
     assert [each.seen for each in compare(service)] == [[True, False, False], [False, True, False]]
 
 
-def test_closing_a_session_with_uncommitted_work_says_what_to_write(compare: Compare) -> None:
+HIDDEN_WRITE = text("with changed as (update carts set total = 5 returning id) select id from changed")
+
+
+@pytest.mark.parametrize("has_committed", [False, True])
+@pytest.mark.parametrize(
+    "write", [update(Cart).values(total=5), HIDDEN_WRITE, select(update(Cart).values(total=5).returning(Cart.id).cte())]
+)
+def test_closing_a_session_with_uncommitted_work_says_what_to_write(
+    compare: Compare, write: sqlalchemy.Executable, has_committed: bool
+) -> None:
     def service(session: Session, run: Run) -> None:
         with session:
-            session.execute(update(Cart).values(total=5))
+            if has_committed:
+                session.execute(text("update carts set total = 4"))
+                session.commit()
+            session.execute(write)
 
-    own, inbox = compare(service)
-    assert (inbox.rows, "Call commit() first" in inbox.error) == (own.rows, True)
+    inbox = compare(service)[1]
+    assert (inbox.rows, "Call commit() first" in inbox.error) == ((["{1,0,0}"], []), True)
+
+
+def test_an_event_that_is_recorded_before_the_close_is_published(
+    client: weir.Client, source: str, engine: sqlalchemy.Engine
+) -> None:
+    def handle(event: weir.Event, delivery: weir.InboxDelivery[Session]) -> None:
+        with delivery.tx:
+            delivery.tx.execute(text("select 1"))
+            delivery.record({"source": source, "type": "t"})
+
+    assert consume_once(client, new_subscription(client), sessionmaker(engine), handle) == ""
+    assert len(stored(client, source, 1)) == 1
 
 
 def test_a_write_after_the_sql_rollback_is_refused(compare: Compare) -> None:
     def service(session: Session, run: Run) -> None:
-        session.execute(text("ROLLBACK"))
+        session.execute(text("ROLLBACK -- why"))
         session.add(line(10))
 
     inbox = compare(service)[1]
@@ -715,12 +666,12 @@ def test_record_flushes_if_another_statement_would(engine: sqlalchemy.Engine) ->
         assert is_flushed_by(lambda it: weir.record(it, {"source": "/a", "type": "t"}), autoflush=autoflush) == expected
 
 
-def test_flask_sqlalchemy_works_as_its_error_advises(client: weir.Client) -> None:
+@pytest.mark.parametrize("has_listener", [False, True])
+def test_flask_sqlalchemy_works_as_its_error_advises(client: weir.Client, has_listener: bool) -> None:
     def service(run: Run) -> None:
         cart = db.session.get_one(Cart, 1)
         run.read(amounts(cart.lines))
         db.session.add(line(10))
-        db.session.commit()
 
     def transact(session: Session | None, run: Run) -> None:
         runs.append(run)
@@ -728,14 +679,21 @@ def test_flask_sqlalchemy_works_as_its_error_advises(client: weir.Client) -> Non
             if session is not None:
                 db.session.registry.set(session)  # type: ignore[arg-type]
             service(run)
+            if session is None or not has_listener:
+                db.session.commit()
+            else:
+                db.session.flush()
+                db.session.registry.clear()
 
     app, runs = flask.Flask("shop"), list[Run]()
     app.config["SQLALCHEMY_DATABASE_URI"] = url_for("psycopg")
     db = SQLAlchemy(app, engine_options={"poolclass": sqlalchemy.NullPool})
-    listen(db.session, "after_commit", lambda _: runs[-1].hook("job"))
+    if has_listener:
+        listen(db.session, "after_commit", lambda _: runs[-1].hook("job"))
     with pytest.raises(TypeError, match=r"session_factory.*registry\.set\(delivery\.tx\).*configure\(bind=db\.engine"):
         weir.create_inbox(db.session, name="billing")
     with app.app_context():
         db.session.configure(bind=db.engine)
     own = on_its_own(lambda run: transact(None, run))
-    assert (in_inbox(client, db.session.session_factory, transact), own.seen) == (own, [[], ("job", [10])])
+    assert in_inbox(client, db.session.session_factory, transact) == own
+    assert own.seen == ([[], ("job", [10])] if has_listener else [[]])

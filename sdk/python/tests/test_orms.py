@@ -1,6 +1,7 @@
 """The inbox with the habits of Django and SQLAlchemy. test/sdk/scenarios/ has what holds for every library."""
 
 import asyncio
+import re
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -168,7 +169,7 @@ def test_on_commit_runs_once_after_the_commit(
 ) -> None:
     def handle(event: weir.Event, delivery: weir.InboxDelivery[BaseDatabaseWrapper]) -> None:
         Invoice.objects.using(alias).create(id="a")
-        transaction.on_commit(lambda: 1 / 0, alias)
+        transaction.on_commit(lambda: 1 / 0, alias, robust=True)
         transaction.on_commit(lambda: seen.append(Invoice.objects.using(alias).count()), alias)
         with suppress(LookupError), transaction.atomic(alias):
             transaction.on_commit(lambda: seen.append(-1), alias)
@@ -180,8 +181,24 @@ def test_on_commit_runs_once_after_the_commit(
     name, inbox = subscribe(client, source, "a"), weir.django.create_inbox(name="billing", using=alias)
     assert (consume_once(client, name, inbox, handle), seen) == ("LookupError()", [])
     assert (consume_once(client, name, inbox, handle), seen, attempts(client, name)) == ("", [1], [2])
-    assert "work was committed" in caplog.text
-    assert "record an event" in caplog.text
+    assert "ZeroDivisionError" in caplog.text
+
+
+def assert_failed_after_commit(client: weir.Client, name: str) -> None:
+    [delivery] = deliveries(client, name)
+    assert (delivery.failure_reason, delivery.attempt_count, invoices()) == ("REJECTED", 1, ["a"])
+    assert delivery.last_attempt is not None
+    assert re.search("ZeroDivisionError.*work was committed.*record an event", delivery.last_attempt.error, re.DOTALL)
+
+
+def test_an_on_commit_callback_that_raises_fails_the_delivery(client: weir.Client, source: str, alias: str) -> None:
+    def handle(event: weir.Event, delivery: weir.InboxDelivery[BaseDatabaseWrapper]) -> None:
+        Invoice.objects.using(alias).create(id="a")
+        transaction.on_commit(lambda: 1 / 0, alias)
+
+    name = subscribe(client, source, "a")
+    consume_once(client, name, weir.django.create_inbox(name="billing", using=alias), handle)
+    assert_failed_after_commit(client, name)
 
 
 def test_the_models_of_an_abandoned_handler_cannot_write(client: weir.Client, source: str, alias: str) -> None:
@@ -377,29 +394,22 @@ def test_session_commit_only_flushes(client: weir.Client, source: str, factory: 
             raise LookupError
         delivery.record({"source": f"{source}/out", "type": "kept"})
 
-    name, kept, commits = subscribe(client, source, "a"), list[Session](), list[list[str]]()
-
-    @sqlalchemy.event.listens_for(factory, "after_commit")
-    def after_commit(session: Session) -> None:
-        if not session.in_nested_transaction():
-            commits.append(invoices())
-
-    assert (consume_once(client, name, factory, handle), invoices(), commits) == ("LookupError()", [], [])
-    assert (consume_once(client, name, factory, handle), commits) == ("", [["before", "begun", "pending"]])
+    name, kept = subscribe(client, source, "a"), list[Session]()
+    assert (consume_once(client, name, factory, handle), invoices()) == ("LookupError()", [])
+    assert (consume_once(client, name, factory, handle), invoices()) == ("", ["before", "begun", "pending"])
     assert [each.type for each in stored(client, f"{source}/out", 1)] == ["kept"]
     for session in kept:
         with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="closed"):
             session.add(Bill(id="late"))
 
 
-def test_an_after_commit_listener_that_raises_is_logged(
-    client: weir.Client, source: str, factory: sessionmaker[Session], caplog: pytest.LogCaptureFixture
+def test_an_after_commit_listener_that_raises_fails_the_delivery(
+    client: weir.Client, source: str, factory: sessionmaker[Session]
 ) -> None:
     name = subscribe(client, source, "a")
     sqlalchemy.event.listen(factory, "after_commit", lambda _: 1 / 0)
-    assert consume_once(client, name, factory, lambda _, it: it.tx.add(Bill(id="a"))) == ""
-    assert (attempts(client, name), invoices()) == ([1], ["a"])
-    assert "work was committed" in caplog.text
+    consume_once(client, name, factory, lambda _, it: it.tx.add(Bill(id="a")))
+    assert_failed_after_commit(client, name)
 
 
 def catch_failed_flush(session: Session) -> None:

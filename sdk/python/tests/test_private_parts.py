@@ -20,13 +20,10 @@ def test_django_lists_the_callbacks_of_a_transaction() -> None:
         assert connections[alias].run_on_commit == [(set(), print, False)]
 
 
-def test_sqlalchemy_reveals_the_size_of_its_pool_or_the_inbox_warns(caplog: pytest.LogCaptureFixture) -> None:
-    engine = sqlalchemy.create_engine(url_for("psycopg"), max_overflow=7)
-    weir.create_inbox(sessionmaker(engine), name="a")
-    weir.create_inbox(sessionmaker(sqlalchemy.create_engine(engine.url, poolclass=sqlalchemy.NullPool)), name="a")
-    assert (vars(engine.pool).pop("_max_overflow"), caplog.text) == (7, "")
-    weir.create_inbox(sessionmaker(engine), name="a")
-    assert "cannot read the pool's size" in caplog.text
+def test_sqlalchemy_reveals_its_overflow_or_the_inbox_does_without() -> None:
+    engine = sqlalchemy.create_engine(url_for("psycopg"), pool_size=3, max_overflow=7)
+    assert vars(engine.pool).pop("_max_overflow") == 7
+    assert weir.create_inbox(sessionmaker(engine), name="a").lender.permits.limit == 2
 
 
 def test_a_session_of_sqlalchemy_has_the_parts_that_are_replaced_for_a_moment() -> None:

@@ -46,6 +46,19 @@ class MarkedWithoutWork(RejectDelivery):
         self.__cause__ = cause
 
 
+class CallbackFailed(MarkedWithoutWork):
+    """The handler's work is committed, so deleting the event's mark would repeat it."""
+
+    def __init__(self, cause: BaseException) -> None:
+        RejectDelivery.__init__(
+            self,
+            "The handler's work was committed, but an on_commit callback or after_commit listener then failed. "
+            "A retry would skip the event, so do only the callback's work by hand. "
+            "For work that must happen, record an event with delivery.record, and consume that.",
+        )
+        self.__cause__ = cause
+
+
 def rolled_back_by_handler(savepoint: str) -> InboxError:
     return InboxError(
         "NOT_COMMITTED",

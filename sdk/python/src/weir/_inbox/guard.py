@@ -2,14 +2,14 @@
 
 import asyncio
 import inspect
-import re
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from types import MethodType
-from typing import Any, ClassVar, Literal, Protocol, TypeVar, cast
+from typing import Any, ClassVar, Protocol, TypeVar, cast
 
 from .._libraries import is_a
 from .errors import InboxError, rolled_back_by_handler
+from .statements import Statement
 
 T = TypeVar("T")
 
@@ -17,16 +17,18 @@ ENDED = (
     "The handler used tx or record after its call had ended. "
     "Wait for all of its work before it returns, and do not keep either for later."
 )
-ROLLBACK = re.compile(r"(^|;)\s*(rollback|abort)(\s+(work|transaction))?\s*(;|$)", re.IGNORECASE)
 
 
 class Watched(Protocol):
     """What a gate needs of a `Loan`."""
 
+    is_async: ClassVar[bool]
     savepoint: ClassVar[str]
     resources: ClassVar[Sequence[tuple[str, str]]]
 
     def is_idle(self) -> bool: ...
+    def query_blocking(self, statement: Statement) -> str: ...
+    async def query(self, statement: Statement) -> str: ...
 
 
 class Gate:
@@ -43,8 +45,9 @@ class Gate:
         self.on_lost_work: Callable[[InboxError], None] | None = None
         """It is set once it is too late to roll back."""
         self.loan: Watched | None = None
-        self.ended_with: Literal["rollback", "other"] | None = None
-        """How the handler has ended the transaction itself. Only its first time counts."""
+        self.status_statement: Statement | None = None
+        """It is set with `loan`, and used once, if the handler ends the transaction itself."""
+        self.rollback_error: InboxError | None = None
 
     def check(self) -> None:
         if not self.is_open:
@@ -70,6 +73,9 @@ class Gate:
             self.running.add(ended := asyncio.Event())
             try:
                 self.check()
+                if name != "rollback":
+                    await self.refuse_after_rollback_async()
+                    self.check()
                 return cast(T, self.guard(await coroutine))
             finally:
                 coroutine.close()
@@ -84,27 +90,29 @@ class Gate:
     def call(self, method: Callable[..., object], /, *arguments: object, **options: object) -> object:
         self.check()
         # A library calls its private methods in the middle of a statement.
-        if not getattr(method, "__name__", "").startswith("_"):
-            self.check_query(arguments[0] if arguments else None, arguments[1:])
+        if self.loan is not None and not self.loan.is_async and not getattr(method, "__name__", "").startswith("_"):
+            self.refuse_after_rollback()
         return self.guard(method(*arguments, **options))
 
-    def check_query(self, sql: object, values: object) -> None:
-        """Refuses a statement that would run outside the transaction."""
-        if self.loan is not None and self.loan.is_idle():
-            self.ended_with = self.ended_with or "other"
-            # After its own commit, a handler may go on, because its event is marked and will not come again.
-            if self.ended_with == "rollback":
-                error = rolled_back_by_handler(self.loan.savepoint)
-                self.failure = self.failure or error
-                raise error
-        if not isinstance(sql, str):
-            return
-        if ROLLBACK.search(sql):
-            self.note_rollback()
+    def refuse_after_rollback(self) -> None:
+        """After its own commit, a handler may go on, because its event is marked and will not come again."""
+        if self.loan is not None and self.status_statement is not None and self.loan.is_idle():
+            statement, self.status_statement = self.status_statement, None
+            self.note_status(self.loan, self.loan.query_blocking(statement))
+        if self.rollback_error is not None:
+            raise self.rollback_error
 
-    def note_rollback(self) -> None:
-        if self.ended_with is None and self.loan is not None:
-            self.ended_with = "other" if self.loan.is_idle() else "rollback"
+    async def refuse_after_rollback_async(self) -> None:
+        if self.loan is not None and self.status_statement is not None and self.loan.is_idle():
+            statement, self.status_statement = self.status_statement, None
+            self.note_status(self.loan, await self.loan.query(statement))
+        if self.rollback_error is not None:
+            raise self.rollback_error
+
+    def note_status(self, loan: Watched, status: str) -> None:
+        if status != "committed":
+            self.rollback_error = rolled_back_by_handler(loan.savepoint)
+            self.failure = self.failure or self.rollback_error
 
     def guard(self, result: object) -> object:
         """Puts coroutines and the loan's resources behind the gate. Returns anything else, such as rows, unchanged."""

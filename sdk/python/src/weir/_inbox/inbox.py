@@ -100,7 +100,7 @@ def create_inbox(pool: object, *, name: str, replaces: Sequence[str] = ()) -> In
     connections free for other queries. With Django, call `weir.django.create_inbox` instead.
 
     With SQLAlchemy, the handler's `tx` is a session. Its `commit` flushes and expires the session's objects without
-    ending the transaction, and its `begin` makes a savepoint.
+    ending the transaction, and its `begin` makes a savepoint. Both raise if the session has commit listeners.
     """
     lender = lender_of(pool)
     return AsyncInbox(name, lender, replaces) if lender.kind.is_async else Inbox(name, lender, replaces)

@@ -69,8 +69,8 @@ class Loan(ABC):
     handlers_context: Context | None = None
     """The context variables as the handler has left them."""
     has_ended = False
-    callbacks: Sequence[Callable[[], object]] = ()
-    """The blocking functions that the handler wants to be called after the commit."""
+    callbacks: Sequence[tuple[Callable[[], object], bool]] = ()
+    """The blocking functions that the handler wants to be called after the commit, and whether each may fail."""
 
     def __init__(self, lender: Lender, threads: DaemonThreads) -> None:
         self.lender, self.threads = lender, threads

@@ -32,7 +32,15 @@ from .._event import Event
 from .._log import Log
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 from .base_transaction import BaseTransaction, Work
-from .errors import READ_ONLY, InboxError, MarkedWithoutWork, Reason, rolled_back_by_handler, sqlstate_of
+from .errors import (
+    READ_ONLY,
+    CallbackFailed,
+    InboxError,
+    MarkedWithoutWork,
+    Reason,
+    rolled_back_by_handler,
+    sqlstate_of,
+)
 from .explanations import explained_begin, explained_caught_error
 from .inbox import BaseInbox
 from .statements import (
@@ -77,11 +85,7 @@ LOST_WORK = (
     "A query or a record for %s, or for another event of its batch, came after the commit, and was not run. "
     "The handler's earlier work was committed, so running the handler again would repeat it. Do only the missing work."
 )
-CALLBACK_FAILED = (
-    "A callback or listener that runs after the commit failed for %s, or for another event of its batch. "
-    "The handler's work was committed, so nothing is tried again. "
-    "For work that must happen, record an event with delivery.record, and consume that."
-)
+CALLBACK_FAILED = "A callback or listener failed after the commit of %s, or of another event of its batch."
 
 
 class InboxUser(NamedTuple):
@@ -131,19 +135,25 @@ class Transaction(BaseTransaction):
                 self.phase, self.wait_ended = "connecting", time.monotonic()
             error = await self.run_with_permit(events, work)
         if error is None and self.loan.callbacks:
-            calling = self.user.threads.run(
-                self.loan.in_handlers_context, like_a_request, self.run_callbacks, events[0].name
-            )
-            await first_of(asyncio.ensure_future(calling), self.aborted)
+            in_context, name = self.loan.in_handlers_context, events[0].name
+            calling = asyncio.ensure_future(self.user.threads.run(in_context, like_a_request, self.run_callbacks, name))
+            await first_of(calling, self.aborted)
+            if calling.done() and isinstance(failure := calling.exception() or calling.result(), BaseException):
+                return CallbackFailed(failure)
         return error
 
-    def run_callbacks(self, event_name: str) -> None:
-        """A retry would skip the event, so a failure is only logged, and the other callbacks still run."""
-        for callback in self.loan.callbacks:
+    def run_callbacks(self, event_name: str) -> BaseException | None:
+        """Returns the first error that fails the delivery, and logs the others. No retry follows, so all must run."""
+        first = None
+        for callback, is_robust in self.loan.callbacks:
             try:
                 callback()
             except ordinary_errors() as error:
-                self.log.error(CALLBACK_FAILED, event_name, error=error)
+                if is_robust or first is not None or self.aborted.done():
+                    self.log.error(CALLBACK_FAILED, event_name, error=error)
+                else:
+                    first = error
+        return first
 
     async def run_with_permit(self, events: Sequence[Event], work: Work) -> BaseException | None:
         transacting = asyncio.create_task(self.transact(events, work))
@@ -282,6 +292,7 @@ class Transaction(BaseTransaction):
             return
         self.enter("handling")
         self.handlers_loan = self.gate.loan = self.loan
+        self.gate.status_statement = status_statement(begun["transactionId"])
         self.tx = self.loan.for_handler(self.gate)
         self.handling = asyncio.create_task(self.handle(work, begun["positions"]))
         await first_of(self.handling, self.failure)
@@ -318,7 +329,7 @@ class Transaction(BaseTransaction):
             raise rolled_back_by_handler(self.loan.savepoint)
 
     async def roll_back(self, error: BaseException, event_name: str) -> BaseException | None:
-        """Returns None if the error came after a successful commit. Raises if the connection must be closed instead."""
+        """Returns the error to report, if any. Raises if the connection must be closed instead."""
         if self.handling is not None and self.loan.is_async and self.handling.cancel():
             await asyncio.wait([self.handling], timeout=ROLLBACK_WAIT / 2)
         if self.handling is not None and not self.handling.done() and not self.loan.can_roll_back_under_handler:
@@ -340,6 +351,9 @@ class Transaction(BaseTransaction):
             return error
         if not self.has_sent_commit():
             return MarkedWithoutWork(FAILED_AFTER_COMMIT, error)
+        if self.handling is not None:
+            return CallbackFailed(error)
+        # All events were duplicates, so the listener had no work to do.
         self.log.error(CALLBACK_FAILED, event_name, error=error)
         return None
 

@@ -114,9 +114,9 @@ class DjangoLoan(Loan):
         return self.tx
 
     def call_handler(self, handler: Callable[[], object]) -> object:
-        def check_query(execute: Callable[..., object], sql: str, values: object, *rest: object) -> object:
-            self.gate.check_query(sql, values)
-            return execute(sql, values, *rest)
+        def check_query(execute: Callable[..., object], *arguments: object) -> object:
+            self.gate.refuse_after_rollback()
+            return execute(*arguments)
 
         try:
             with self.wrapper.execute_wrapper(check_query):
@@ -138,7 +138,7 @@ class DjangoLoan(Loan):
         def end() -> None:
             # The callbacks run later, so that they neither hold the permit nor count as a part of the commit.
             # Their list is private. It is read first, so that nothing is committed if Django has changed it.
-            callbacks = [callback for _, callback, _ in wrapper.run_on_commit]
+            callbacks = [(callback, is_robust) for _, callback, is_robust in wrapper.run_on_commit]
             # If the atomic block did this, it would hide a failed rollback, and reconnect after any failure.
             with wrapper.wrap_database_errors:
                 getattr(driver.connection, command)()

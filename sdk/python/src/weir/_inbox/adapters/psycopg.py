@@ -65,12 +65,19 @@ class BaseConnection(InboxConnection):
         object.__setattr__(self, "_weir_blocks", [])
 
     def rollback(self) -> object:
+        """It is allowed after a rollback too, so that it hides no error of the handler."""
         self._weir_gate.check()
-        self._weir_gate.note_rollback()
         return self._weir_gate.guard(self._weir_target.rollback())
 
 
 class PsycopgConnection(BaseConnection):
+    @property
+    def lock(self) -> object:
+        """A cursor reads this before each statement, which is the last moment at which the gate can run its own."""
+        self._weir_gate.check()
+        self._weir_gate.refuse_after_rollback()
+        return self._weir_target.lock
+
     def __enter__(self) -> Self:
         (block := self.transaction()).__enter__()
         self._weir_blocks.append(block)
@@ -108,6 +115,10 @@ class AsyncPsycopgLoan(Loan):
         if self.connection.autocommit:
             await self.call(self.connection.set_autocommit, False)
             self.was_autocommit = True
+
+    def is_idle(self) -> bool:
+        # psycopg also passes the gate in the middle of a statement, when a query of the gate would wait for ever.
+        return self.driver is not None and self.driver.is_idle() and not self.driver.connection.lock.locked()
 
     def for_handler(self, gate: Gate) -> object:
         return (AsyncPsycopgConnection if self.is_async else PsycopgConnection)(self.connection, gate)

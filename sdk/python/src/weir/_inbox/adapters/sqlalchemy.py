@@ -9,7 +9,6 @@ from functools import cache, partial
 from typing import Any
 
 from ..._libraries import is_a
-from ..._log import Log
 from ..errors import NO_TRANSACTION
 from ..guard import Gate
 from ..loan import Command, Driver, Lender, Loan
@@ -17,16 +16,13 @@ from ..statements import Statement
 from .asyncpg import AsyncpgDriver
 from .psycopg import PsycopgDriver
 from .sqlalchemy_session import SingleCommit, muted, replaced
+from .sqlalchemy_writes import OWN_STATEMENT, UncommittedWrites
 
 ASYNCIO = "sqlalchemy.ext.asyncio"
 DRIVERS: dict[str, type[Driver]] = {"psycopg": PsycopgDriver, "psycopg2": PsycopgDriver, "asyncpg": AsyncpgDriver}
 AFTER_FAILURE = "sqlalchemy.exc", "PendingRollbackError"
 
 AUTOCOMMIT = "The inbox needs transactions. Give its sessionmaker an engine whose isolation level is not AUTOCOMMIT."
-UNKNOWN_POOL_SIZE = (
-    "The inbox cannot read the pool's size with this version of SQLAlchemy, so it may take every connection. "
-    "Keep the total concurrency of the pool's consumers below pool_size + max_overflow, and upgrade weir-sdk."
-)
 SCOPED_SESSION = (
     "Pass this scoped session's session_factory to create_inbox, and call its registry.set(delivery.tx) in the "
     "handler. With Flask-SQLAlchemy, first call db.session.configure(bind=db.engine), and let the handler open "
@@ -69,12 +65,14 @@ class SessionLoan(Loan):
         await self.call(connection_of, self.session)
 
     def for_handler(self, gate: Gate) -> object:
-        def check_query(*arguments: Any) -> None:  # noqa: ANN401
+        def check_query(context: object, **_: object) -> None:
             if self.single_commit is not None:
-                self.single_commit.check_query(*arguments)
+                gate.refuse_after_rollback()
+                writes.note(context)
 
-        self.single_commit = SingleCommit(self.session, gate, is_async=self.is_async)
-        sys.modules["sqlalchemy"].event.listen(self.connection, "before_cursor_execute", check_query)
+        writes = UncommittedWrites(self.query_blocking)
+        self.single_commit = SingleCommit(self.session, gate, writes, is_async=self.is_async)
+        sys.modules["sqlalchemy"].event.listen(self.connection, "before_cursor_execute", check_query, named=True)
         return self.tx
 
     async def flush(self) -> None:
@@ -185,10 +183,10 @@ def size_of(pool: Any) -> int:  # noqa: ANN401
     """Returns 0 for a pool without a limit."""
     if is_a(pool, "sqlalchemy.pool", "StaticPool", "SingletonThreadPool"):
         raise TypeError(f"A {type(pool).__name__} would give several handlers one connection. Use the default pool.")
-    # SQLAlchemy has no public way to read max_overflow. It is -1 for a pool without a limit.
-    if is_a(pool, "sqlalchemy.pool", "QueuePool") and not hasattr(pool, "_max_overflow"):
-        Log(None).warn(UNKNOWN_POOL_SIZE)
-    overflow = getattr(pool, "_max_overflow", -1)
+    if not is_a(pool, "sqlalchemy.pool", "QueuePool"):
+        return 0
+    # SQLAlchemy has no public way to read max_overflow, and 0 is always safe. It is -1 for a pool without a limit.
+    overflow = getattr(pool, "_max_overflow", 0)
     return int(pool.size() + overflow) if overflow >= 0 else 0
 
 
@@ -223,7 +221,7 @@ def is_autocommit(connection: Any) -> bool:  # noqa: ANN401
 
 def fetch_value(tx: object, statement: Statement) -> object:
     # Without the parentheses, SQLAlchemy would overlook a placeholder that is followed by a cast.
-    sql = sys.modules["sqlalchemy"].text(re.sub(r"\$(\d+)", r"(:p\1)", statement[0]))
+    sql = sys.modules["sqlalchemy"].text(re.sub(r"\$(\d+)", r"(:p\1)", statement[0])).execution_options(**OWN_STATEMENT)
     return connection_of(tx).scalar(sql, {f"p{number}": value for number, value in enumerate(statement[1], 1)})
 
 

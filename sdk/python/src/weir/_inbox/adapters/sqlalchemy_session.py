@@ -1,6 +1,5 @@
 """The part of SQLAlchemy's adapter that lets a handler's session commit, begin and close as any other session does."""
 
-import re
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -10,40 +9,41 @@ from weakref import WeakKeyDictionary
 
 from ..errors import InboxError
 from ..guard import Gate
-from .sqlalchemy_listeners import CommittedJobs
+from .sqlalchemy_writes import UncommittedWrites
 
 # As in SQLAlchemy's own commit. A listener can add work during each flush.
 MAX_FLUSHES = 100
 RELOAD_BATCH_SIZE = 500
 NEVER_LOADED_LAZILY = ("raise", "raise_on_sql", "noload")
-NOT_A_WRITE = re.compile(r"\s*(select|show|savepoint|release|rollback)\b", re.IGNORECASE)
 
 UNCOMMITTED_CLOSE = (
     "The handler closed its session with uncommitted work, which rolls back. The end of `with delivery.tx:` also "
     "closes the session. Call commit() first, or leave the session open."
+)
+COMMIT_WITH_LISTENERS = (
+    "A handler cannot call commit() or begin() on a session that has before_commit or after_commit listeners, because "
+    "those run only once, at the inbox's commit. Leave the commit to the inbox, and use flush() or begin_nested(). "
+    "Or consume without the option inbox, and call weir.mark_all_handled in a transaction of your own."
 )
 
 
 class SingleCommit:
     """Replaces a session's `commit`, `begin` and `close` with methods that leave the inbox's transaction open.
 
-    Service code calls them, and a real commit would split its work from the rest of the transaction. The listeners for
-    `before_commit` and `after_commit` run around the real commit.
+    Service code calls them, and a real commit would split its work from the rest of the transaction. One commit cannot
+    look like several to a listener, so `commit` and `begin` raise if the session has listeners for commits.
     """
 
-    def __init__(self, session: Any, gate: Gate, *, is_async: bool) -> None:  # noqa: ANN401
-        self.session, self.gate, self.is_async = session, gate, is_async
+    def __init__(self, session: Any, gate: Gate, writes: UncommittedWrites, *, is_async: bool) -> None:  # noqa: ANN401
+        self.session, self.gate, self.writes, self.is_async = session, gate, writes, is_async
         self.expiry: Expiry | None = None
-        self.jobs = CommittedJobs(session)
-        self.has_uncommitted_writes = False
         session.commit, session.begin, session.close = self.commit, self.begin, self.close
 
-    def check_query(self, _connection: object, _cursor: object, sql: str, values: object, *_: object) -> None:
-        self.gate.check_query(sql, values)
-        if not NOT_A_WRITE.match(sql):
-            self.has_uncommitted_writes = True
-            if self.expiry is not None:
-                self.expiry.preloaded.note_write(sql)
+    def refuse_listeners(self) -> None:
+        if self.session.dispatch.before_commit or self.session.dispatch.after_commit:
+            error = InboxError("NOT_COMMITTED", COMMIT_WITH_LISTENERS)
+            self.gate.failure = self.gate.failure or error
+            raise error
 
     def is_clean(self) -> bool:
         return not (self.session.new or self.session.dirty or self.session.deleted)
@@ -64,40 +64,39 @@ class SingleCommit:
             self.expiry.preloaded.note_loaded()
 
     def commit(self) -> None:
-        self.commit_within(self.session.get_nested_transaction() or self.session.get_transaction())
-
-    def commit_within(self, transaction: object) -> None:
+        # A flush can add a listener.
         self.flush()
-        self.jobs.note_commit(transaction)
-        self.has_uncommitted_writes = False
+        self.refuse_listeners()
         if self.session.expire_on_commit:
             self.expire()
+        self.writes.restart()
 
     def begin(self, nested: bool = False) -> object:
         """Without `nested`, the savepoint stands in for a transaction."""
 
         def commit(**options: object) -> None:
-            self.commit_within(savepoint.parent)
+            self.commit()
             vars(savepoint).pop("close", None)
-            with muted(self.session, "before_commit", "after_commit"):
-                type(savepoint).commit(savepoint, **options)
+            type(savepoint).commit(savepoint, **options)
 
         def close_after_rollback(*arguments: object) -> None:
             type(savepoint).close(savepoint, *arguments)
-            self.has_uncommitted_writes = had_writes
             # The rollback of a savepoint expires only the changed objects. Until the `with` block has ended, the
             # session would refuse to load the others.
             with replaced(self.session, _trans_context_manager=None):
                 self.expire()
+            self.writes.restart(are_certain=had_writes)
 
-        savepoint = type(self.session).begin(self.session, nested=True)
-        had_writes = self.has_uncommitted_writes
         if not nested:
+            self.refuse_listeners()
+        savepoint = type(self.session).begin(self.session, nested=True)
+        if not nested:
+            had_writes = self.writes.exist()
             savepoint.commit, savepoint.close = commit, close_after_rollback
         return savepoint
 
     def close(self) -> None:
-        if self.is_clean() and not self.has_uncommitted_writes:
+        if self.is_clean() and not (self.gate.is_open and self.writes.exist()):
             self.session.expunge_all()
         else:
             self.gate.failure = self.gate.failure or InboxError("NOT_COMMITTED", UNCOMMITTED_CLOSE)
@@ -111,9 +110,6 @@ class SingleCommit:
         self.flush()
         if self.expiry is not None:
             self.expiry.preloaded.forget()
-            # These listeners can read attributes, but not load them.
-            if self.session.dispatch.after_commit:
-                self.expiry.reload()
             self.expiry.forget()
 
 
@@ -190,13 +186,12 @@ class Preloaded:
     """The attributes that the inbox has loaded after a commit, and that an ordinary session would have left expired.
 
     They count as expired while a query runs, so the query refreshes those that it finds. Code may also read them
-    without a query, so their columns are loaded again after a statement that writes to their table.
+    without a query, so their columns are loaded again after each statement that may have written.
     """
 
     def __init__(self, session: Any, load_columns: Callable[[list[object]], None]) -> None:  # noqa: ANN401
         self.session, self.load_columns, self.sqlalchemy = session, load_columns, sys.modules["sqlalchemy"]
         self.names = WeakKeyDictionary[Any, set[str]]()
-        self.written_words = set[str]()
         self.is_loading = False
         self.sqlalchemy.event.listen(session, "do_orm_execute", self.execute)
         self.own_get, session.get = session.get, self.get
@@ -207,10 +202,6 @@ class Preloaded:
             skipped = {each.key for each in state.mapper.relationships if each.lazy in ("noload", None)}
             if names := {name for name in state.dict if name in state.mapper.attrs} - skipped:
                 self.names[state] = names
-
-    def note_write(self, sql: str) -> None:
-        if self.names:
-            self.written_words.update(words_of(sql))
 
     def forget(self) -> None:
         self.names.clear()
@@ -229,9 +220,8 @@ class Preloaded:
         if self.is_busy():
             return None
         if not execution.is_select:
-            self.written_words.clear()
             result = execution.invoke_statement()
-            self.reload_written()
+            self.reload_columns()
             return result
         options = execution.execution_options
         is_streamed = options.get("yield_per") or options.get("stream_results") or execution.load_options._yield_per
@@ -249,12 +239,8 @@ class Preloaded:
     def columns_of(self, state: Any) -> set[str]:  # noqa: ANN401
         return {name for name in self.names.get(state, ()) if name in state.mapper.column_attrs}
 
-    def reload_written(self) -> None:
-        if not self.written_words:
-            return
-        mappers = {state.mapper for state in self.names}
-        written = {each for each in mappers if any(words_of(it.name) <= self.written_words for it in each.tables)}
-        columns = {state: self.columns_of(state) for state in self.names if state.mapper in written}
+    def reload_columns(self) -> None:
+        columns = {state: self.columns_of(state) for state in self.names}
         with self.session.no_autoflush, self.expired(columns):
             self.load_columns([state.object for state in columns if state.persistent])
         for state, names in columns.items():
@@ -282,10 +268,6 @@ class Preloaded:
                 vars(entity).update(old | vars(entity))
                 state.expired_attributes.difference_update(old)
                 state.expired = False
-
-
-def words_of(text: str) -> set[str]:
-    return set(re.findall(r"\w+", text.lower()))
 
 
 def is_never_loaded_lazily(state: Any, name: str) -> bool:  # noqa: ANN401
