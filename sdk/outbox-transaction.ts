@@ -67,7 +67,6 @@ interface TypeOrmObject {
 const ALTERNATIVES = {
   "The outbox": "run recordEventStatement(event)",
   "The inbox": "call weir.mark_handled in SQL",
-  recordEvent: "run recordEventStatement(event)",
   markHandled: "call weir.mark_handled in SQL",
   markAllHandled: "call weir.mark_handled in SQL",
 } as const;
@@ -80,12 +79,44 @@ type Row = Readonly<Record<string, string>>;
  * none has to be installed. Throws a TypeError for a pool, whose statement would commit on its own.
  */
 export async function queryText(tx: Transaction, statement: Statement, caller: Caller): Promise<string> {
-  const result = (await run(tx, statement, caller)) as Row[] | { rows: Row[] };
-  // Some libraries return the rows themselves, and some can rename columns.
-  return Object.values((Array.isArray(result) ? result : result.rows)[0]!)[0]!;
+  const result = runInLibrary(tx, statement, caller);
+  return valueOf(await (result ?? (tx as PgTransaction).query(statement.text, statement.values)));
 }
 
-function run(tx: Transaction, { text, values }: Statement, caller: Caller): PromiseLike<unknown> {
+/** Like `queryText`, for the outbox. Whatever `tx` is, the statement runs only if a transaction is open. */
+export async function queryInTransaction(tx: Transaction, statement: Statement): Promise<string> {
+  const result = runInLibrary(tx, statement, "The outbox");
+  if (result !== undefined) return valueOf(await result);
+  const client = tx as PgTransaction & { getTransactionStatus?(): unknown };
+  const { text, values } = statement;
+  // A recent pg knows this without a round trip, which every business transaction would otherwise pay for.
+  const status = client.getTransactionStatus?.();
+  if (status === "I")
+    throw new TypeError("The outbox needs a transaction. Run BEGIN on this client, and await it first.");
+  if (status === "T") return valueOf(await client.query(text, values));
+
+  // Outside a transaction, each statement has an id of its own.
+  const id = valueOf(await client.query("select pg_current_xact_id()::text as id", []));
+  const guarded = `select case when pg_current_xact_id()::text = $${values.length + 1}::text then (${text}) else '' end as name`;
+  const value = valueOf(await client.query(guarded, [...values, id]));
+  if (value !== "") return value;
+  throw new TypeError(
+    "The outbox needs a transaction, not a pool: pass the client on which you ran BEGIN, or the argument of your library's transaction callback.",
+  );
+}
+
+function valueOf(result: unknown): string {
+  // Some libraries return the rows themselves, and some can rename columns.
+  const rows = Array.isArray(result) ? (result as Row[]) : (result as { rows: Row[] }).rows;
+  return Object.values(rows[0]!)[0]!;
+}
+
+/** Runs nothing, and returns undefined, if all that is known of `tx` is its method `query`. */
+function runInLibrary(
+  tx: Transaction,
+  { text, values }: Statement,
+  caller: Caller,
+): PromiseLike<unknown> | undefined {
   const rejectPool = (isPool: boolean, transaction: string): void => {
     if (isPool) throw new TypeError(`${caller} needs a transaction, not a pool: pass ${transaction}.`);
   };
@@ -94,6 +125,8 @@ function run(tx: Transaction, { text, values }: Statement, caller: Caller): Prom
     if (!members.some((member) => member in tx)) throw unknownTransaction(caller);
   };
   if (Object(tx) !== tx) throw unknownTransaction(caller);
+  for (const [member, advice] of Object.entries(NEEDS_ADAPTING))
+    if (member in tx) throw new TypeError(`${caller} cannot use ${advice}`);
   if (isPrisma8(tx)) {
     rejectPool(!("invalidated" in tx), "the argument of db.transaction()");
     return runInPrisma8(tx, { text, values });
@@ -119,7 +152,7 @@ function run(tx: Transaction, { text, values }: Statement, caller: Caller): Prom
     return tx.unsafe(text, values as never[]);
   }
   if ("execute" in tx) {
-    requireAny("rollback", "$with");
+    requireAny("$with");
     rejectUnusableDrizzle(tx, caller);
     rejectPool(!("rollback" in tx), "the argument of db.transaction()");
     return tx.execute({ getSQL: () => ({ toQuery: () => ({ sql: text, params: values }) }) } as never);
@@ -129,10 +162,22 @@ function run(tx: Transaction, { text, values }: Statement, caller: Caller): Prom
     const typeOrm = tx as TypeOrmObject;
     const runner = (typeOrm.manager ?? typeOrm).queryRunner;
     rejectPool(runner?.isTransactionActive !== true, "the argument of dataSource.transaction()");
+    return tx.query(text, values);
   }
   rejectPool("idleCount" in tx, "the client on which you ran BEGIN");
-  return tx.query(text, values);
+  return undefined;
 }
+
+const SEQUELIZE =
+  'Sequelize directly. Pass { query: (text, bind) => sequelize.query(text, { bind, transaction, type: "SELECT" }) }.';
+
+/** The objects of other libraries, by one of their methods, and what to pass instead. */
+const NEEDS_ADAPTING: Readonly<Record<string, string>> = {
+  getTransactionContext:
+    "MikroORM's EntityManager. Inside em.transactional(), pass em.getTransactionContext().",
+  getQueryInterface: SEQUELIZE,
+  afterCommit: SEQUELIZE,
+};
 
 /** Drizzle's drivers that cannot work, by the kinds of their sessions. */
 const UNUSABLE_DRIZZLE: Readonly<Record<string, string>> = {

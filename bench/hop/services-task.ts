@@ -58,7 +58,8 @@ const ARRIVAL_TIMEOUT_MS = 60_000;
 const given = await taskOptions<ServicesOptions>();
 const { root, baseUrl, token, subscription, outboxUrl, ordered = false } = given;
 const sdk = (await import(pathToFileURL(join(root, "sdk/node.ts")).href)) as typeof Sdk;
-const { recordEvent } = (await import(pathToFileURL(join(root, "sdk/outbox.ts")).href)) as typeof OutboxSdk;
+const { createOutbox } = (await import(pathToFileURL(join(root, "sdk/outbox.ts")).href)) as typeof OutboxSdk;
+const outbox = createOutbox();
 const [producer, consumer] = [
   sdk.createWeirClient({ baseUrl, token }),
   sdk.createWeirClient({ baseUrl, token }),
@@ -79,7 +80,7 @@ async function send(index: number): Promise<number> {
   const client = await pool?.connect();
   if (client !== undefined) {
     await client.query("begin");
-    await recordEvent(client, event);
+    await outbox.record(client, event);
   }
   const sentAt = performance.now();
   await (client === undefined ? producer.publish(event) : client.query("commit"));

@@ -25,7 +25,7 @@ type Caller = "markHandled" | "markAllHandled";
  * are remembered for 90 days. With `consume`, prefer `createInbox`, which runs the transaction for you. This function
  * also works in webhook handlers.
  *
- * `consumer` is an inbox name of your choice, such as "billing", and `tx` is a transaction as for `recordEvent`.
+ * `consumer` is an inbox name of your choice, such as "billing", and `tx` is a transaction as for `outbox.record`.
  * Rejects with a TypeError outside a transaction, if a consumer's concurrent handlers share a connection, for a webhook
  * in the format "binary" or "template", and for a time that is not the event's original RFC 3339 string.
  *

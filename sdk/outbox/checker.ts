@@ -9,7 +9,7 @@ import { warnOfBareId } from "../ingest/id-warning.ts";
 import { activeTraceContext } from "../ingest/trace-context.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 
-/** Options of `createOutbox` and `createTestOutbox`. */
+/** Options of `createOutbox`, `createTestOutbox` and `recordEventStatement`. */
 export interface OutboxOptions<Events = unknown> extends SchemaOptions<Events> {
   /** Your server's event limits, if they differ from the defaults. */
   readonly limits?: Partial<Limits> | undefined;

@@ -1,10 +1,14 @@
 import { formatEventName } from "../../lib/core/event-name.ts";
 import type { CloudEvent } from "../../lib/core/event.ts";
+import type { CloudEventInit } from "../cloudevents/cloud-event.ts";
 import type { NewEvent } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
-import { queryText, type Statement, type Transaction } from "../outbox-transaction.ts";
+import { queryInTransaction, type Statement, type Transaction } from "../outbox-transaction.ts";
 import { createChecker, type OutboxOptions } from "./checker.ts";
 import { type NewEntry, statementForAll, statementForOne } from "./statements.ts";
+
+/** An event to record. */
+export type OutboxEvent = NewEvent<CloudEventInit["data"]>;
 
 /**
  * A transactional outbox, which records events in the caller's transaction. Weir publishes the events if and only if
@@ -13,7 +17,7 @@ import { type NewEntry, statementForAll, statementForOne } from "./statements.ts
 export interface Outbox<Events = unknown, Tx = Transaction> {
   /**
    * Records an event, and returns its name. The event's time defaults to the database's clock. Rejects with a TypeError
-   * if `tx` is a pool or a client that reports no open transaction, or if `publish` would reject the event.
+   * if `tx` is a pool or has no open transaction, or if `publish` would reject the event.
    */
   record(tx: Tx, event: TypedEvent<Events, NewEvent>): Promise<string>;
   /**
@@ -41,22 +45,42 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const checker = createChecker(options);
   return {
     async record(tx, event) {
-      return await run(tx, statementForOne(toEntry(checker.check(event), event)));
+      return await queryInTransaction(tx, statementForOne(toEntry(checker.check(event), event)));
     },
     async recordAll(tx, events) {
       const checked = checker.checkAll(events);
       const entries = checked.map((event, index) => toEntry(event, events[index]!));
-      await run(tx, statementForAll(entries));
+      await queryInTransaction(tx, statementForAll(entries));
       return checked.map(({ source, id }) => formatEventName(source, id));
     },
   };
 }
 
-function run(tx: Transaction, statement: Statement): Promise<string> {
-  // A recent pg knows this without a round trip, which every business transaction would otherwise pay for.
-  if ((tx as { getTransactionStatus?(): unknown } | undefined)?.getTransactionStatus?.() === "I")
-    throw new TypeError("The outbox needs a transaction. Run BEGIN on this client, and await it first.");
-  return queryText(tx, statement, "The outbox");
+/**
+ * Returns the statement that records an event, for a library that `createOutbox` does not support. Run it in your
+ * transaction. Its column `name` has the event's name. Throws a TypeError if `publish` would reject the event.
+ *
+ * @example
+ * ```ts
+ * const { text, values } = recordEventStatement({ type: "com.acme.order.placed", source: "/shop" });
+ * const [{ name }] = await tx.any(text, values);
+ * ```
+ */
+export function recordEventStatement<Events = unknown>(
+  event: NoInfer<TypedEvent<Events, OutboxEvent>>,
+): Statement;
+/** Takes the options of `createOutbox`. */
+export function recordEventStatement<Events>(
+  event: NoInfer<TypedEvent<Events, OutboxEvent>>,
+  options: OutboxOptions<Events> | undefined,
+): Statement;
+/** Without `Events`, `type` and `data` are not checked. */
+export function recordEventStatement(event: OutboxEvent): Statement;
+export function recordEventStatement(event: OutboxEvent, options?: OutboxOptions): Statement {
+  // `events.map(recordEventStatement)` passes an index.
+  const checked = createChecker(typeof options === "object" ? options : {}).check(event);
+  // The database chooses the id, so that each run of the statement records an event of its own.
+  return statementForOne({ ...toEntry(checked, event), id: event.id ?? null });
 }
 
 function toEntry(checked: CloudEvent, given: NewEvent): NewEntry {

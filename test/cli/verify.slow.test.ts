@@ -9,7 +9,7 @@ import { purgeFinished } from "#postgres/retention/deliveries.ts";
 import { formatTimestamp } from "../../cli/command/time.ts";
 import { ErasureState, type WeirAdminClient } from "../../sdk/admin.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
-import { markHandled, recordEvent } from "../../sdk/outbox.ts";
+import { createOutbox, markHandled } from "../../sdk/outbox.ts";
 import {
   type DeliveryFixture,
   millis,
@@ -137,7 +137,7 @@ test("the guide's commands find a skipped order, and repair it although its inbo
       async (event) => {
         using tx = await begin(billing.owner);
         if ((await markHandled(tx, "billing", event)) && isFixed)
-          invoice = await recordEvent(tx, {
+          invoice = await createOutbox().record(tx, {
             type: "com.acme.invoice.created",
             source: "/billing",
             causedBy: event,
@@ -333,7 +333,7 @@ test("while a restore has lost events, no effect counts as missing and no run pa
   // An entry that counts as published but is not in the log, which is what a restore leaves behind.
   using tx = await begin(billing.owner);
   const causedBy = await client.get((await billed.delivery("a")).event);
-  await recordEvent(tx, { type: effectType(billed), source: "/billing", causedBy });
+  await createOutbox().record(tx, { type: effectType(billed), source: "/billing", causedBy });
   await markAsPublished(tx, { topic: fixture.weir.topic, partition: 0, offset: 1_000_000 });
   await tx.query("commit");
 

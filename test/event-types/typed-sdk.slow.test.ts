@@ -69,7 +69,7 @@ const FILES = {
 const PROGRAM = `
 import { cloudEvent, type CloudEventInit, createWeirClient, type PlainEvent, type TypedEvent, type WeirClient } from "@weir/sdk";
 import { createWeirDeliveryClient } from "@weir/sdk/deliveries";
-import { type OutboxEvent, recordEvent, recordEventStatement } from "@weir/sdk/outbox";
+import { createOutbox, type OutboxEvent, recordEventStatement } from "@weir/sdk/outbox";
 import { verifyWebhook } from "@weir/sdk/webhook";
 import type { Events } from "./events.js";
 
@@ -84,7 +84,7 @@ const paid = { source: "/", type, data: { invoice: "1", total: 1 } } as const;
 await weir.publish(paid);
 await weir.publish({ source: "/", type: "events" });
 await weir.publish({ source: "/", type: "loose", data: { a: "", b: 1 } });
-await recordEvent<Events>(tx, paid);
+await createOutbox<Events>().record(tx, paid);
 cloudEvent<Events>({ ...paid, id: "1", time: new Date() });
 // @ts-expect-error
 await weir.publish({ ...paid, type: "unknown" });
@@ -97,7 +97,7 @@ await weir.publish({ ...paid, type: "tree" });
 // @ts-expect-error
 await weir.publish({ source: "/", type });
 // @ts-expect-error
-await recordEvent<Events>(tx, { ...paid, data: {} });
+await createOutbox<Events>().record(tx, { ...paid, data: {} });
 // @ts-expect-error
 cloudEvent<Events>({ ...paid, id: "1", time: new Date(), type: "unknown" });
 
@@ -129,7 +129,7 @@ const plain = createWeirClient(options);
 is<WeirClient>()(plain);
 is<WeirClient>()(plain as ReturnType<typeof createWeirClient>);
 await plain.publish({ source: "/", type: "any" });
-await recordEvent(tx, { source: "/", type: "any", data: "text" });
+await createOutbox().record(tx, { source: "/", type: "any", data: "text" });
 is<PlainEvent<Date>>()(await plain.get<Date>("name"));
 await plain.consume<Date>("id", (event) => is<PlainEvent<Date>>()(event));
 await plain.consume("id", (event: PlainEvent<Date>) => event);
@@ -143,7 +143,6 @@ declare function wrap<Input, Output>(run: (input: Input) => Output): (input: Inp
 export const fakeClient: typeof createWeirClient = () => plain;
 export const fakeDeliveries: typeof createWeirDeliveryClient = () => plain;
 export const fakeEvent: typeof cloudEvent = (init: CloudEventInit) => cloudEvent(init);
-export const fakeRecord: typeof recordEvent = async (_: unknown, event: OutboxEvent) => event.type;
 export const fakeStatement: typeof recordEventStatement = (event: OutboxEvent) => recordEventStatement(event);
 wrap(cloudEvent)({ source: "/", type: "any", id: "1", time: new Date() });
 type Init = Parameters<typeof cloudEvent>[0];

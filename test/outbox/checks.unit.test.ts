@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 
 import { createOutbox, recordEventStatement } from "../../sdk/outbox.ts";
@@ -28,6 +28,7 @@ test.each([
     await expect(outbox.record(null as never, event)).rejects.toMatchObject(error);
     await expect(outbox.recordAll(null as never, [event])).rejects.toMatchObject(error);
   }
+  expect(() => recordEventStatement(event, { schemas })).toThrow(expect.objectContaining(error));
 });
 
 test("an outbox rejects wrong options, and a batch that is no array or too large", async () => {
@@ -53,14 +54,8 @@ test("a test outbox lists its events as a consumer would get them", async () => 
   expect(outbox.recorded.map(({ data }) => data.cents)).toEqual([1n, 2n, 3n]);
 });
 
-test.each([
-  [{ tenant: "acme", partitionKey: "7" }, [/drops .*"tenant"/, /drops .*"partitionKey"/]],
-  [{ extensions: { customerId: "7" } }, [/poisoned\. .*customerId/]],
-  [{ extensions: { note: "x".repeat(5_000) } }, [/poisoned, unless .*note/]],
-  [{ time: new Date(0), dataschema: "urn:order", unset: undefined }, []],
-])("recordEvent accepts a mistake, and warns of it once (%#)", (change, warnings) => {
-  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  for (const id of [undefined, "second"]) recordEventStatement({ ...EVENT, id, ...change });
-  expect(warn.mock.calls.flat()).toEqual(warnings.map((pattern) => expect.stringMatching(pattern)));
+test("recordEventStatement takes the limits of your Weir", () => {
+  const event = { ...EVENT, extensions: { note: "x".repeat(5_000) } };
+  expect(() => recordEventStatement(event)).toThrow("the option limits");
+  expect(recordEventStatement(event, { limits: { attributeValueBytes: 5_000 } }).values[6]).toContain("note");
 });

@@ -12,7 +12,7 @@ import {
   type WeirAdminClient,
 } from "../../sdk/admin.ts";
 import { createWeirClient, dataOf, Stage, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
-import { recordEvent } from "../../sdk/outbox.ts";
+import { createOutbox } from "../../sdk/outbox.ts";
 import { runInProcess } from "../support/cli/command.ts";
 import { blocksOf } from "../support/markdown.ts";
 import { queryOnce } from "../support/postgres/query.ts";
@@ -270,7 +270,7 @@ describe("with a default worker", () => {
   it("stores an event that the SDK recorded, byte for byte, and its journey starts at recorded", async () => {
     const data = '{"b": 12345678901234567890,  "a": 1}';
     using tx = await begin(shop.app);
-    const name = await recordEvent(tx, {
+    const name = await createOutbox().record(tx, {
       type: "order.placed",
       source: "/shop",
       datacontenttype: "application/json",

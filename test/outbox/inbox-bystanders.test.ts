@@ -2,7 +2,7 @@ import pg from "pg";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 
 import { createPgDriver } from "../../sdk/inbox/adapters/pg.ts";
-import { createInbox, markHandled, recordEvent } from "../../sdk/outbox.ts";
+import { createInbox, createOutbox, markHandled } from "../../sdk/outbox.ts";
 import { type Application, begin, createApplication } from "../support/outbox/application.ts";
 import { connectLibrary, INSTALLED_LIBRARIES } from "../support/outbox/inbox-libraries.ts";
 import { runInbox } from "../support/outbox/run-inbox.ts";
@@ -55,7 +55,7 @@ it.each(INSTALLED_LIBRARIES)(
 it("the outbox and markHandled leave the application's transaction open, and its session as it was", async () => {
   using tx = await begin(createPool(1));
   const before = (await tx.query(SESSION)).rows;
-  await recordEvent(tx, { source: "/shop", type: "sold" });
+  await createOutbox().record(tx, { source: "/shop", type: "sold" });
   await markHandled(tx, name, { source: "/shop", id: "own", extensions: {} });
   expect(await shop.count("outbox")).toBe(0);
   await tx.query("commit");

@@ -6,7 +6,7 @@ import type postgres from "postgres";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 
 import { hasSqlState } from "../../sdk/deliveries/describe-error.ts";
-import { createInbox, type Inbox, recordEvent, type Transaction } from "../../sdk/outbox.ts";
+import { createInbox, createOutbox, type Inbox, type Transaction } from "../../sdk/outbox.ts";
 import { type Application, createApplication } from "../support/outbox/application.ts";
 import {
   connectLibrary,
@@ -211,7 +211,7 @@ it.each(["Knex", "TypeORM"])("takes a function of %s", async (kind) => {
   onTestFinished(() => library.close());
   const inbox = createInbox<Transaction>((each) => library.transaction(each), { name });
   for (let round = 0; round < 2; round++)
-    await run(inbox, (tx) => recordEvent(tx, { source: "/billing", type: "billed" }));
+    await run(inbox, (tx) => createOutbox().record(tx, { source: "/billing", type: "billed" }));
   expect(await shop.count("outbox")).toBe(1);
 });
 

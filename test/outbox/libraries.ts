@@ -19,7 +19,7 @@ export interface Library {
   close(): Promise<void>;
 }
 
-/** Connects each library that `recordEvent` supports. */
+/** Connects each library that the outbox supports. */
 export const LIBRARIES: Readonly<Record<string, (url: string) => Library | Promise<Library>>> = {
   pg(url) {
     const pool = new pg.Pool({ connectionString: url });

@@ -9,7 +9,7 @@ import { createApplication } from "../support/outbox/application.ts";
 const PROGRAM = `
 import { defineContract, postgres18, postgresDriver } from "@prisma/orm-postgres/contract-builder";
 import postgres from "@prisma/orm-postgres/runtime";
-import { createOutbox, markHandled, recordEvent } from "@weir/sdk/outbox";
+import { createOutbox, markHandled } from "@weir/sdk/outbox";
 
 const contract = defineContract({ requiredCapabilities: [...postgres18, ...postgresDriver] });
 const db = postgres({ contract, url: process.env.DATABASE_URL! });
@@ -20,7 +20,7 @@ for (const fails of [true, false, false]) {
   const outcome = db.transaction(async (tx) => {
     const isFirst = await markHandled(tx, "billing", received);
     if (isFirst) {
-      await recordEvent(tx, event);
+      await createOutbox().record(tx, event);
       await createOutbox().recordAll(tx, [{ ...event, subject: "a" }, { ...event, subject: "b" }]);
     }
     if (fails) throw new Error("Roll back");
@@ -28,7 +28,7 @@ for (const fails of [true, false, false]) {
   });
   console.log(await outcome.then(String, String));
 }
-console.log(await recordEvent(db as never, event).catch(String));
+console.log(await createOutbox().record(db as never, event).catch(String));
 await db.close();
 `;
 

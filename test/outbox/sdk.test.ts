@@ -15,7 +15,7 @@ import {
   markAllHandled,
   markHandled,
   type OutboxEvent,
-  recordEvent,
+  type PgTransaction,
   recordEventStatement,
   type Transaction,
 } from "../../sdk/outbox.ts";
@@ -54,6 +54,8 @@ const ROW = {
 };
 const RECEIVED = { source: "/shop", id: "it's $1?", time: "2026-11-01T00:30:00.123456Z", extensions: {} };
 
+const outbox = createOutbox({ limits: { timeBehindMs: Infinity, timeAheadMs: Infinity } });
+
 let shop: Application;
 beforeAll(async () => {
   shop = await createApplication();
@@ -74,20 +76,19 @@ describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
 
   it("commits and rolls back with the transaction", async () => {
     const undone = library.transaction(async (tx) => {
-      await recordEvent(tx, { ...EVENT, id: "undone" });
+      await outbox.record(tx, { ...EVENT, id: "undone" });
       throw new Error("Roll back");
     });
     await expect(undone).rejects.toThrow("Roll back");
     const name = await library.transaction(async (tx) => {
-      await recordEvent(tx, { type: "t", source: "/shop" });
-      return recordEvent(tx, EVENT);
+      await outbox.record(tx, { type: "t", source: "/shop" });
+      return outbox.record(tx, EVENT);
     });
     expect(name).toBe(formatEventName("/shop", "it's $1"));
     expect(await pending()).toMatchObject([{ subject: null, data: null }, ROW]);
   });
 
   it("records one event or many with an outbox, unless the transaction rolls back", async () => {
-    const outbox = createOutbox({ limits: { timeBehindMs: Infinity, timeAheadMs: Infinity } });
     const undone = library.transaction(async (tx) => {
       await outbox.recordAll(tx, [EVENT]);
       throw new Error("Roll back");
@@ -167,7 +168,7 @@ describe.each(Object.entries(LIBRARIES))("with %s", (consumer, connect) => {
   it("rejects the pool, also while a transaction is open", async () => {
     await library.transaction(async () => {
       for (const pool of library.pools)
-        await expect(recordEvent(pool as Transaction, EVENT)).rejects.toThrow("not a pool");
+        await expect(outbox.record(pool as Transaction, EVENT)).rejects.toThrow("not a pool");
     });
     expect(await pending()).toEqual([]);
   });
@@ -219,13 +220,9 @@ it("offers the statement to other drivers, and tells empty data from none", asyn
   ]);
 });
 
-it("rejects an unknown library, and values that an event cannot have", async () => {
+it("rejects an unknown library", async () => {
   // @ts-expect-error -- It is not a transaction.
-  await expect(recordEvent({}, EVENT)).rejects.toThrow("run recordEventStatement");
-  expect(() => recordEventStatement({ ...EVENT, source: "" })).toThrow("source is required");
-  expect(() => recordEventStatement({ ...EVENT, time: "tomorrow" })).toThrow("RFC 3339");
-  for (const idempotencyKey of ["", "é".repeat(129)])
-    expect(() => recordEventStatement({ ...EVENT, idempotencyKey })).toThrow("1 to 256 bytes");
+  await expect(outbox.record({}, EVENT)).rejects.toThrow("run recordEventStatement");
   expect(await pending()).toEqual([]);
 });
 
@@ -300,7 +297,7 @@ it("handlers on one connection both fail if they run at once, and no work commit
         drizzle(client).transaction(async (tx) => {
           if (!(await markHandled(tx, "sharing", event))) return;
           await work();
-          await recordEvent(tx, { source: "/shop", type: "t", id });
+          await outbox.record(tx, { source: "/shop", type: "t", id });
         }),
       { source: "/shop", type: "t", id, time },
     ).catch(String);
@@ -394,6 +391,29 @@ it("an outbox refuses a client on which BEGIN was forgotten", async () => {
   await expect(createOutbox().recordAll(client, [event])).rejects.toThrow("Run BEGIN");
 });
 
+it("an outbox records through a wrapper only if PostgreSQL says that a transaction is open", async () => {
+  const wrap = (target: PgTransaction) => ({ query: target.query.bind(target) });
+  using client = await begin(shop.app);
+  await expect(outbox.record(wrap(shop.app), EVENT)).rejects.toThrow("not a pool");
+  await expect(outbox.recordAll(wrap(shop.app), [EVENT])).rejects.toThrow("not a pool");
+  expect(await outbox.record(wrap(client), EVENT)).toBe(formatEventName("/shop", "it's $1"));
+  await outbox.recordAll(wrap(client), []);
+  await outbox.recordAll(wrap(client), [EVENT]);
+  expect(await pending()).toEqual([]);
+  await client.query("commit");
+  await expect(outbox.record(wrap(client), EVENT)).rejects.toBeInstanceOf(TypeError);
+  expect(await pending()).toMatchObject([ROW, ROW]);
+});
+
+it.each([
+  [{ execute() {}, rollback() {}, getTransactionContext() {} }, "pass em.getTransactionContext()"],
+  [{ rollback() {}, afterCommit() {} }, "sequelize.query(text"],
+  [{ query() {}, getQueryInterface() {} }, "sequelize.query(text"],
+  [{ execute() {}, rollback() {} }, "does not recognise"],
+])("says what to pass instead of an object of MikroORM or Sequelize (%#)", async (tx, advice) => {
+  await expect(outbox.record(tx as never, EVENT)).rejects.toThrow(advice);
+});
+
 it("gives no other library's advice for an unknown kind of transaction", async () => {
   const lookalikes = ["raw", "execute", "executeQuery", "unsafe"].map((method) => ({ [method]() {} }));
   for (const tx of [undefined, null, "tx", { query: {} }, ...lookalikes])
@@ -427,9 +447,9 @@ it("keeps the active trace context, unless the event has its own", async () => {
     tracestate: "k=v",
   });
   expect(extensionsOf({ traceparent: "own" })).toEqual({ traceparent: "own" });
-  const outbox = createTestOutbox();
+  const testOutbox = createTestOutbox();
   for (const extensions of [{}, { traceparent: "own" }]) {
-    await outbox.record(null, { type: "t", source: "/shop", extensions });
-    expect(outbox.recorded.at(-1)!.extensions).toEqual(extensionsOf(extensions));
+    await testOutbox.record(null, { type: "t", source: "/shop", extensions });
+    expect(testOutbox.recorded.at(-1)!.extensions).toEqual(extensionsOf(extensions));
   }
 });

@@ -8,7 +8,7 @@ import { compileSchema } from "#json-schema/compile.ts";
 import { messageToJsonSchema } from "#json-schema/protobuf.ts";
 
 import { cloudEvent, type CloudEventInit, createWeirClient, type EventSchemas } from "../../sdk/index.ts";
-import { recordEvent } from "../../sdk/outbox.ts";
+import { recordEventStatement } from "../../sdk/outbox.ts";
 import { createTestClient, signWebhook } from "../../sdk/testing.ts";
 import { verifyWebhook } from "../../sdk/webhook.ts";
 import { compileOrder } from "../support/event-types/order.ts";
@@ -133,10 +133,10 @@ describe("publishing", () => {
     });
   });
 
-  test("recordEvent rejects a mistake before it uses the transaction", async () => {
+  test("recordEventStatement rejects a mistake", () => {
     const event = { ...BASE, type: "mail", data: {} };
-    await expect(recordEvent({} as never, event, { schemas })).rejects.toThrow("data.to: ");
-    await expect(recordEvent({} as never, event, schemas as never)).rejects.toThrow('Unknown key "order"');
+    expect(() => recordEventStatement(event, { schemas })).toThrow("data.to: ");
+    expect(() => recordEventStatement(event, schemas as never)).toThrow('Unknown key "order"');
   });
 });
 

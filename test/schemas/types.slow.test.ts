@@ -8,7 +8,7 @@ import { generateOrder, projectWith } from "../support/event-types/order.ts";
 
 const PROGRAM = `import { cloudEvent, createWeirClient, type EventSchemas, type WeirClient } from "@weir/sdk";
 import { createWeirDeliveryClient } from "@weir/sdk/deliveries";
-import { createOutbox, type Outbox, recordEvent, recordEventStatement, type Transaction } from "@weir/sdk/outbox";
+import { createOutbox, type Outbox, recordEventStatement, type Transaction } from "@weir/sdk/outbox";
 import { createTestClient, createTestOutbox, signWebhook } from "@weir/sdk/testing";
 import { verifyWebhook } from "@weir/sdk/webhook";
 import { z } from "zod";
@@ -29,7 +29,6 @@ ${[
   "cloudEvent(EVENT, { schemas })",
   "createOutbox({ schemas }).record(tx, EVENT)",
   "createOutbox({ schemas }).recordAll(tx, [EVENT])",
-  "recordEvent(tx, EVENT, { schemas })",
   "recordEventStatement(EVENT, { schemas })",
   'signWebhook(EVENT, { secret: "", schemas })',
 ]

@@ -51,19 +51,12 @@ test.each<[string, (options: object) => unknown]>([
     (options) => createTestClient({ ...options, schemas: { t: z.any() } }).publish({ ...LOSSY, type: "t" }),
   ],
   ["cloudEvent", (options) => cloudEvent(LOSSY, options)],
-  ["recordEvent", (options) => recordEventStatement(LOSSY, options)],
+  ["recordEventStatement", (options) => recordEventStatement(LOSSY, options)],
 ])("%s checks the logger, and sends it what JSON loses", async (_, use) => {
   expect(() => use({ logger: { warn() {} } })).toThrow("logger must have the methods warn and error");
   const { lines, logger } = createPino();
   await use({ logger });
   expect(lines).toMatchObject([{ msg: expect.stringContaining("data.tags is a Set") }]);
-});
-
-test("recordEvent sends the logger its own warnings", () => {
-  const { lines, logger } = createPino();
-  const event = { ...EVENT, tenant: "a", extensions: { customerId: "7" } };
-  recordEventStatement(event, { logger });
-  expect(lines.map(({ msg }) => /drops|poisoned/.exec(msg)?.[0])).toEqual(["drops", "poisoned"]);
 });
 
 test("verifyWebhook sends the logger what it may misread", async () => {

@@ -1,7 +1,7 @@
 import type pg from "pg";
 
 import { PostponeDelivery } from "../../../sdk/index.ts";
-import { markAllHandled, recordEvent } from "../../../sdk/outbox.ts";
+import { createOutbox, markAllHandled } from "../../../sdk/outbox.ts";
 import { type HandlerName } from "./scenario.ts";
 import { type Job, type Work } from "./work.ts";
 
@@ -51,7 +51,7 @@ export function createHandlers(work: Work, consumer: string): Record<HandlerName
       const events = items.map(({ event }) => event);
       const jobs = (await markAllHandled(tx, consumer, events)).map((event): Job => ({
         event,
-        database: { tx, record: (effect) => recordEvent(tx, { ...effect, causedBy: event }) },
+        database: { tx, record: (effect) => createOutbox().record(tx, { ...effect, causedBy: event }) },
       }));
       const error = await loop(jobs).catch(asResult);
       await tx.query(error === undefined ? "commit" : afterError);
