@@ -6,9 +6,8 @@ import { parseTimestamp, timestampFrom } from "../../lib/core/encoding/timestamp
 import { IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
 import { checkKeys } from "../checks.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
-import type { LoggerOptions } from "../logger.ts";
 import { encodeData } from "../schemas/data.ts";
-import { lossOf, stringifyData, warnOfLosses } from "../schemas/json.ts";
+import { lossOf, rejectLosses, stringifyData } from "../schemas/json.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { type ReceivedEvent, withCause } from "./received-event.ts";
@@ -129,7 +128,7 @@ export function buildMessage(init: CloudEventInit, options?: SchemaOptions): Clo
   // `inits.map(cloudEvent)` passes an index.
   if (typeof options === "object") checkKeys(options, SCHEMA_KEYS);
   checkSchemaOptions(options ?? {});
-  const { data, datacontenttype } = encodePayload(encodeData(init, options), options);
+  const { data, datacontenttype } = encodePayload(encodeData(init, options));
   const attributes: [name: string, value: { attr: Attribute }][] = [
     ["time", { attr: timeAttribute(init.time) }],
   ];
@@ -247,10 +246,7 @@ function extensionAttribute(name: string, value: ExtensionValue): Attribute {
   );
 }
 
-function encodePayload(
-  { type, data, datacontenttype }: CloudEventInit,
-  options: LoggerOptions | undefined,
-): {
+function encodePayload({ data, datacontenttype }: CloudEventInit): {
   data: Uint8Array | string | undefined;
   datacontenttype: string | undefined;
 } {
@@ -270,7 +266,7 @@ function encodePayload(
     );
   const losses: string[] = [];
   const json = stringifyData(data, losses);
-  warnOfLosses(type, losses, options);
+  rejectLosses(losses);
   return { data: json, datacontenttype: datacontenttype ?? "application/json" };
 }
 

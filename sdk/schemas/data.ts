@@ -1,11 +1,13 @@
 import { base64Decode } from "@bufbuild/protobuf/wire";
 import { essenceOf, isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
 import type { PlainPayload } from "../cloudevents/plain-payload.ts";
-import { stringifyData, warnOfLosses } from "./json.ts";
+import { warnOnce } from "../logger.ts";
+import { rejectLosses, stringifyData, summarize } from "./json.ts";
 import { type Misreading, reportMisreadings } from "./misreadings.ts";
-import { readBinary, readProtoJson, writeProtoJson } from "./protobuf.ts";
-import type { EventSchema, SchemaOptions } from "./schema.ts";
+import { readBinary, readProtoJson, unknownMembersOf, writeProtoJson } from "./protobuf.ts";
+import type { EventSchema, SchemaOptions, StandardSchema } from "./schema.ts";
 import { readStandard } from "./standard.ts";
+import { withoutUnknownFields } from "./unknown-fields.ts";
 
 interface Content extends PlainPayload<unknown> {
   readonly type: string;
@@ -16,8 +18,8 @@ interface Content extends PlainPayload<unknown> {
 export class SchemaMismatch extends TypeError {}
 
 /**
- * If the event's type has a schema, returns the event with its data as JSON text that the schema can read back. Throws
- * a TypeError with the path of a mistake.
+ * If the event's type has a schema, returns the event with its data as JSON text that the schema can read back, and
+ * that has only the schema's fields. Throws a TypeError with the path of a mistake.
  */
 export function encodeData<Event extends Content>(event: Event, options: SchemaOptions = {}): Event {
   const { type, data, datacontenttype = "application/json" } = event;
@@ -25,23 +27,54 @@ export function encodeData<Event extends Content>(event: Event, options: SchemaO
   if (schema === undefined) return event;
   if (!isJsonMediaType(datacontenttype))
     throw new TypeError(`"${type}" has a schema, so its data is sent as JSON. Leave out datacontenttype.`);
-  const losses: string[] = [];
+  const omissions: string[] = [];
   let dataJson: string | undefined;
   try {
-    if (data !== undefined)
-      dataJson =
-        "~standard" in schema
-          ? stringifyData(data, losses, { allowBigInt: true })
-          : writeProtoJson(schema, data, losses, options.registry);
-    read(schema, { type, ...(dataJson !== undefined && { dataJson, data: JSON.parse(dataJson) }) }, options);
+    if (data === undefined) read(schema, { type }, options);
+    else if ("~standard" in schema) dataJson = writeStandard(schema, data, omissions);
+    else {
+      dataJson = writeProtoJson(schema, data, omissions, options.registry);
+      read(schema, { type, dataJson }, options);
+    }
   } catch (cause) {
     throw new SchemaMismatch(
       `The data of "${type}", as JSON, does not fit its schema. ${(cause as Error).message}`,
       { cause },
     );
   }
-  warnOfLosses(type, losses, options);
+  for (const omission of omissions) {
+    const warning = `in events of type "${type}", ${omission}`;
+    // All the items of a list share one warning.
+    warnOnce(options, warning, withAnyIndex(warning));
+  }
   return dataJson === undefined ? event : { ...event, data: dataJson, datacontenttype };
+}
+
+function writeStandard(schema: StandardSchema, data: unknown, omissions: string[]): string {
+  const losses: string[] = [];
+  const { text, paths } = withoutUnknownFields(schema, stringifyData(data, losses, { allowBigInt: true }));
+  // A value that is left out does no harm.
+  const isLeftOut = (loss: string): boolean =>
+    paths.some((path) => [" ", ".", "["].some((next) => withAnyIndex(loss).startsWith(path + next)));
+  rejectLosses(losses.filter((loss) => !isLeftOut(loss)));
+  for (const path of paths) omissions.push(`${path} is left out, because the schema has no such field.`);
+  return text;
+}
+
+function withAnyIndex(text: string): string {
+  return text.replaceAll(/\[\d+\]/g, "[*]");
+}
+
+/** Names the keys that the schema lacks, in JSON that is already encoded and otherwise fits. */
+export function unknownFieldsError({ type, dataJson }: Content, options: SchemaOptions): string | undefined {
+  const schema = schemaOf(type, options);
+  if (schema === undefined || dataJson === undefined) return undefined;
+  const paths =
+    "~standard" in schema
+      ? withoutUnknownFields(schema, dataJson).paths
+      : unknownMembersOf(schema, dataJson, options.registry);
+  if (paths.length === 0) return undefined;
+  return `The data of "${type}" has keys that its schema lacks: ${summarize(paths, ", ")}. To leave them out, pass schemas to cloudEvent.`;
 }
 
 /**

@@ -1,4 +1,3 @@
-import { type LoggerOptions, warnOnce } from "../logger.ts";
 import { integerToJson } from "./integers.ts";
 import { childPath, classOf } from "./path.ts";
 
@@ -28,11 +27,9 @@ export function stringifyData(
   return text;
 }
 
-/** Logs what an event's JSON lacks, once for each type. */
-export function warnOfLosses(type: string, losses: readonly string[], options: LoggerOptions = {}): void {
-  if (losses.length === 0) return;
-  const problem = `the JSON of an event of type "${type}" misrepresents its data.`;
-  warnOnce(options, `${problem} ${summarize(losses)}`, problem);
+/** Throws a TypeError with the losses, if there are any. */
+export function rejectLosses(losses: readonly string[]): void {
+  if (losses.length > 0) throw new TypeError(`The data cannot be sent as JSON. ${summarize(losses)}`);
 }
 
 /** Joins the first few problems. */

@@ -88,6 +88,18 @@ export function readProtoJson(
   );
 }
 
+/** The paths of the members of ProtoJSON that the schema lacks. */
+export function unknownMembersOf(schema: DescMessage, text: string, extraTypes?: Registry): string[] {
+  const paths: string[] = [];
+  walkProtoJson(schema, JSON.parse(text), registryOf(schema, extraTypes), {
+    value: (_type, value) => value,
+    unknown(_schema, _json, names, steps) {
+      for (const name of names) paths.push(pathOf([...steps, name]));
+    },
+  });
+  return paths;
+}
+
 /** Reads the binary format. */
 export function readBinary(schema: DescMessage, bytes: Uint8Array): Message {
   return withErrorPath(bytes, () => fromBinary(schema, bytes));

@@ -9,7 +9,7 @@ import { messageToJsonSchema } from "#json-schema/protobuf.ts";
 
 import { cloudEvent, type CloudEventInit, createWeirClient, type EventSchemas } from "../../sdk/index.ts";
 import { recordEventStatement } from "../../sdk/outbox.ts";
-import { createTestClient, signWebhook } from "../../sdk/testing.ts";
+import { createTestClient, createTestOutbox, signWebhook } from "../../sdk/testing.ts";
 import { verifyWebhook } from "../../sdk/webhook.ts";
 import { compileOrder } from "../support/event-types/order.ts";
 import { captureWarnings } from "./warnings.ts";
@@ -42,7 +42,7 @@ async function receive(type: string, data: CloudEventInit["data"], datacontentty
 
 describe("publishing", () => {
   test.each([
-    ["mail", { to: ["a", "b"], more: 1 }, '{"to":["a","b"],"more":1}', { to: "a,b", retries: 3 }],
+    ["mail", { to: ["a", "b"] }, '{"to":["a","b"]}', { to: "a,b", retries: 3 }],
     ["text", "17", '"17"', "17"],
     ["ping", undefined, undefined, undefined],
     ["constructor", { oops: 1 }, '{"oops":1}', { oops: 1 }],
@@ -222,8 +222,7 @@ describe("without a schema", () => {
     await expect(publish("plain", data)).rejects.toThrow(message);
   });
 
-  test("what JSON misrepresents is still sent, with one warning", async () => {
-    const warnings = captureWarnings();
+  test("what JSON would misrepresent is rejected", async () => {
     const shared = { at: new Date(), url: new URL("http://localhost"), none: undefined };
     await publish("lossy", [shared, shared]);
     const data = {
@@ -231,10 +230,67 @@ describe("without a schema", () => {
       ratio: NaN,
       all: [new Map(), Promise.resolve(), new Error("a"), /a/, { $typeName: "a.B" }],
     };
-    await publish("lossy", data);
-    expect((await publish("lossy", data)).dataJson).toBe(JSON.stringify(data));
-    expect(warnings.map((text) => text.match(/data\S+(?= is)/g))).toEqual([
-      ["data.tags", "data.ratio", ...data.all.map((_, index) => `data.all[${index}]`)],
+    const message = await publish("lossy", data).then(String, String);
+    expect(message.match(/data\S+(?= is)/g)).toEqual([
+      "data.tags",
+      "data.ratio",
+      ...data.all.map((_, index) => `data.all[${index}]`),
     ]);
+  });
+});
+
+describe("keys that the schema lacks", () => {
+  const user = z.object({ id: z.number() });
+  const [row, sent] = [{ id: 1, passwordHash: "x" }, { id: 1 }];
+  const renaming = z.object({ the_user: user, size: z.number().default(10) });
+  const changing = {
+    ref: z.string().default(() => crypto.randomUUID()),
+    at: z.any().default(() => new Date()),
+  };
+
+  test.each<[string, z.ZodType, unknown, unknown]>([
+    ["at every depth", z.object({ all: z.array(user) }), { all: [row, row], b: 1 }, { all: [sent, sent] }],
+    ["but not in a loose object", z.looseObject({ user }), { user: row, b: 1 }, { user: sent, b: 1 }],
+    ["whatever their values", user, { id: 1, roles: new Set() }, sent],
+    ["beside defaults that change", user.extend(changing), row, sent],
+    ["in a union", z.union([z.object({ id: z.string(), passwordHash: z.string() }), user]), row, sent],
+    [
+      "but not a renamed field, even with its default",
+      renaming.transform((each) => [each.the_user, each.size]),
+      { the_user: row, size: 10, b: 1 },
+      { the_user: sent, size: 10 },
+    ],
+    ["but not what a transform reads", z.any().transform((each) => new Map(Object.entries(each))), row, row],
+  ])("are left out %s", async (_, schema, data, expected) => {
+    captureWarnings();
+    const weir = createTestClient({ schemas: { t: schema } });
+    await weir.publish({ ...BASE, type: "t", data });
+    expect(weir.published[0]!.dataJson).toBe(JSON.stringify(expected));
+  });
+
+  test("are sent by no call, and named once", async () => {
+    const warnings: string[] = [];
+    const options = {
+      schemas: { t: user },
+      logger: { warn: (text: string) => warnings.push(text), error() {} },
+    };
+    const event = { ...BASE, type: "t" as const, data: row };
+    const [weir, outbox] = [createTestClient(options), createTestOutbox(options)];
+    await weir.publisher().publish(event);
+    await weir.publisher().publish(cloudEvent(event, options));
+    await outbox.record(null, event);
+    const texts = [...weir.published, ...outbox.recorded].map(({ dataJson }) => dataJson);
+    texts.push(atob(recordEventStatement(event, options).values[2]!));
+    expect(texts).toEqual(Array.from({ length: 4 }, () => '{"id":1}'));
+    expect(warnings).toEqual([expect.stringContaining("data.passwordHash is left out")]);
+  });
+
+  test.each(["mail", "order"])("make a publisher refuse a message of the type %s", async (type) => {
+    captureWarnings();
+    const event = cloudEvent({ ...BASE, type, data: { to: [], passwordHash: "x" } });
+    await expect(createTestClient({ schemas }).publisher().publish(event)).rejects.toMatchObject({
+      reason: "SCHEMA_MISMATCH",
+      message: expect.stringContaining("data.passwordHash"),
+    });
   });
 });

@@ -8,7 +8,7 @@ import { verifyWebhook } from "../../sdk/webhook.ts";
 import { compileProtos } from "../support/event-types/order.ts";
 
 const EVENT = { id: "1", source: "/shop", type: "t", time: new Date() };
-const LOSSY = { ...EVENT, data: { tags: new Set() } };
+const LOSSY = { ...EVENT, data: { tags: [] } };
 const secret = `whsec_${btoa("s".repeat(32))}`;
 const fetch = async (): Promise<Response> => new Response(null, { status: 403 });
 const client = { baseUrl: "http://127.0.0.1", token: "unused", fetch };
@@ -46,17 +46,13 @@ test.each<[string, (options: object) => unknown]>([
         .catch(() => {}),
   ],
   ["a test outbox", (options) => createTestOutbox(options).record(null, LOSSY)],
-  [
-    "a schema",
-    (options) => createTestClient({ ...options, schemas: { t: z.any() } }).publish({ ...LOSSY, type: "t" }),
-  ],
   ["cloudEvent", (options) => cloudEvent(LOSSY, options)],
   ["recordEventStatement", (options) => recordEventStatement(LOSSY, options)],
-])("%s checks the logger, and sends it what JSON loses", async (_, use) => {
+])("%s checks the logger, and tells it what is left out", async (_, use) => {
   expect(() => use({ logger: { warn() {} } })).toThrow("logger must have the methods warn and error");
   const { lines, logger } = createPino();
-  await use({ logger });
-  expect(lines).toMatchObject([{ msg: expect.stringContaining("data.tags is a Set") }]);
+  await use({ logger, schemas: { t: z.object({}) } });
+  expect(lines).toMatchObject([{ msg: expect.stringContaining("data.tags is left out") }]);
 });
 
 test("verifyWebhook sends the logger what it may misread", async () => {
