@@ -242,7 +242,8 @@ def test_concurrent_handlers_that_mark_on_one_connection_both_fail(
             if not weir.mark_all_handled(shared, "billing", [event]):
                 return
             has_marked.set()
-            until(lambda: any(call.sharing for call in [*own_marks.transactions]))
+            # A retry may begin before the consumer stops, and have the connection to itself.
+            until(lambda: delivery.attempt > 1 or any(call.sharing for call in [*own_marks.transactions]))
             shared.execute(f"insert into {table} values ('{event.id}')")
         shared.commit()
 
