@@ -87,14 +87,8 @@ def test_a_returned_outcome_counts_and_a_delay_ignores_the_local_clock(
 
 
 def test_a_refused_postponement_is_a_failed_attempt(
-    client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, caplog: pytest.LogCaptureFixture
+    client: weir.Client, consuming: Consuming, source: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    def as_older_server(body: bytes, forward: Forward) -> Answer:
-        answer = forward(body)
-        response = pb.PullDeliveriesResponse.from_binary(answer.body)
-        response.accepts_acks = False
-        return Answer(200, response.to_binary(), answer.headers)
-
     def handle(event: weir.Event, delivery: weir.Delivery) -> None:
         postponement = weir.PostponeDelivery(until=datetime.now(UTC))
         # As if this machine's clock were far ahead.
@@ -102,11 +96,9 @@ def test_a_refused_postponement_is_a_failed_attempt(
         raise postponement
 
     name = subscribe(client, source, "a", attempts=2)
-    proxy.faults["PullDeliveries"].append(as_older_server)
     with consuming(name, handle):
         until(lambda: count(client, name, FAILED))
     assert caplog.text.count("cannot be postponed") == 2
-    assert "needs Weir 0.7" in caplog.text
     assert "at most 90 days" in last_error(by_id(client, name)["a"])
 
 
@@ -287,7 +279,7 @@ def test_an_explicit_concurrency_counts_what_is_not_acknowledged(
 
 
 @pytest.mark.release
-def test_with_an_older_server_it_nacks_a_rejection_and_never_fetches_ahead(
+def test_it_fetches_ahead_only_if_weir_allows_that(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str
 ) -> None:
     name = subscribe(client, source, [str(n) for n in range(50)], attempts=2)
@@ -297,14 +289,7 @@ def test_with_an_older_server_it_nacks_a_rejection_and_never_fetches_ahead(
         response.may_prefetch = False
         return Answer(200, response.to_binary(), answer.headers)
 
-    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
-        if event.id == "0":
-            raise weir.RejectDelivery("No customer")
-
-    unknown_method = weir_error(404, "unimplemented", "UNIMPLEMENTED")
-    proxy.faults.update(PullDeliveries=[without_may_prefetch] * 1000, RejectDeliveries=[unknown_method] * 2)
-    with consuming(name, handle):
-        until(lambda: count(client, name, DELIVERED, FAILED) == 50)
-    failed = by_id(client, name)["0"]
-    assert (failed.failure_reason, last_error(failed)) == ("RETRIES_EXHAUSTED", "RejectDelivery: No customer")
+    proxy.faults["PullDeliveries"] = [without_may_prefetch] * 1000
+    with consuming(name, lambda _event, _delivery: None):
+        until(lambda: count(client, name, DELIVERED) == 50)
     assert not any(each.prefetch_count for each in proxy.pulls())

@@ -199,25 +199,17 @@ def test_an_update_warns_of_what_it_cleared(client: weir.Client, source: str, ca
     assert "UpdateSubscription cleared what its mask selects and the request left out: pull.max_per" in caplog.text
 
 
-@pytest.mark.parametrize("accepts_backoff", [True, False])
 def test_stop_timeout_uses_no_attempt_and_holds_the_delivery_back(
-    client: weir.Client, proxy: Proxy, consuming: Consuming, source: str, accepts_backoff: bool
+    client: weir.Client, consuming: Consuming, source: str
 ) -> None:
-    def as_older_server(body: bytes, forward: Forward) -> Answer:
-        answer = forward(body)
-        response = pb.PullDeliveriesResponse.from_binary(answer.body)
-        response.accepts_backoff = False
-        return Answer(answer.status, response.to_binary(), answer.headers)
-
     def handle(event: weir.Event, delivery: weir.Delivery) -> None:
         has_begun.set()
         until(delivery.lease_lost.is_set)
         raise LookupError
 
     name, has_begun = subscribe(client, source, "a", lease=3600), threading.Event()
-    proxy.faults["PullDeliveries"] = [] if accepts_backoff else [as_older_server] * 10
     with consuming(name, handle, stop_timeout=0):
         assert has_begun.wait(LIMIT)
-    assert [(each.leased, each.last_attempt) for each in deliveries(client, name)] == [(not accepts_backoff, None)]
+    assert [(each.leased, each.last_attempt) for each in deliveries(client, name)] == [(False, None)]
     pull = pb.PullDeliveriesRequest(subscription=name, max_count=1)
     assert client.service(DeliveryServiceClientSync).pull_deliveries(pull).deliveries == []

@@ -107,18 +107,6 @@ def test_a_handover_is_attempt_1_and_is_never_left_leased(
     assert any(each.abandoned_wait_id for each in proxy.pulls()) == (fate == "is cut off")
 
 
-def test_acks_that_an_older_server_ignores_are_sent_again(
-    client: weir.Client, consuming: Consuming, proxy: Proxy, source: str
-) -> None:
-    name = subscribe(client, source, "a")
-    proxy.faults[PULL] = [unchanged] + [respond(200, {"content-type": "application/proto"})] * 1000
-    with consuming(name, print, concurrency=1):
-        until(lambda: len(proxy.pulls()) > 2)
-    carried, alone = proxy.acks()
-    assert (carried, count(client, name, DELIVERED)) == (alone, 1)
-    assert not proxy.pulls()[2].wait_only
-
-
 def test_an_ack_never_overtakes_one_in_a_pull_that_hangs(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -252,7 +252,7 @@ class Consumer:
 
     def pull(self) -> None:
         """Asks for as many deliveries as there is room for, if any."""
-        acks = self.results.ready_acks() if self.puller.server.accepts_acks else []
+        acks = self.results.ready_acks() if self.puller.carries_acks() else []
         demand = self.scheduler.demand(sum(lease in self.results.unreported for lease in acks))
         if demand is None or (not acks and self.should_delay_long_poll()):
             return
@@ -266,7 +266,7 @@ class Consumer:
 
     def should_delay_long_poll(self) -> bool:
         """Otherwise each event of an ordered key would take three calls: a long poll, an acknowledgement and a pull."""
-        would_wait = self.puller.server.accepts_acks and not self.puller.is_more_due
+        would_wait = not self.puller.is_more_due
         return would_wait and self.scheduler.expects_result() and not may_delay(self.scheduler.tasks[State.RUNNING])
 
     def receive(self, leases: list[Lease]) -> None:

@@ -29,7 +29,7 @@ class BaseDelivery(Generic[Flag]):
     attempt: int
     """The number of this attempt, starting at 1."""
     is_last_attempt: bool
-    """Whether the delivery fails permanently if this attempt fails. Always False with Weir 0.9 or earlier."""
+    """Whether the delivery fails permanently if this attempt fails."""
     _flag_class: ClassVar[Any]
 
     def __init__(
@@ -111,7 +111,7 @@ class AsyncInboxDelivery(AsyncDelivery, Generic[Tx]):
 
 
 class RejectDelivery(Exception):  # noqa: N818
-    """Raised by a handler to fail its delivery as REJECTED, without a retry. A server of Weir 0.5 retries it."""
+    """Raised by a handler to fail its delivery as REJECTED, without a retry."""
 
 
 class RetryDelivery(Exception):  # noqa: N818

@@ -15,7 +15,6 @@ from .._errors import WeirError, backoff, decoded_errors
 from ..gen.weir.v1 import delivery_pb as pb
 from ..gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .event_loop import EventLoopWatch
-from .older_servers import ServerSupport, support_of
 
 # A lease is extended this many times within its duration, so that it survives a failed call.
 EXTENSIONS_PER_LEASE = 3
@@ -55,7 +54,6 @@ class Pull:
     received: float
     may_prefetch: bool
     """Whether the subscription lets a consumer hold more than it can begin, and give back what has waited."""
-    server: ServerSupport
     may_delay_acks: bool
     extended: dict[str, "Lease"] = field(default_factory=dict)
     extending: asyncio.Task[None] = field(init=False)
@@ -122,7 +120,7 @@ class Leases:
         # lease for the response to arrive, plus any time that the event loop was blocked. The time of a slow call may
         # instead have gone into its response, so only an extension shows whether those leases still hold.
         term = Term(sent, now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
-        pull = Pull(seconds, now, response.may_prefetch, support_of(response), response.may_delay_acks)
+        pull = Pull(seconds, now, response.may_prefetch, response.may_delay_acks)
         for each in response.deliveries:
             pull.extended[each.ack_id] = Lease(
                 each, asyncio.Event() if self.is_async else threading.Event(), pull, term

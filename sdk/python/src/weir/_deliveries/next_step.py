@@ -94,7 +94,7 @@ def scan(snapshot: Snapshot) -> Scan:
         fails = not task.is_isolated and snapshot.is_failing(task)
         failing_count += fails
         # Of those that will probably fail, one for each slot is enough. Weir's turns then bring other groups forward.
-        is_surplus = fails and failing_count > snapshot.slots and task.lease.pull.server.can_release
+        is_surplus = fails and failing_count > snapshot.slots
         follows_failure = previous is not None and (previous in released or has_failed(previous))
         if is_surplus or follows_failure or should_release(task, snapshot):
             released[task] = None
@@ -122,13 +122,11 @@ def has_failed(task: Task) -> bool:
 
 def should_release(task: Task, snapshot: Snapshot) -> bool:
     # A lease that has run out is released too. Unless Weir has recorded the expiry, the delivery then loses no attempt.
-    if task.lease.end_reason is not None or task.lease.is_unwanted:
+    if snapshot.is_stopping or task.lease.end_reason is not None or task.lease.is_unwanted:
         return True
     # Part of a failed batch would come back in a full one, so the search for the bad event might never end. An isolated
     # task makes the partial batch begin, and would be released each time if that is slow.
     must_keep = task.part is not None or (snapshot.is_batching and task.is_isolated)
-    if snapshot.is_stopping:
-        return task.lease.pull.server.can_release or must_keep
     is_overdue = waited(task, snapshot.now) >= MAX_WAIT + (ISOLATION_WAIT if task.is_isolated else snapshot.batch_wait)
     return is_overdue and task.lease.pull.may_prefetch and not must_keep and is_stale(task, snapshot.now)
 

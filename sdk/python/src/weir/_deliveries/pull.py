@@ -15,7 +15,6 @@ from protobuf.wkt import Duration
 from .._errors import WeirError, backoff, decoded_errors
 from ..gen.weir.v1.delivery_pb import PullDeliveriesRequest
 from .leases import Calls, Lease, Leases
-from .older_servers import ServerSupport, expired_acks_of, support_of
 from .presence import Presence
 from .results import Results, may_delay, skipped_ids
 
@@ -45,7 +44,7 @@ class Puller:
         self.calls, self.presence, self.leases, self.results, self.on_end = calls, presence, leases, results, on_end
         self.call: asyncio.Task[None] | None = None
         # What the last response said.
-        self.server, self.is_more_due = ServerSupport(), True
+        self.is_more_due = True
         self.prefetches, self.is_waiting = prefetches, False
         # A long poll keeps its id until Weir has answered it, or has been told that it was cut off.
         self.may_hand_over, self.wait_id = False, 0
@@ -59,8 +58,8 @@ class Puller:
         return self.call is None and time.monotonic() >= self.not_before
 
     def carries_acks(self) -> bool:
-        """Whether its next call can come soon, and can carry acknowledgements."""
-        return self.server.accepts_acks and not self.is_waiting
+        """Whether its next call can come soon, and can carry acknowledgements. While pulls fail, those go alone."""
+        return self.failures == 0 and not self.is_waiting
 
     def start(self, request: PullDeliveriesRequest, acks: list[Lease]) -> None:
         """Pulls, or begins a long poll if there is no reason to pull."""
@@ -69,9 +68,9 @@ class Puller:
         self.sent, request.ack_ids = time.monotonic(), self.results.carry(acks)
         request.skipped_ack_ids, request.abandoned_wait_id = skipped_ids(acks), self.wait_id
         if not (self.is_more_due or acks):
-            self.server.make_long_poll(request, self.short_wait if self.sent < self.short_until else WAIT)
-            self.is_waiting = request.wait_only
-            if self.is_waiting and self.wants_handover():
+            self.is_waiting = request.wait_only = True
+            request.wait = Duration.from_seconds(self.short_wait if self.sent < self.short_until else WAIT)
+            if self.wants_handover():
                 self.wait_id = request.wait_id = secrets.randbits(63)
         self.call = self.calls.tasks.create_task(self.send(request, acks))
 
@@ -108,13 +107,13 @@ class Puller:
                 self.short_wait, self.short_until = min(half, request.wait.to_seconds()), now + SHORTENED_FOR
             if self.calls.should_retry(error, "pull from"):
                 self.not_before = now + backoff(self.failures, error.retry_after)
-            self.failures, self.server, self.is_more_due = self.failures + 1, ServerSupport(), True
+            self.failures, self.is_more_due = self.failures + 1, True
         else:
-            self.failures, self.server, self.is_more_due = 0, support_of(response), response.more_due
+            self.failures, self.is_more_due = 0, response.more_due
             self.may_hand_over, self.wait_id = response.may_hand_over, 0
             self.is_rate_limited = response.rate_limited
             self.has_succeeded = True
-            expired = expired_acks_of(response)
+            expired = response.expired_ack_ids
             if response.deliveries:
                 # A pull that finds several shows a busy queue, where pulling again is quicker than waiting to be woken.
                 response.may_delay_acks &= self.prefetches and (len(response.deliveries) == 1 or self.is_waiting)

@@ -19,7 +19,6 @@ from .._redaction import shown_cause, without_query_values
 from ..gen.weir.v1 import delivery_pb as pb
 from .handler import PostponeDelivery, RejectDelivery, RetryDelivery
 from .leases import MAX_BATCH, Calls, Lease, Leases
-from .older_servers import POSTPONING_NEEDS_UPGRADE, send_rejection, send_release
 
 # How long acknowledgements wait for a pull that can carry them, or for more of them.
 LINGER = 0.1
@@ -119,8 +118,6 @@ class Results:
     def add(self, lease: Lease, result: Result) -> None:
         """Also for a lost lease, because Weir accepts a result until it has recorded the expiry."""
         lease.stop_extending()
-        if result.until is not None and not lease.pull.server.can_postpone:
-            result = self.refuse(lease, POSTPONING_NEEDS_UPGRADE)
         self.unreported[lease], self.queues[result][lease] = time.monotonic(), 0
 
     def refuse(self, lease: Lease, reason: str) -> Result:
@@ -138,7 +135,7 @@ class Results:
         return self.begin(ACK, acks)
 
     def end_carry(self, acks: list[Lease], expired: list[str] | None) -> None:
-        """`expired` is None if the pull failed, or if the server ignored the acknowledgements."""
+        """`expired` is None if the pull failed."""
         self.carried_until = 0
         if expired is not None:
             self.confirm(ACK, acks, expired)
@@ -209,14 +206,16 @@ class Results:
         """Returns the ack ids whose leases had ended."""
         service, name, text = self.calls.service, self.calls.subscription, result.error
         delay = None if result.delay is None else Duration.from_seconds(result.delay)
-        if result.kind == "release":
-            due = None if result.until is None else Timestamp.from_datetime(result.until)
-            release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, due_time=due, delay=delay)
-            release.backoff = None if result.backoff is None else Duration.from_seconds(result.backoff)
-            return await send_release(service, release)
-        if result.kind == "reject":
-            return await send_rejection(service, pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text))
         with decoded_errors():
+            if result.kind == "release":
+                release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids, delay=delay)
+                if result.until is not None and delay is None:
+                    release.due_time = Timestamp.from_datetime(result.until)
+                release.backoff = None if result.backoff is None else Duration.from_seconds(result.backoff)
+                return (await service.release_deliveries(release)).expired_ack_ids
+            if result.kind == "reject":
+                rejection = pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text)
+                return (await service.reject_deliveries(rejection)).expired_ack_ids
             if result.kind == "ack":
                 ack = pb.AckDeliveriesRequest(subscription=name, ack_ids=ids, skipped_ack_ids=skipped)
                 return (await service.ack_deliveries(ack)).expired_ack_ids

@@ -308,11 +308,7 @@ class Scheduler:
             self.calls.remove(call)
             # The handler may still be working, so another consumer must not get its events at once.
             for task in call.tasks:
-                if task.lease.pull.server.can_back_off:
-                    self.report([task], release_at_expiry(task.lease))
-                else:
-                    task.lease.lose()
-                    self.move([task], State.ENDED)
+                self.report([task], release_at_expiry(task.lease))
 
     def is_given_back(self, call: Call) -> bool:
         return call.is_interrupted and call not in self.calls

@@ -13,7 +13,6 @@ from .._deliveries.call import Call, Handling
 from .._deliveries.callbacks import Callbacks
 from .._deliveries.handler import AsyncInboxDelivery, Handlers, InboxDelivery, handlers_by_type
 from .._deliveries.leases import Lease, Pull, Term
-from .._deliveries.older_servers import ServerSupport
 from .._deliveries.task import Task
 from .._deliveries.threads import DaemonThreads
 from .._deliveries.tracing import ProcessSpans
@@ -167,7 +166,7 @@ def to_task(event: NewEvent | Event, number: int, is_last_attempt: bool, *, is_a
     pulled = PulledDelivery(
         name=f"{SUBSCRIPTION}/deliveries/{number}", attempt=1, last_attempt=is_last_attempt, event=event.message
     )
-    pull = Pull(math.inf, received=0, may_prefetch=False, server=ServerSupport(), may_delay_acks=False)
+    pull = Pull(math.inf, received=0, may_prefetch=False, may_delay_acks=False)
     return Task(Lease(pulled, asyncio.Event() if is_async else threading.Event(), pull, Term(0, math.inf, 0)), None)
 
 
