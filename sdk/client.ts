@@ -25,7 +25,6 @@ import { checkSchemaOptions, type SchemaOptions } from "./schemas/schema.ts";
 import type { WeirStatsClient } from "./stats/client.ts";
 import type { PlainTailOptions } from "./tail/plain.ts";
 import type { WeirTenantClient } from "./tenants.ts";
-import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
 import { isWorkerd, isWorkerdGlobalScope } from "./workerd.ts";
 
 // The lint rule against import cycles does not follow `import()`, so import a type from each module that is loaded on first use.
@@ -57,7 +56,7 @@ export interface ListQuery extends EventQuery {
 }
 
 const PUBLISH_TIMEOUT_MS = 30_000;
-const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress"];
+const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress", "withData"];
 
 /**
  * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for sums, tails, subscriptions,
@@ -129,16 +128,6 @@ export interface WeirClient<Events = unknown>
    */
   readonly search: Client<typeof SearchService>;
   /**
-   * Yields all matching events, without their data. Pages are fetched as the loop reaches them, and a slow scan
-   * yields events as it finds them. Prefer `list`, which yields plain objects and can include the data.
-   *
-   * @example
-   * ```ts
-   * for await (const { name } of weir.events({ filter: "severity >= ERROR time >= now-1h" })) console.log(name);
-   * ```
-   */
-  events(query?: EventQuery, options?: CallOptions): AsyncIterable<Event>;
-  /**
    * Creates a publisher, which batches events, keeps their order per key and retries transient failures. Close it when
    * you are done. Throws a RangeError for a limit below 1. On workerd, each request needs its own publisher.
    *
@@ -192,7 +181,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
   );
   let sharedPublisher: Publisher | undefined;
 
-  const events: WeirClient["events"] = async function* (query = {}, callOptions) {
+  async function* events(query: EventQuery, callOptions: CallOptions): AsyncIterable<Event> {
     const { filter = "", orderBy = "", pageSize = 0 } = query;
     let pageToken = "";
     do {
@@ -201,7 +190,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       yield* eventsOf(page, query);
       pageToken = page.nextPageToken;
     } while (pageToken !== "");
-  };
+  }
 
   async function* eventsWithData(query: EventQuery, callOptions: CallOptions = {}): AsyncIterable<Event> {
     const request = { filter: query.filter ?? "", orderBy: query.orderBy || "time desc", allowPartial: true };
@@ -212,10 +201,6 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
   return {
     ingest,
     search,
-    events(query, callOptions) {
-      reportUnknownKeys("events", query, QUERY_KEYS, options, { path: "query" });
-      return events(query, callOptions);
-    },
     publisher: (publisherOptions) => publisher(publisherOptions),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"], "publish");
@@ -232,7 +217,7 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       return toParsedEvent((await search.getEvent({ name }, callOptions)).event!, options);
     },
     async *list(query = {}, callOptions = {}) {
-      checkKeys(query, [...QUERY_KEYS, "withData"]);
+      checkKeys(query, QUERY_KEYS);
       checkKeys(callOptions, CALL_KEYS);
       for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
         yield toParsedEvent(event, query.withData ? options : undefined);

@@ -40,7 +40,6 @@ export type {
   InboxHandlers,
 } from "./deliveries/handler.ts";
 export { PostponeDelivery, RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
-export { encodeWebhook, type WebhookRequest } from "./deliveries/webhook-request.ts";
 export {
   type Attempt,
   AttemptOutcome,

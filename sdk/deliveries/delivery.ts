@@ -6,13 +6,8 @@ const READ_SIGNAL = Symbol("readSignal");
 /** An own property survives `{ ...delivery }`. All deliveries share this getter, because one for each would make them slow. */
 const SIGNAL: PropertyDescriptor = {
   enumerable: true,
-  configurable: true,
   get(this: { readonly [READ_SIGNAL]: () => AbortSignal }) {
     return this[READ_SIGNAL]();
-  },
-  // Middleware may replace the signal, for example to add a timeout.
-  set(this: object, value: unknown) {
-    Object.defineProperty(this, "signal", { value, writable: true, enumerable: true, configurable: true });
   },
 };
 

@@ -10,10 +10,9 @@ export interface ConsumedDelivery {
   readonly attempt: number;
   /**
    * Whether the delivery fails permanently if this attempt fails. A delivery can also fail without any handler seeing
-   * `true` here, for example when it expires. The SDK always sets this property, but with a server of Weir 0.9 or
-   * earlier, it is always false.
+   * `true` here, for example when it expires.
    */
-  readonly isLastAttempt?: boolean;
+  readonly isLastAttempt: boolean;
   /** The event as a message. `dataOf(message.cloudEvent)` returns the exact payload bytes. */
   readonly message: Event;
   /**

@@ -32,17 +32,12 @@ export interface WebhookRequest {
 }
 
 /**
- * Encodes a stored event as Weir does for a webhook, with the producer's exact payload bytes and time.
+ * Returns a function that encodes a stored event as Weir does for a webhook, with the producer's exact payload bytes and time.
  *
- * Throws a TypeError if the template is invalid or its output is too large.
+ * Throws a TypeError if the template is invalid. The function throws one if its output is too large.
  *
  * @param template for WebhookFormat.TEMPLATE.
  */
-export function encodeWebhook(event: Event, format: WebhookFormat, template?: string): WebhookRequest {
-  return createWebhookEncoder(format, template)(event);
-}
-
-/** Like {@link encodeWebhook}, but checks the template once and at once, and adds event headers. */
 export function createWebhookEncoder(
   format: WebhookFormat,
   template?: string,

@@ -99,9 +99,9 @@ test("iterates over search pages, fetching each only when needed", async () => {
   );
   await client.ingest.batchCreateEvents({ events });
   const query = { filter: "subject = paged", pageSize: 2 };
-  const idsOf = async (options: object = {}): Promise<(string | undefined)[]> => {
+  const idsOf = async (options: object = {}): Promise<string[]> => {
     const ids = [];
-    for await (const { cloudEvent: found } of client.events({ ...query, ...options })) ids.push(found?.id);
+    for await (const { id } of client.list({ ...query, ...options })) ids.push(id);
     return ids;
   };
   const newest = [0, 1, 2, 3, 4].map((index) => `paged-${index}`);
@@ -110,8 +110,8 @@ test("iterates over search pages, fetching each only when needed", async () => {
 
   const requests: string[] = [];
   const token = () => (requests.push("one"), weir.token());
-  for await (const event of createWeirClient({ baseUrl: weir.baseUrl, token }).events(query)) {
-    if (event.cloudEvent?.id === "paged-1") break;
+  for await (const event of createWeirClient({ baseUrl: weir.baseUrl, token }).list(query)) {
+    if (event.id === "paged-1") break;
   }
   expect(requests).toHaveLength(1);
   const refused = idsOf({ filter: "typ = x" });

@@ -119,14 +119,6 @@ test.each<[string, () => unknown]>([
   );
 });
 
-test("a handler can replace its delivery's signal", async () => {
-  await runHandler((_, delivery) => {
-    const signal = AbortSignal.any([delivery.signal]);
-    Object.assign(delivery, { signal });
-    expect({ ...delivery }.signal).toBe(signal);
-  }, PLACED);
-});
-
 test("a batch is run again without the event that has failed, but not blamed for the errors that follow in its transaction", async () => {
   const events = ["a", "bad", "c", "d"].map((id) => ({ ...PLACED, id }));
   const { recorded, failures } = await runBatchHandler(async (batch, deliveries) => {

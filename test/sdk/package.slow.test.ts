@@ -379,7 +379,7 @@ export async function page(token: string, filter?: string): Promise<unknown> {
     await publisher.close();
     const found = await weir.search.getEvent({ name: formatEventName("/shop", "1") });
     const { events } = await weir.search.searchEvents({ pageSize: 10 });
-    for await (const event of weir.events({ filter })) events.push(event);
+    for await (const event of weir.list({ filter })) void event.name;
     return [receipt.name, dataOf(found.event?.cloudEvent), events.map((e) => attributeOf(e.cloudEvent, "time"))];
   } catch (error) {
     return error instanceof PublishError ? error.answer?.violations : weirErrorOf(error)?.violations;

@@ -50,14 +50,6 @@ const pull = (value: object): object => ({ case: "pull", value });
 describe("a call is sent, with one warning", () => {
   test.each<[string, () => Promise<unknown>]>([
     [
-      "events ignores query. Expected an object with any of: filter, orderBy, pageSize, onProgress.",
-      () => first(weir.events('type = "a"')),
-    ],
-    [
-      "events ignores the unknown key query.filters. Did you mean query.filter?",
-      () => first(weir.events({ filters: "a" })),
-    ],
-    [
       "tail ignores the unknown key options.filters. Did you mean options.filter?",
       () => first(createWeirTailClient(options).tail({ filters: "a" } as never)),
     ],

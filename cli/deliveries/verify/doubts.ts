@@ -3,6 +3,7 @@ import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { RelayState } from "../../../sdk/admin.ts";
 import { mayMatchType } from "../../../lib/frontend/event-types/may-match.ts";
 import { type Event, type WeirClient } from "../../../sdk/index.ts";
+import { searchAll } from "./search.ts";
 
 // The reasons why a search may not find an effect although the handler has produced it.
 
@@ -80,7 +81,7 @@ export async function findErased(
   // No filter selects erased events, but few others lack all of these attributes.
   const filter = `receive_time >= "${since}" -subject:* -datacontenttype:* -ext.causationid:*`;
   let latest: ErasedEffect | undefined;
-  for await (const event of client.events({ filter, pageSize: 500 })) {
+  for await (const event of searchAll(client, filter)) {
     if (!mayHaveMatched(event, expect)) continue;
     const existedMs = Math.min(
       timestampMs(event.eraseTime!),

@@ -8,6 +8,7 @@ import {
 } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
 import { type Timestamp } from "../../command/time.ts";
+import { searchAll } from "./search.ts";
 
 /** Each event that matches `filter` should have caused one that matches `expect`. Both must be valid filters. */
 export interface Expectation {
@@ -95,7 +96,7 @@ async function* findAny(
     const terms = values.slice(at, at + size).map((value) => `${field} = ${quoteFilterValue(value)}`);
     const filter = `(${terms.join(" OR ")})${condition === undefined ? "" : ` AND (${condition})`}`;
     try {
-      yield* client.events({ filter, pageSize: 500 });
+      yield* searchAll(client, filter);
       at += size;
     } catch (error) {
       // Each part of the filter is valid, so the whole is too large.

@@ -102,7 +102,7 @@ describe("the SDK's iterators", () => {
 
   test("stop a scan when their signal is aborted", async () => {
     const stop = new AbortController();
-    const events = client.events({ filter, onProgress: () => stop.abort() }, { signal: stop.signal });
+    const events = client.list({ filter, onProgress: () => stop.abort() }, { signal: stop.signal });
     await expect(Array.fromAsync(events)).rejects.toThrow(/canceled/);
   });
 });
