@@ -145,8 +145,6 @@ export async function callHandler(tasks: readonly Task[], options: CallOptions):
     try {
       await inbox!.run(call, async (transaction) => {
         if (stage === "beginning" && isUnwanted()) throw new ReleaseDelivery();
-        // The inbox of an older copy of the SDK does not report its permit.
-        startClock?.();
         const pick = <T>(all: readonly T[]): T[] => transaction.positions.map((position) => all[position]!);
         await (handling = context.with(active, () => handle(pick(tasks), pick(events), transaction)));
       });

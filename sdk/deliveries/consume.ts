@@ -12,7 +12,6 @@ import { watchEventLoop } from "./event-loop.ts";
 import { type Handler } from "./handler.ts";
 import { type CallTimes } from "./leases/lease.ts";
 import { createLeaseKeeper } from "./leases/leases.ts";
-import { hasBacklog, leaseSupportOf } from "./older-servers.ts";
 import { createPresence } from "./presence.ts";
 import { createPullLoop } from "./pull-loop.ts";
 import { createReporter } from "./reporter.ts";
@@ -33,7 +32,7 @@ import { createTasks } from "./task.ts";
 // A "task" in this folder is a pulled delivery with its lease and its state (task.ts). A "run" is a series of deliveries
 // with one order key that were pulled together, and must be handled in order.
 //
-// presence.ts tells Weir that the consumer is alive, or that it stops. older-servers.ts adapts the calls to older releases of Weir.
+// presence.ts tells Weir that the consumer is alive, or that it stops.
 
 /** How long stopping waits for a pull. Cancelling it could leave deliveries leased to nobody. */
 const LAST_PULL_MS = 5_000;
@@ -159,13 +158,12 @@ export async function consume(
   function onResponse(response: PullDeliveriesResponse, times: CallTimes): void {
     const { deliveries, lease, mayDelayAcks } = response;
     hasSucceeded = true;
-    const isMoreDue = hasBacklog(response);
+    const isMoreDue = response.moreDue || response.rateLimited;
     if (deliveries.length === 0) return scheduler.add([], isMoreDue);
     const kept = leases.keep({
       ackIds: deliveries.map(({ ackId }) => ackId),
       leaseMs: durationMs(lease!),
       pull: times,
-      server: leaseSupportOf(response),
       mayDelayAcks,
       onLoss: (index, message) => reporter.lostLease(tasks[index]!, message),
       onRefusal: (index, error) => reporter.error(tasks[index]!, error),

@@ -102,7 +102,7 @@ function scan(snapshot: Snapshot): Scan {
     const willFail = !task.isIsolated && isFailing(task);
     if (willFail) failingCount += 1;
     // Of those that will probably fail, one for each slot is enough. Weir's turns then bring other groups' events forward.
-    const isSurplus = willFail && failingCount > slots && task.canRelease;
+    const isSurplus = willFail && failingCount > slots;
     const followsFailure = previous !== undefined && (released?.has(previous) || hasFailed(previous));
     if (isSurplus || followsFailure || shouldRelease(task, snapshot)) {
       (released ??= new Set()).add(task);
@@ -135,11 +135,10 @@ function hasFailed({ state }: Task): boolean {
 
 function shouldRelease(task: Task, { now, isStopping, isBatching, batchWaitMs }: Snapshot): boolean {
   // A lease that has run out is released too. Unless Weir has already recorded the expiry, the delivery then loses no attempt.
-  if (task.lease.endReason !== undefined || task.lease.isUnwanted) return true;
+  if (isStopping || task.lease.endReason !== undefined || task.lease.isUnwanted) return true;
   // Part of a failed batch would come back in a full one, so the search for the bad event might never end. An isolated
   // task makes the partial batch begin, and would be released each time if that is slow.
   const mustKeep = task.part !== undefined || (isBatching && task.isIsolated);
-  if (isStopping) return task.canRelease || mustKeep;
   const allowedMs = MAX_WAIT_MS + (task.isIsolated ? ISOLATION_MS : batchWaitMs);
   return task.mayPrefetch && !mustKeep && waitedMs(task, now) >= allowedMs && isStale(task, now);
 }

@@ -5,7 +5,6 @@ import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
 import { VERSION } from "../version.ts";
 import { type LeaseOptions } from "./leases/leases.ts";
-import { mayBeUnknownField } from "./older-servers.ts";
 
 export { CLI_CONSUMER } from "../../lib/core/subscriptions/consumer.ts";
 
@@ -57,14 +56,13 @@ export function createPresence(
   async function reportStop(waitId: bigint | undefined, signal: AbortSignal): Promise<void> {
     const deadline = performance.now() + STOP_REPORT_MS;
     const remainingMs = (): number => Math.floor(deadline - performance.now());
-    for (let failures = 0, abandonedWaitId = waitId; remainingMs() > 0 && !signal.aborted; failures += 1) {
-      const fields = { stopped: true, ...(abandonedWaitId ? { abandonedWaitId } : {}) };
+    const fields = { stopped: true, abandonedWaitId: waitId ?? 0n };
+    for (let failures = 0; remainingMs() > 0 && !signal.aborted; failures += 1) {
       const error = await report(fields, Math.max(1, Math.min(REPORT_TIMEOUT_MS, remainingMs())));
       if (error === undefined) return;
-      if (abandonedWaitId && mayBeUnknownField(error)) abandonedWaitId = undefined;
-      else if (!isRetryable(weirErrorOf(error)!, { hasFreshTokens: true, hasSucceeded: true })) return;
+      if (!isRetryable(weirErrorOf(error)!, { hasFreshTokens: true, hasSucceeded: true })) return;
       // The delay is at most half of what is left, so that the last try comes shortly before the deadline.
-      else await pause(Math.min(backoffMs(failures), Math.max(remainingMs() / 2, MIN_RETRY_MS)), signal);
+      await pause(Math.min(backoffMs(failures), Math.max(remainingMs() / 2, MIN_RETRY_MS)), signal);
     }
   }
 

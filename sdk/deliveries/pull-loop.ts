@@ -6,7 +6,6 @@ import { backoffMs } from "../rpc/retry.ts";
 import { pause } from "../timers.ts";
 import { type CallTimes } from "./leases/lease.ts";
 import { type LeaseOptions } from "./leases/leases.ts";
-import { createServerSupport, expiredAcksOf, isMoreDueAfter, sendAcks } from "./older-servers.ts";
 import { type Presence } from "./presence.ts";
 import { type ResultQueue } from "./leases/result-queue.ts";
 import { type Demand, type Scheduler } from "./scheduler.ts";
@@ -60,28 +59,30 @@ export interface PullLoop {
 export function createPullLoop(options: PullLoopOptions): PullLoop {
   const { service, subscription, presence, acks, scheduler, stopping, givingUp, onFailure, onOpen, onLost } =
     options;
-  const server = createServerSupport(options.version);
-  const waitIds = createWaitIds(server, scheduler.prefetches, options.blockedMs);
+  const identity = { ...presence.identity, consumerVersion: options.version ?? "" };
+  const waitIds = createWaitIds(scheduler.prefetches, options.blockedMs);
   let isMoreDue = true;
   let isWaiting = false;
   let mayDelayAcks = false;
   let shortened = { waitMs: WAIT_MS, until: 0 };
   let meanPullMs = 0;
+  let failures = 0;
+  /** While pulls fail, acknowledgements go in calls of their own, which may still succeed. */
+  const mayCarryAcks = (): boolean => failures === 0;
 
   async function call(
-    request: Parameters<typeof service.pullDeliveries>[0] & Pick<Demand, "maxCount">,
+    request: Parameters<typeof service.pullDeliveries>[0],
     signal: AbortSignal,
   ): Promise<PullDeliveriesResponse> {
     const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
     const ids = waitIds.beginCall(isWaiting);
     const response = await service.pullDeliveries(
-      server.adapt({ ...request, ...presence.identity, ...ids }),
+      { ...request, ...identity, ...ids },
       { signal, headers: presence.headers, timeoutMs: TIMEOUT_MS },
     );
     const count = response.deliveries.length;
-    server.noteResponse(response);
     waitIds.noteResponse(ids, response);
-    isMoreDue = isMoreDueAfter(response, request.maxCount);
+    isMoreDue = response.moreDue;
     // A pull that finds several deliveries shows a busy queue, where pulling again is quicker than waiting to be woken.
     const isBusy = count > 1 && !isWaiting && !response.waitKept;
     if (count > 0 || response.waitKept)
@@ -99,22 +100,20 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   }
 
   async function pull({ maxRunLength = 1, ...counts }: Demand): Promise<void> {
-    const carried = server.acceptsAcks ? acks.carry() : undefined;
+    const carried = mayCarryAcks() ? acks.carry() : undefined;
     const runs = maxRunLength > 1 && { acceptsRuns: true, maxRunLength };
     const startedAt = performance.now();
     let response: PullDeliveriesResponse | undefined;
     try {
       const { ackIds = [], skippedAckIds = [] } = carried ?? {};
-      response = await sendAcks({ subscription, ...counts, ...runs, ackIds, skippedAckIds }, (request) =>
-        call(request, givingUp),
-      );
+      response = await call({ subscription, ...counts, ...runs, ackIds, skippedAckIds }, givingUp);
       meanPullMs += 0.1 * (performance.now() - startedAt - meanPullMs);
     } finally {
-      carried?.end(response && expiredAcksOf(response));
+      carried?.end(response?.expiredAckIds);
     }
   }
 
-  /** Waits until deliveries are due. The counts limit what it may lease, as in a handover. */
+  /** Waits until deliveries are due. The counts limit what it may lease in a handover. */
   async function longPoll({ maxCount, prefetchCount }: Demand): Promise<void> {
     const startedAt = performance.now();
     const waitMs = startedAt < shortened.until ? shortened.waitMs : WAIT_MS;
@@ -149,10 +148,9 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   async function run(): Promise<void> {
     const isStopping = (): boolean => stopping.aborted;
     let isOpen = false;
-    let failures = 0;
     void presence.keepAlive(() => isWaiting, stopping);
     while (!isStopping()) {
-      const ackCount = server.acceptsAcks ? acks.ready : 0;
+      const ackCount = mayCarryAcks() ? acks.ready : 0;
       const demand = scheduler.demand(ackCount);
       if (demand === undefined) {
         await options.nextChange();
@@ -163,19 +161,19 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
       const shouldPull = isMoreDue || (mustReport && !waitIds.hasKeptWait());
       // A quick handler is about to finish. One pull can then acknowledge its event and get the next of its
       // key. Starting a long poll now would take three calls: the long poll, an acknowledgement and a pull.
-      if (!shouldPull && !mayDelayAcks && server.acceptsAcks && scheduler.resultExpectedMs() > 0) {
+      if (!shouldPull && !mayDelayAcks && scheduler.resultExpectedMs() > 0) {
         await Promise.race([options.nextChange(), pause(scheduler.resultExpectedMs())]);
         continue;
       }
       try {
         await (shouldPull ? pull(demand) : longPoll(demand));
       } catch (error) {
-        const mayBeOlder = server.noteFailure(error);
+        waitIds.noteFailure();
         // The key may have been replaced during the long poll. The next pull shows whether there is a new one.
         const mayBeRotated = !shouldPull && weirErrorOf(error)?.code === Code.Unauthenticated;
         // The next call does not wait, so that onOpen is prompt.
         isMoreDue = true;
-        if (mayBeOlder || mayBeRotated) continue;
+        if (mayBeRotated) continue;
         const retryAfterMs = isStopping() ? undefined : onFailure(error);
         if (retryAfterMs === undefined) return;
         isOpen = false;
@@ -192,6 +190,6 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
   return {
     run,
     abandonedWaitId: () => waitIds.firstUnanswered(),
-    carriesAcks: () => server.acceptsAcks && !isWaiting,
+    carriesAcks: () => mayCarryAcks() && !isWaiting,
   };
 }

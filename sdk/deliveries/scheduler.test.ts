@@ -90,7 +90,6 @@ function setUp(
         group: "",
         isIsolated: false,
         mayPrefetch: true,
-        canRelease: true,
         bytes: 0,
         acceptedAt: Infinity,
         isReadable: () => true,
@@ -289,14 +288,12 @@ test("an isolated delivery gets its turn after a slow batch", async () => {
 
 test("a handler of batches that keeps failing gets at most 20 calls a second", async () => {
   const { log, add } = setUpBatches(() => Promise.reject(new Error("down")));
-  add(
-    names(100).map((name) => `fails ${name}`),
-    1,
-    { canRelease: false, mayPrefetch: false },
-  );
-  await pass(2_000);
-  log["fail"]!.length = 0;
-  await pass(1_000);
+  // The scheduler releases what it cannot try soon, so new deliveries keep arriving.
+  for (let ms = 0; ms < 3_000; ms += 20) {
+    if (ms === 2_000) log["fail"]!.length = 0;
+    add([`fails ${ms}`, `fails ${ms + 1}`], 1, { mayPrefetch: false });
+    await pass(20);
+  }
   expect(log["fail"]!.length).toBeGreaterThan(10);
   expect(log["fail"]!.length).toBeLessThanOrEqual(20);
 });

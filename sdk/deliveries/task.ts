@@ -4,7 +4,6 @@ import { type PullDeliveriesResponse, type PulledDelivery } from "../gen/weir/v1
 import { requireFit } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { type Lease } from "./leases/lease.ts";
-import { leaseSupportOf } from "./older-servers.ts";
 import { type AttemptTrace } from "./tracing.ts";
 
 /**
@@ -49,8 +48,6 @@ export interface Task {
   readonly isIsolated: boolean;
   /** Whether the subscription lets a consumer hold more than it can begin, and give back what has waited. */
   readonly mayPrefetch: boolean;
-  /** Whether the server is known to take deliveries back. */
-  readonly canRelease: boolean;
   /** The size of its event's payload. */
   readonly bytes: number;
   /** When Weir accepted its event, in milliseconds since 1970. */
@@ -78,7 +75,6 @@ export function createTasks(
   options: SchemaOptions,
 ): Task[] {
   const { deliveries, mayPrefetch } = response;
-  const { canRelease } = leaseSupportOf(response);
   const receivedAt = performance.now();
   const tasks: Task[] = [];
   for (const [index, pulled] of deliveries.entries()) {
@@ -95,7 +91,6 @@ export function createTasks(
       group: pulled.group,
       isIsolated: pulled.isolated,
       mayPrefetch,
-      canRelease,
       bytes: Number(dataSize),
       acceptedAt: receiveTime === undefined ? Infinity : timestampMs(receiveTime),
       isReadable() {

@@ -2,14 +2,12 @@ import { create } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { PullDeliveriesResponseSchema } from "../gen/weir/v1/delivery_pb.ts";
-import { createServerSupport } from "./older-servers.ts";
 import { createWaitIds } from "./wait-ids.ts";
 
 test("a consumer that could not resume a kept wait asks for ordinary handovers for five seconds", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const server = createServerSupport();
-  const waitIds = createWaitIds(server, true, () => 0);
+  const waitIds = createWaitIds(true, () => 0);
   function wait(fields: { readonly mayKeepWait?: boolean; readonly waitKept?: boolean } = {}) {
     const ids = waitIds.beginCall(true);
     const response = create(PullDeliveriesResponseSchema, {
@@ -17,7 +15,6 @@ test("a consumer that could not resume a kept wait asks for ordinary handovers f
       mayKeepWait: true,
       ...fields,
     });
-    server.noteResponse(response);
     waitIds.noteResponse(ids, response);
     return ids;
   }

@@ -1,5 +1,4 @@
 import { type PullDeliveriesRequest, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
-import { type ServerSupport } from "./older-servers.ts";
 
 /** A consumer that was blocked for this long between the starts of two long polls asks for no handover for a while. */
 const LONG_BLOCK_MS = 2_000;
@@ -17,17 +16,20 @@ export interface WaitIds {
   /** Returns the ids for a new call. They count as unanswered until `noteResponse`. */
   beginCall(isWait: boolean): CallIds;
   noteResponse(sent: CallIds, response: PullDeliveriesResponse): void;
+  noteFailure(): void;
   /** Whether the server has kept a long poll open, which the next call should resume. */
   hasKeptWait(): boolean;
   /** The id of the oldest long poll that was kept open or cut off, or 0. */
   firstUnanswered(): bigint;
 }
 
-export function createWaitIds(server: ServerSupport, prefetches: boolean, blockedMs: () => number): WaitIds {
+export function createWaitIds(prefetches: boolean, blockedMs: () => number): WaitIds {
   /** A failed call leaves up to two ids. Each later call abandons one, and creates no new id unless it resumes a kept long poll. */
   const unanswered = new Set<bigint>();
   const firstUnanswered = (): bigint => unanswered.values().next().value ?? 0n;
   let hasKeptWait = false;
+  /** What the last call allowed. The next call can reach another server, so earlier ones do not count. */
+  let [handsOver, keepsWaits] = [false, false];
   let [seenBlockedMs, noHandoverUntil, noKeptWaitUntil] = [0, 0, 0];
 
   function newId(): bigint {
@@ -41,7 +43,7 @@ export function createWaitIds(server: ServerSupport, prefetches: boolean, blocke
     const totalMs = blockedMs();
     if (totalMs - seenBlockedMs >= LONG_BLOCK_MS) noHandoverUntil = performance.now() + NO_HANDOVER_MS;
     if (isWait) seenBlockedMs = totalMs;
-    return server.handsOver && prefetches && performance.now() >= noHandoverUntil;
+    return handsOver && prefetches && performance.now() >= noHandoverUntil;
   }
 
   return {
@@ -54,15 +56,19 @@ export function createWaitIds(server: ServerSupport, prefetches: boolean, blocke
       if (!wantsHandover(isWait) || (unanswered.size > 0 && !resumes)) return ids;
       // With the same id in both fields, any server that does not have this long poll open abandons it.
       if (isWait) ids.waitId = resumes ? ids.abandonedWaitId : newId();
-      if (server.keepsWaits && performance.now() >= noKeptWaitUntil) ids.nextWaitId = newId();
+      if (keepsWaits && performance.now() >= noKeptWaitUntil) ids.nextWaitId = newId();
       return ids;
     },
-    noteResponse({ waitId, nextWaitId, abandonedWaitId }, { waitKept, mayKeepWait }) {
+    noteResponse({ waitId, nextWaitId, abandonedWaitId }, { waitKept, mayHandOver, mayKeepWait }) {
+      [handsOver, keepsWaits] = [mayHandOver, mayKeepWait];
       unanswered.delete(waitId);
       unanswered.delete(abandonedWaitId);
       if (!waitKept) unanswered.delete(nextWaitId);
       hasKeptWait = waitKept;
       if (nextWaitId !== 0n && !mayKeepWait) noKeptWaitUntil = performance.now() + NO_KEPT_WAIT_MS;
+    },
+    noteFailure() {
+      [handsOver, keepsWaits] = [false, false];
     },
   };
 }

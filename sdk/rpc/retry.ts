@@ -74,7 +74,7 @@ export function isRetryable(error: WeirError, { hasFreshTokens, hasSucceeded }: 
 const MISSING_IN_ROUTER = /is not implemented$|no handler registered/;
 
 /** Whether the server lacks the method. A proxy's 404 has the same code, but no reason. */
-export function isMethodMissing({ code, reason, message }: WeirError): boolean {
+function isMethodMissing({ code, reason, message }: WeirError): boolean {
   return code === Code.Unimplemented && (reason !== undefined || MISSING_IN_ROUTER.test(message));
 }
 

@@ -1,4 +1,4 @@
-import { type Client, Code, ConnectError } from "@connectrpc/connect";
+import { type Client } from "@connectrpc/connect";
 import { type ExportEventsResponse, type SearchService, Summary } from "../gen/weir/v1/search_pb.ts";
 import { startCall } from "../rpc/call.ts";
 import { weirErrorOf } from "../rpc/error.ts";
@@ -56,14 +56,11 @@ export function createPageReader(
         signal?.throwIfAborted();
         const call = startCall(signal, 0);
         const request = { filter, orderBy: "time desc", pageToken, allowPartial: true };
-        const callOptions = { signal: call.signal, timeoutMs: 0 };
         try {
-          yield* search.exportEvents({ ...request, waitForStoring: true }, callOptions);
-        } catch (error) {
-          // Over a JSON transport, Weir 0.9 and earlier reject the field that they do not know.
-          const { code, rawMessage } = ConnectError.from(error);
-          if (code !== Code.InvalidArgument || !/wait_?for_?storing/i.test(rawMessage)) throw error;
-          yield* search.exportEvents(request, callOptions);
+          yield* search.exportEvents(
+            { ...request, waitForStoring: true },
+            { signal: call.signal, timeoutMs: 0 },
+          );
         } finally {
           // Leaving the loop early does not end a stream, and the server allows only a few exports.
           call.cancel();

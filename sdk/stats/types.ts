@@ -65,7 +65,7 @@ export interface Stats extends StatsTotals {
   readonly timeZone?: string | undefined;
   /**
    * True if events that were accepted before the call may not have been stored yet, after a wait of up to five seconds.
-   * Always false for a token that cannot read every event, and with a server of Weir 0.9 or earlier.
+   * Always false for a token that cannot read every event.
    */
   readonly storingBehind?: boolean;
   /** How many other erased events may have matched before erasure removed the fields that the filter tests. */

@@ -3,10 +3,14 @@ import { type CallOptions, type Client, Code, ConnectError } from "@connectrpc/c
 import { type DeliveryService } from "../../gen/weir/v1/delivery_pb.ts";
 import { describeError } from "../describe-error.ts";
 import { PostponeDelivery, RejectDelivery, RetryDelivery } from "../errors.ts";
-import { type LeaseResponse, sendRejection, sendRelease } from "../older-servers.ts";
 
 /** How long Weir keeps a delivery back that this consumer could not begin. */
 const BACKOFF_MS = 5_000;
+
+/** The response to a call that ends leases. */
+export interface LeaseResponse {
+  readonly expiredAckIds: readonly string[];
+}
 
 /** The calls that end leases without acknowledging them. */
 export interface LeaseCalls {
@@ -26,22 +30,22 @@ export interface LeaseCalls {
 
 export function createLeaseCalls(service: Client<typeof DeliveryService>, subscription: string): LeaseCalls {
   return {
-    release: (ackIds, options) => sendRelease(service, { subscription, ackIds }, options),
+    release: (ackIds, options) => service.releaseDeliveries({ subscription, ackIds }, options),
 
     backOff: (ackIds, options, delayMs = BACKOFF_MS) =>
-      sendRelease(service, { subscription, ackIds, backoff: durationFromMs(delayMs) }, options),
+      service.releaseDeliveries({ subscription, ackIds, backoff: durationFromMs(delayMs) }, options),
 
     async fail(ackIds, thrown, options) {
       const request = { subscription, ackIds, error: describeError(thrown) };
-      if (thrown instanceof RejectDelivery) return await sendRejection(service, request, options);
+      if (thrown instanceof RejectDelivery) return await service.rejectDeliveries(request, options);
       const delayMs = thrown instanceof RetryDelivery ? thrown.delayMs : undefined;
       return await service.nackDeliveries({ ...request, ...delayOf(delayMs) }, options);
     },
 
     async postpone(ackIds, { until, delayMs }, options) {
       try {
-        const request = { subscription, ackIds, dueTime: timestampFromDate(until), ...delayOf(delayMs) };
-        return await sendRelease(service, request, options);
+        const when = delayMs === undefined ? { dueTime: timestampFromDate(until) } : delayOf(delayMs);
+        return await service.releaseDeliveries({ subscription, ackIds, ...when }, options);
       } catch (error) {
         const { code, rawMessage } = ConnectError.from(error);
         if (code === Code.InvalidArgument || code === Code.FailedPrecondition) return rawMessage;

@@ -1,4 +1,3 @@
-import { type LeaseSupport } from "../older-servers.ts";
 import { type Receipt, type ResultQueue } from "./result-queue.ts";
 
 /** A pulled delivery's lease, which is extended until it has a result or is abandoned. No method rejects. */
@@ -36,7 +35,6 @@ export interface PulledLeases {
   readonly ackIds: readonly string[];
   readonly leaseMs: number;
   readonly pull: CallTimes;
-  readonly server: LeaseSupport;
   readonly mayDelayAcks: boolean;
   /** Called once for each lease that is lost. */
   readonly onLoss: (index: number, message: string) => void;

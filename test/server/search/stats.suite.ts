@@ -1,4 +1,3 @@
-import { createConnectTransport } from "@connectrpc/connect-web";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { toErased } from "#core/erasures/erased.ts";
@@ -196,23 +195,6 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         groups: [{ key: ["other"], count: 1 }],
         possiblyErased: 0,
       });
-    });
-
-    test("works over JSON with a server that does not know wait_for_storing", async () => {
-      const transport = createConnectTransport({
-        baseUrl: weirOf().baseUrl,
-        fetch(url, init) {
-          const text = Buffer.from(init!.body as Uint8Array).toString("latin1");
-          return fetch(url, {
-            ...init,
-            body: Buffer.from(text.replace("waitForStoring", "WAITFORSTORING"), "latin1"),
-          });
-        },
-      });
-      const stats = await createWeirClient({ transport, token }).stats({
-        filter: `source = /refunds ${RANGE}`,
-      });
-      expect(stats).toMatchObject({ count: 4, complete: true });
     });
 
     test("counts each event once although the connection breaks", async () => {
