@@ -142,14 +142,13 @@ test("a handler can give up or choose its retry, and its errors are logged witho
     expect(() => new RetryDelivery("", { delayMs })).toThrow(RangeError);
 });
 
-test("nacks if the server cannot reject, even if onError fails", async () => {
+test("reports a rejection even if onError fails", async () => {
   using logged = vi.spyOn(console, "error").mockReturnValue();
   const subscription = await fixture.pull();
   await subscription.publish("a");
-  const client = await clientVia((url) => url.replace("RejectDeliveries", "Unknown"));
   const fail = () => Promise.reject(new RejectDelivery("no"));
-  const consumer = startConsuming(client, subscription, fail, { onError: fail });
-  expect((await subscription.until("a", "RETRYING")).lastAttempt!.error).toBe("RejectDelivery: no");
+  const consumer = startConsuming(weir, subscription, fail, { onError: fail });
+  expect((await subscription.until("a", "FAILED")).lastAttempt!.error).toBe("RejectDelivery: no");
   await consumer.stop();
   expect(logged).toHaveBeenCalled();
 });

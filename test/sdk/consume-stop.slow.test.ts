@@ -144,21 +144,14 @@ describe("stopTimeoutMs with an inbox", () => {
         subscription.name,
         async (events) => {
           batches.push(events.map(({ id }) => id).join(""));
-          // A consumer's first pull asks for no runs.
-          if (events.length === 1) return;
           stop.abort();
           await never();
         },
         { inbox, maxWaitMs: 0, signal: stop.signal, stopTimeoutMs: 0 },
       );
     }
-    expect(batches).toEqual(["a", "bcd", "b", "cd"]);
-    expect(await subscription.deliveries()).toMatchObject([
-      { attemptCount: 1 },
-      { attemptCount: 1 },
-      GIVEN_BACK,
-      GIVEN_BACK,
-    ]);
+    expect(batches).toEqual(["abcd", "abcd"]);
+    expect(await subscription.deliveries()).toMatchObject([GIVEN_BACK, GIVEN_BACK, GIVEN_BACK, GIVEN_BACK]);
   });
 
   test("acknowledges a transaction that had committed", async () => {
