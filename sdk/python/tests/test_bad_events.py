@@ -6,7 +6,7 @@ import threading
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from conftest import LIMIT, Answer, Consuming, Forward, Proxy, respond, until, weir_error
+from conftest import LIMIT, Answer, Consuming, Forward, Proxy, respond, until
 from opentelemetry import trace
 from test_consume import DELIVERED, deliveries, subscribe
 from test_transport import PRELUDE, run

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 
 import pytest
-from conftest import LIMIT, Answer, Consuming, Forward, Proxy, lose_response, respond, until, until_stored
+from conftest import LIMIT, Consuming, Proxy, lose_response, respond, until, until_stored
 from protobuf.wkt import Duration, FieldMask
 
 import weir
