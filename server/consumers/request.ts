@@ -24,8 +24,6 @@ export function readControlRequest({ name, wait }: ControlRequest): {
   const fields = createRequestFields();
   const group = fields.take(parseConsumerName(name));
   const waitMs = fields.duration("wait", wait, { min: 0, max: MAX_WAIT_MS }) ?? 0;
-  if (wait !== undefined && (wait.nanos < 0 || wait.nanos >= 1e9))
-    fields.check("wait", `nanos is ${wait.nanos}. Use 0 to 999999999.`);
   fields.throwIfInvalid();
   return { group: group!, wait: waitMs };
 }

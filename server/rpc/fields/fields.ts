@@ -40,9 +40,11 @@ export function createRequestFields(): RequestFields {
     check,
     duration(field, duration, { min, max }) {
       if (duration === undefined) return undefined;
-      // Programs write 1.5 seconds as `{ nanos: 1.5e9 }`. That is outside Protobuf's range, but its meaning is clear.
-      const ms = Number(duration.seconds) * 1_000 + duration.nanos / 1_000_000;
-      if (ms < min || ms > max)
+      const { seconds, nanos } = duration;
+      const ms = Number(seconds) * 1_000 + nanos / 1_000_000;
+      if (Math.abs(nanos) >= 1e9 || Number(seconds) * nanos < 0)
+        check(field, `nanos is ${nanos}. Use 0 to 999999999, and put whole seconds in seconds.`);
+      else if (ms < min || ms > max)
         check(field, `Must be from ${inWords(min)} to ${inWords(max)}, but is ${inWords(ms)}.`);
       return Math.ceil(ms);
     },
