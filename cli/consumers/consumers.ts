@@ -140,7 +140,6 @@ export function define(command: WeirCommand): void {
     [plan, yes],
     clearCheckpoints,
   );
-  acceptOptionsAnywhere(command);
 }
 
 /** Users call their own programs consumers too, but control those through their subscriptions. */
@@ -152,17 +151,6 @@ async function suggestSubscription(options: Options, action: string, id: string)
   process.stderr.write(
     `${id} is a subscription, and not one of Weir's own consumer groups. Run: weir subscriptions ${meant} ${id}\n`,
   );
-}
-
-/** Scripts may put any of the options before or after any subcommand, so the group parses them all. */
-function acceptOptionsAnywhere(group: WeirCommand): void {
-  const options = new Map(
-    group.commands.flatMap((each) => each.options).map((option) => [option.flags, option]),
-  );
-  for (const { flags, parseArg } of options.values()) {
-    const copy = new Option(flags).hideHelp();
-    group.addOption(parseArg === undefined ? copy : copy.argParser(parseArg));
-  }
 }
 
 function parseWait(text: string): number {

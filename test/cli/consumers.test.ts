@@ -36,7 +36,11 @@ beforeAll(async () => {
 afterAll(() => weir[Symbol.asyncDispose]());
 
 function run(...args: readonly string[]): Promise<Run> {
-  return runInProcess(["consumers", "--url", weir.baseUrl, "--token", token, ...args]);
+  return runAt(weir.baseUrl, ...args);
+}
+
+function runAt(url: string, ...args: readonly string[]): Promise<Run> {
+  return runInProcess(["consumers", ...args, "--url", url, "--token", token]);
 }
 
 /** Runs the command on a terminal, until the test ends at the latest. */
@@ -68,10 +72,6 @@ test("prints JSON lines with --json", async () => {
   expect(await json("restart", group, "--to", "latest", "--dry-run")).toMatchObject({
     seeks: [{ skipped: "2" }, {}, {}],
   });
-});
-
-test("accepts every option before or after any subcommand", async () => {
-  expect(await run("--wait", "0", "resume", "--yes", group, "--plan")).toMatchObject({ code: 0 });
 });
 
 test("an action is idempotent, and prints the equivalent buf curl command", async () => {
@@ -154,15 +154,15 @@ test("a call that times out exits with 3, but with 1 if it was only for a plan",
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
-  expect(await run("--url", `http://127.0.0.1:${port}`)).toMatchObject({ code: 3 });
-  const url = ["--url", `http://127.0.0.1:${port}`];
-  expect(await run(...url, "pause", group)).toMatchObject({ code: 3 });
+  const url = `http://127.0.0.1:${port}`;
+  expect(await runAt(url)).toMatchObject({ code: 3 });
+  expect(await runAt(url, "pause", group)).toMatchObject({ code: 3 });
   for (const args of [
     ["restart", group, "--to", "earliest", "--plan"],
     ["restart", group, "--to", "earliest", "--yes"],
     ["clear-checkpoints", group, "--plan"],
   ])
-    expect(await run(...url, ...args)).toMatchObject({ code: 1, stderr: expect.stringContaining("failed") });
+    expect(await runAt(url, ...args)).toMatchObject({ code: 1, stderr: expect.stringContaining("failed") });
   server.close();
 });
 
@@ -186,7 +186,7 @@ test.for([
   onTestFinished(() => void server.close());
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const result = await run("--url", url, "restart", group, "--to", "earliest", "--yes");
+  const result = await runAt(url, "restart", group, "--to", "earliest", "--yes");
   expect(result).toMatchObject({ code, stderr: expect.stringContaining("Away.") });
 });
 

@@ -35,7 +35,7 @@ test.each([
   ["deliveries cancel", "--until", "now-1h", "now"],
   ["deliveries recover", "--mode", "missing", "all"],
   ["dead-letters redrive", "--reason", "A", "B"],
-  ["consumers", "--to", "3=1200", "4=0"],
+  ["consumers restart", "--to", "3=1200", "4=0"],
   ["tail", "--from", "now-1h", "now"],
   ["sources create", "--id-from", "body:shop", "body:id"],
   ["restore", "--erased", "a.ndjson", "b.ndjson"],
