@@ -52,7 +52,7 @@ function subscribe(
 
 function recover(id: string, mode: RecoveryMode): Promise<unknown> {
   const subscription = `subscriptions/${id}`;
-  return deliveries.startRecovery({ subscription, mode, since: timestampFromMs(since), dryRun: false });
+  return deliveries.recoverDeliveries({ subscription, mode, since: timestampFromMs(since), dryRun: false });
 }
 
 function preview(text: string): Promise<unknown> {

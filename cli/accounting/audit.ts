@@ -150,8 +150,7 @@ function toLoss({ startTime, endTime, acknowledgeTime, summary, lostOffsets }: L
     startTime: formatTime(startTime),
     endTime: formatTime(endTime),
     acknowledgeTime: formatTime(acknowledgeTime),
-    // Weir 0.10 and earlier send no summary, and know only this cause.
-    summary: summary || "The topic was recreated or truncated.",
+    summary,
     lostOffsets: lostOffsets.map((each) => ({
       partition: each.partition,
       ...toRange(each),

@@ -31,7 +31,7 @@ function requireOneSelection(options: Selection, names: readonly string[]): void
 async function noteConflicts({ client, options }: Context<Selection>): Promise<void> {
   const { filter, reason } = selectionOf(options);
   if (reason !== "") return;
-  // The token may lack the scope admin.read, and an older server rejects the reason.
+  // The token may lack the scope admin.read.
   const found = await client.deadLetters
     .listDeadLetters({ filter, reason: "CONFLICT", unresolved: true, pageSize: 1 })
     .catch(() => undefined);

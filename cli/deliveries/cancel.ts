@@ -23,7 +23,6 @@ import { formatCount } from "../output/progress.ts";
 import { dismissOverdue } from "./dismiss.ts";
 import { describeDelivery } from "./format.ts";
 import {
-  explainOlderServer,
   filterOption,
   howTo,
   PLAN_CALL,
@@ -104,7 +103,7 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
   const request = { subscription: name, filter, since, until, all };
   const count = () => client.deliveries.cancelDeliveries({ ...request, dryRun: true }, PLAN_CALL);
   // Also with --yes, so that a request that is rejected or selects nothing pauses nothing.
-  let plan = await count().catch(explainOlderServer);
+  let plan = await count();
   const { state } = (await client.subscriptions.getSubscription({ name })).subscription!;
   const running = await findRunningRecovery(client, name);
 

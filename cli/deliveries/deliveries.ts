@@ -2,12 +2,10 @@ import { Option } from "commander";
 
 import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
 import { STOPPING_SENDS } from "../../lib/frontend/deliveries/backlog.ts";
-import { SELECTION_NEEDS_UPGRADE } from "../../lib/frontend/deliveries/summary.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
-import { UsageError } from "../command/usage-error.ts";
 import { defineCancel } from "./cancel.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
@@ -132,15 +130,9 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     ...(options.until && { until: options.until }),
   };
   const { items, hasMore } = await readPages(options.limit, async (page) => {
-    const { deliveries, nextPageToken, selectionApplied } = await client.deliveries.listDeliveries({
-      ...query,
-      ...page,
-    });
-    if (query.selection && !selectionApplied) throw new UsageError(SELECTION_NEEDS_UPGRADE);
+    const { deliveries, nextPageToken } = await client.deliveries.listDeliveries({ ...query, ...page });
     return [deliveries, nextPageToken];
   });
-  if (options.overdue && items.some(({ deadlineTime }) => deadlineTime === undefined))
-    throw new UsageError("--overdue needs Weir 0.9 or newer. Upgrade the server.");
   const isFiltered = [
     options.state,
     options.overdue,

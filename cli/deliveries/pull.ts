@@ -25,7 +25,6 @@ type Print = (event: Event) => Promise<boolean>;
 const BATCH = 10;
 /** Even the lowest rate limit allows a delivery within this time. */
 const RATE_WAIT = { seconds: 1n };
-const NOT_PRINTED = "weir deliveries pull stopped before it printed the event.";
 
 const acknowledges = (subscription: string): string =>
   `This acknowledges the events that it prints, so the consumers of ${subscription} will not get them. To look without that, use: weir deliveries list`;
@@ -136,12 +135,7 @@ async function takeDue(
           "Some leases expired while printing, so those events will be handed out again.\n",
         );
     }
-    if (left.length === 0) continue;
-    const unprinted = { subscription, ackIds: left };
-    await client.deliveries.releaseDeliveries(unprinted).catch((error: unknown) => {
-      if (weirErrorOf(error)?.reason !== "UNIMPLEMENTED") throw error;
-      return client.deliveries.nackDeliveries({ ...unprinted, error: NOT_PRINTED, delay: {} });
-    });
+    if (left.length > 0) await client.deliveries.releaseDeliveries({ subscription, ackIds: left });
   }
   if (taken === 0 && !signal.aborted)
     process.stderr.write(

@@ -3,21 +3,14 @@ import { InvalidArgumentError, Option } from "commander";
 import { withoutPrecedenceWarnings } from "../../lib/frontend/search/precedence.ts";
 import { type Recovery, RecoveryMode } from "../../sdk/deliveries.ts";
 import { countOf, isEmpty, UNDO_SKIPS } from "../../lib/frontend/deliveries/backlog.ts";
-import { weirErrorOf } from "../../sdk/index.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { Code, hasCode } from "../command/failure.ts";
 import { type PlanOptions } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeRecovery } from "./format.ts";
-import {
-  addSelectionOptions,
-  explainMissingMethod,
-  selectionOf,
-  type SelectionOptions,
-} from "./selection.ts";
+import { addSelectionOptions, selectionOf, type SelectionOptions } from "./selection.ts";
 import { addTenantOption, type Context, EXPOSE_SCOPES, handle, subscriptionName } from "./subcommand.ts";
 
 const MODES = {
@@ -88,15 +81,6 @@ export function filterOption(description: string, flag = "--filter"): Option {
   });
 }
 
-/** Says that an upgrade is needed if the server lacks the method of a call. */
-export function explainOlderServer(error: unknown): never {
-  if (hasCode(weirErrorOf(error), Code.Unimplemented))
-    process.stderr.write(
-      "Weir 0.4 and earlier cannot recover by filter, cancel in bulk or undo that. Upgrade the server.\n",
-    );
-  throw error;
-}
-
 /** Prints a plan, or a recovery that has started and how to follow it. */
 export async function printRecovery({ print }: Context, response: RecoveryResponse): Promise<void> {
   const recovery = response.recovery!;
@@ -151,14 +135,9 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
       const range = failedSince
         ? { selection: { ...selection, finishedSince: failedSince, finishedUntil: until } }
         : { selection, since, until };
-      return deliveries
-        .recoverSelectedDeliveries({ ...common, ...range }, PLAN_CALL)
-        .catch(explainMissingMethod);
+      return deliveries.recoverSelectedDeliveries({ ...common, ...range }, PLAN_CALL);
     }
-    // Servers of 0.4 have only StartRecovery.
-    return filter === undefined && mode !== "undo-cancel"
-      ? deliveries.startRecovery({ ...request, dryRun: isPlan }, PLAN_CALL)
-      : deliveries.recoverDeliveries({ ...request, ...common }, PLAN_CALL).catch(explainOlderServer);
+    return deliveries.recoverDeliveries({ ...request, ...common }, PLAN_CALL);
   }
   // Only a plan warns of events that will arrive out of order, expire, or be missing.
   const mayWarn = async (): Promise<boolean> =>

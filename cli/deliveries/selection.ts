@@ -1,11 +1,8 @@
 import { InvalidArgumentError } from "commander";
 
-import { SELECTION_NEEDS_UPGRADE } from "../../lib/frontend/deliveries/summary.ts";
 import { type DeliverySelection } from "../../sdk/deliveries.ts";
-import { weirErrorOf } from "../../sdk/index.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { Code, hasCode } from "../command/failure.ts";
 
 /** The options that {@link addSelectionOptions} adds. They have the names of the API's fields. */
 export type SelectionOptions = Partial<Omit<DeliverySelection, "$typeName" | "$unknown">>;
@@ -49,10 +46,4 @@ export function selectionOf(options: SelectionOptions): SelectionOptions | undef
   const { error = "", consumer = "", consumerVersion = "", finishedSince, finishedUntil } = options;
   const selection = { error, consumer, consumerVersion, finishedSince, finishedUntil };
   return Object.values(selection).some(Boolean) ? selection : undefined;
-}
-
-/** Says that an upgrade is needed if the server lacks a method that takes a selection. */
-export function explainMissingMethod(error: unknown): never {
-  if (hasCode(weirErrorOf(error), Code.Unimplemented)) process.stderr.write(`${SELECTION_NEEDS_UPGRADE}\n`);
-  throw error;
 }

@@ -42,9 +42,6 @@ export function subscriptionName(idOrName: string, { tenant }: TenantOption): st
 }
 
 /** The `parent` of a request for a tenant's subscriptions, or "" for the token's own. */
-export async function parentOf(client: WeirDeliveryClient, { tenant }: TenantOption): Promise<string> {
-  if (tenant === undefined) return "";
-  // Weir 0.2 ignores `parent`, and would create a subscription to every tenant's events. It does reject this name.
-  await client.deliveries.listRecoveries({ parent: subscriptionName("-", { tenant }), pageSize: 1 });
-  return tenantName(tenant);
+export function parentOf({ tenant }: TenantOption): string {
+  return tenant === undefined ? "" : tenantName(tenant);
 }

@@ -7,12 +7,7 @@ import { type WeirCommand } from "../command/command.ts";
 import { choicesOf, excerpt, table, time, valueOf } from "../command/layout.ts";
 import { type Timestamp } from "../command/time.ts";
 import { formatCount } from "../output/progress.ts";
-import {
-  addSelectionOptions,
-  explainMissingMethod,
-  selectionOf,
-  type SelectionOptions,
-} from "./selection.ts";
+import { addSelectionOptions, selectionOf, type SelectionOptions } from "./selection.ts";
 import { addTenantOption, type Context, handle, READ_SCOPE, subscriptionName } from "./subcommand.ts";
 
 interface Options extends SelectionOptions {
@@ -55,15 +50,13 @@ export function defineSummary(group: WeirCommand): void {
 async function summarize({ client, options, print }: Context<Options>, id: string): Promise<void> {
   const { by, since, until } = options;
   const subscription = subscriptionName(id, options);
-  const { groups, partial, otherCount } = await client.deliveries
-    .summarizeDeliveries({
-      subscription,
-      by: valueOf(DeliveryGrouping, by),
-      selection: selectionOf(options),
-      since,
-      until,
-    })
-    .catch(explainMissingMethod);
+  const { groups, partial, otherCount } = await client.deliveries.summarizeDeliveries({
+    subscription,
+    by: valueOf(DeliveryGrouping, by),
+    selection: selectionOf(options),
+    since,
+    until,
+  });
   await print(groups, by === "error" ? describeErrors(groups) : describeConsumers(groups, by));
   const notes = [
     otherCount > 0 && `Deliveries in smaller groups: ${formatCount(otherCount)}.`,

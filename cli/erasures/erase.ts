@@ -90,7 +90,7 @@ async function erase(
   return erasure.state === ErasureState.CANCELLED ? 1 : 0;
 }
 
-/** With a text, the request's own filter stays empty, so that an older server rejects the request. */
+/** With a text, the filter goes into `containing`, and the request's own filter stays empty. */
 async function readSelection(argument = "", containing: string | undefined) {
   if (argument === "-" && containing === "-")
     throw new UsageError("Only one of the filter and the text can come from standard input.");

@@ -15,10 +15,10 @@ import {
 } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { formatBar, plural, showProgress } from "../output/progress.ts";
-import { create, remove } from "../subscriptions/apply/calls.ts";
+import { create } from "../subscriptions/apply/calls.ts";
 import { variableOrEmpty } from "../subscriptions/option-values.ts";
 import { describePlan, planToJson, withoutUrlPath } from "./describe.ts";
-import { type ImportClient, type ImportPlan, isAsRequested, olderServer, planImport } from "./plan.ts";
+import { type ImportClient, type ImportPlan, planImport } from "./plan.ts";
 import { createSvixClient, SvixError, svixUrlOf } from "./svix-client.ts";
 
 interface ImportOptions extends PlanOptions {
@@ -136,11 +136,6 @@ async function apply({ client, print }: Context, { applications }: ImportPlan): 
       for (const endpoint of endpoints) {
         if (endpoint.action !== "create") continue;
         const { after: created } = await create(client, endpoint.creation);
-        if (!isAsRequested(created, endpoint.creation)) {
-          // The next run would leave it as it is.
-          await remove(client, created);
-          throw olderServer();
-        }
         const state = created.disabledReason === "" ? "" : " (disabled)";
         await print([withoutUrlPath(created)], toText([`Created ${created.name}${state}`]));
       }

@@ -106,20 +106,6 @@ export async function planImport(
   return { applications, typesToMakePublic: [...types].filter((type) => !publicTypes.has(type)).toSorted() };
 }
 
-/** Whether the server knew every field of the request. Weir 0.3 ignores the extra signature and the disabled reason. */
-export function isAsRequested(result: Subscription, { disabledReason }: Converted): boolean {
-  const { destination } = result;
-  const isSigned = destination.case === "webhook" && destination.value.extraSignature !== undefined;
-  return isSigned && result.disabledReason === disabledReason;
-}
-
-/** The error for a result that is not {@link isAsRequested}. */
-export function olderServer(): UsageError {
-  return new UsageError(
-    "A server is older than Weir 0.4.0, and cannot sign as Svix does. Upgrade every server.",
-  );
-}
-
 async function listPublicTypes({ eventTypes }: ImportClient): Promise<ReadonlySet<string>> {
   const { items } = await readPages(Infinity, async (page) => {
     const response = await eventTypes.listEventTypes({ describedOnly: true, ...page });
@@ -201,7 +187,6 @@ async function planEndpoint(
     const wanted = { parent, id, ...convert(application, endpoint, settings, rejected) };
     try {
       const { after } = await create(weir, wanted, true);
-      if (!isAsRequested(after, wanted)) throw olderServer();
       return { endpoint: endpoint.id, action: "create", creation: { ...wanted, after } };
     } catch (error) {
       const cause = weirErrorOf(error);

@@ -17,7 +17,7 @@ import { type Found, timeOf } from "./explain.ts";
 const COLOURS = { done: "green", scheduled: "cyan", waiting: "yellow", stopped: "red" } as const;
 
 /**
- * Returns an event's chain, or undefined if it is in none, it is not stored or the server is too old. Any other failure
+ * Returns an event's chain, or undefined if it is in none or is not stored. Any other failure
  * is only reported, because the event itself was found.
  */
 export async function fetchChain(
@@ -31,7 +31,7 @@ export async function fetchChain(
   } catch (error) {
     const failure = weirErrorOf(error);
     if (failure === undefined) throw error;
-    if (!hasCode(failure, Code.NotFound, Code.Unimplemented))
+    if (!hasCode(failure, Code.NotFound))
       process.stderr.write(`The event's chain is not shown: ${withoutControls(failure.message)}\n`);
     return undefined;
   }

@@ -56,7 +56,7 @@ export async function explainOne(
 /**
  * Asks why subscriptions that could have got a stored event did not: those of its tenant, and the caller's own. Those for
  * other types come last.
- * Returns nothing if the token lacks the scope, or the server is too old. A failed call does not fail the lookup of the
+ * Returns nothing if the token lacks the scope. A failed call does not fail the lookup of the
  * event: `note` says why answers are missing.
  */
 export async function explainOthers(client: WeirClient, found: Found, isTenant: boolean): Promise<Answers> {
@@ -91,7 +91,7 @@ async function askOthers(client: WeirClient, found: Found, isTenant: boolean): P
       const failure = weirErrorOf(error);
       if (failure === undefined) throw error;
       // The parent is invalid if the event's tenant attribute is no tenant id.
-      if (hasCode(failure, Code.PermissionDenied, Code.Unimplemented, Code.InvalidArgument)) continue;
+      if (hasCode(failure, Code.PermissionDenied, Code.InvalidArgument)) continue;
       return { answers, note: `Not every missing delivery is explained: ${failure.message}` };
     }
   }

@@ -102,12 +102,11 @@ export function showStorage(storage: GetStorageResponse): Check[] {
     ...(detachedPartitions > 0
       ? [`${formatBytes(detachedBytes)} in ${plural(detachedPartitions, "detached partition")}`]
       : []),
-    // A 0.4.0 server does not say.
-    ...(databaseBytes > 0n ? [`The whole database has ${formatBytes(databaseBytes)}`] : []),
+    `The whole database has ${formatBytes(databaseBytes)}`,
   ];
   const figures = {
     bytes: Number(bytes),
-    databaseBytes: databaseBytes > 0n ? Number(databaseBytes) : null,
+    databaseBytes: Number(databaseBytes),
     bytesPerDay: Number(bytesPerDay),
     oldestEventTime: oldest ?? null,
     heldEvents: Number(heldEvents),

@@ -24,8 +24,6 @@ const TIMEOUT_MS = 10_000;
 const CHECKS_TIMEOUT_MS = 30_000;
 /** The rows that scripts can rely on, even if the server returns no judgement. */
 const JUDGED_PARTS = ["progress", "consumers", "dead letters", "outboxes", "subscriptions", "sources"];
-const OLDER_SERVER =
-  "not checked, because the server is older than this command. Upgrade it, or use the command of its version.";
 
 /** Defines `weir status`. */
 export function define(command: WeirCommand): void {
@@ -96,8 +94,6 @@ async function readReadiness(url: string): Promise<Readiness> {
 function showFailure(name: string, error: unknown, { dependencies }: Readiness): Check {
   const weirError = weirErrorOf(error);
   if (weirError === undefined || hasCode(weirError, Code.Unauthenticated)) throw error;
-  // Not "skipped": a script must not take a server that was never checked for a healthy one.
-  if (hasCode(weirError, Code.Unimplemented)) return { name, status: "problem", detail: OLDER_SERVER };
   const isOutage = weirError.reason === "DATABASE_UNAVAILABLE" || hasCode(weirError, Code.DeadlineExceeded);
   if (isOutage && dependencies["postgresql"]?.ready === false) return needsPostgres(name);
   const isDenied = hasCode(weirError, Code.PermissionDenied);

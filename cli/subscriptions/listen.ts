@@ -132,12 +132,11 @@ async function listen(given: Options, givenFilter = ""): Promise<number> {
   };
 
   {
-    const parent = await parentOf(client, options);
+    const parent = parentOf(options);
     await using subscription = await createTemporarySubscription(client, parent, filter);
     if (subscription.name.startsWith("tenants/")) {
-      // A server before 0.4.0 has no defaults, and returns no webhook.
       const withDefaults = (await client.subscriptions.previewWebhook({ parent, webhook })).webhook;
-      target = targetOf(options, withDefaults ?? webhook, headers, secret);
+      target = targetOf(options, withDefaults!, headers, secret);
     }
     await warnOfUnknownTypes(options, filter, { subscription: subscription.name });
     process.stderr.write(

@@ -3,7 +3,6 @@ import { Option } from "commander";
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
 import { describeRetried } from "../../lib/frontend/deliveries/backlog.ts";
 import { expectationKindOf } from "../../lib/frontend/deliveries/expectations.ts";
-import { hasNewerSettings } from "../../lib/frontend/deliveries/older-server.ts";
 import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
@@ -14,12 +13,7 @@ import { defineGroup } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
-import {
-  addSelectionOptions,
-  explainMissingMethod,
-  selectionOf,
-  type SelectionOptions,
-} from "../deliveries/selection.ts";
+import { addSelectionOptions, selectionOf, type SelectionOptions } from "../deliveries/selection.ts";
 import {
   addTenantOption,
   type Context,
@@ -45,7 +39,6 @@ import {
   unfinishedOf,
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
-import { checkSettingsAccepted, explainUnknownSetting } from "./older-server.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
 import { addSettings, hasSettings, kindOf, pathsOf, type Settings, toSubscription } from "./settings.ts";
 import {
@@ -187,7 +180,7 @@ async function list({ client, options, print }: Context<ListOptions>): Promise<v
   const { items, hasMore } = await listSubscriptions(
     client,
     {
-      parent: await parentOf(client, options),
+      parent: parentOf(options),
       query,
       state: valueOf(SubscriptionState, state),
       failing,
@@ -216,18 +209,16 @@ async function create(
   )!;
   const settings = await expandSource(options, kind === "webhook");
   const request = {
-    parent: await parentOf(client, { tenant }),
+    parent: parentOf({ tenant }),
     subscriptionId: subscriptionId!,
     subscription: await toSubscription(settings, kind),
     secret: readSecret(settings) ?? "",
     startTime: options.since,
   };
-  const call = (validateOnly: boolean) =>
-    client.subscriptions
-      .createSubscription({ ...request, validateOnly }, ENDPOINT_CALL)
-      .catch((error: unknown) => explainUnknownSetting(error, request));
-  if (hasNewerSettings(request)) checkSettingsAccepted(request, (await call(true)).subscription!);
-  const response = await call(dryRun);
+  const response = await client.subscriptions.createSubscription(
+    { ...request, validateOnly: dryRun },
+    ENDPOINT_CALL,
+  );
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
   process.stderr.write(describeWarnings(shown.subscription!.name, shown.warnings));
@@ -250,9 +241,10 @@ async function update(
     throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
   const paths = pathsOf(options, kind);
   const changes = await toSubscription(keepSource(options, filter), kind, destination);
-  const { subscription, warnings } = await client.subscriptions
-    .updateSubscription({ subscription: { ...changes, name, etag }, updateMask: { paths } }, ENDPOINT_CALL)
-    .catch(explainUnknownSetting);
+  const { subscription, warnings } = await client.subscriptions.updateSubscription(
+    { subscription: { ...changes, name, etag }, updateMask: { paths } },
+    ENDPOINT_CALL,
+  );
   await print([subscription!], describeSubscription(subscription!));
   process.stderr.write(describeWarnings(name, warnings));
   if (paths.includes("filter")) {
@@ -269,7 +261,7 @@ async function update(
 async function retryNow({ client, options, print }: Context<SelectionOptions>, id: string): Promise<void> {
   const [subscription, selection] = [subscriptionName(id, options), selectionOf(options)];
   const response = selection
-    ? await client.deliveries.retrySelectedDeliveries({ subscription, selection }).catch(explainMissingMethod)
+    ? await client.deliveries.retrySelectedDeliveries({ subscription, selection })
     : await client.deliveries.retryWaitingDeliveries({ subscription });
   await print([response], `${describeRetried(response)}\n`);
 }

@@ -28,7 +28,7 @@ it("an operator stops a recovery, pauses, cancels by filter, and undoes that", a
   expect(await button(page, "Review plan").isDisabled()).toBe(true);
   await page.getByLabel("Only events that match").fill(`type = "${PLACED}"`);
   await review(page, "backlog-cancel-options");
-  await operator().deliveries.startRecovery({
+  await operator().deliveries.recoverDeliveries({
     subscription: name,
     mode: RecoveryMode.ALL,
     since: { seconds: 0n },

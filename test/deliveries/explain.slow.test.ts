@@ -93,7 +93,7 @@ describe("ExplainDelivery", () => {
     expect(await explain(name, event)).toEqual(saying("LATER_SUBSCRIPTION", "would send it"));
 
     const range = { since: { seconds: 1n }, mode: RecoveryMode.MISSING };
-    await operator.deliveries.startRecovery({ subscription: name, ...range, dryRun: false });
+    await operator.deliveries.recoverDeliveries({ subscription: name, ...range, dryRun: false });
     await expect.poll(async () => (await explain(name, event)).delivery, { timeout: 30_000 }).toBeDefined();
 
     // As retention does, which the workers apply only now and then.

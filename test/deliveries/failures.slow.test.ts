@@ -220,8 +220,8 @@ describe("failed deliveries", () => {
     const request = { subscription: hook.name, mode: RecoveryMode.ALL, since: millis(Date.now() - HOUR_MS) };
     // "first", "failed" and "last" are retried, of which two had been delivered. "missing" is created.
     const counts = { retried: 3n, replayed: 2n, created: 1n, mayRepeat: 0n };
-    expect((await fixture.clients.deliveries.startRecovery(request)).recovery).toMatchObject({ counts });
-    const { name } = (await fixture.clients.deliveries.startRecovery({ ...request, dryRun: false }))
+    expect((await fixture.clients.deliveries.recoverDeliveries(request)).recovery).toMatchObject({ counts });
+    const { name } = (await fixture.clients.deliveries.recoverDeliveries({ ...request, dryRun: false }))
       .recovery!;
     await expect
       .poll(() => receiver.eventIds().slice(4), SLOWLY)

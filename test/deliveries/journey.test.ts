@@ -238,7 +238,7 @@ describe("the journey", () => {
       expect(failed).toContain(JSON.stringify({ subscription, state: "FAILED", failureReason: "REJECTED" }));
       expect(failed).toContain("last delivery failed (REJECTED)");
 
-      await clients.deliveries.startRecovery({
+      await clients.deliveries.recoverDeliveries({
         subscription,
         since: { seconds: 1n },
         mode: RecoveryMode.MISSING,

@@ -9,8 +9,8 @@ import {
   type Recovery,
   RecoveryMode,
   RecoveryState,
-  type StartRecoveryRequest,
-  type StartRecoveryRequestSchema,
+  type RecoverDeliveriesRequest,
+  type RecoverDeliveriesRequestSchema,
 } from "#gen/weir/v1/delivery_pb.ts";
 
 import { type Child } from "../../dev/process/child.ts";
@@ -24,7 +24,7 @@ import {
 } from "../support/deliveries/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 
-type Options = Exclude<MessageInitShape<typeof StartRecoveryRequestSchema>, StartRecoveryRequest>;
+type Options = Exclude<MessageInitShape<typeof RecoverDeliveriesRequestSchema>, RecoverDeliveriesRequest>;
 
 let fixture: DeliveryFixture;
 let deliverer: Child;
@@ -43,7 +43,7 @@ const NOTHING = { filter: 'type = "none"' };
 
 async function start({ name }: TestSubscription, options: Options = {}): Promise<Recovery> {
   const request = { subscription: name, since: timestampAt(0), mode: RecoveryMode.MISSING, ...options };
-  return (await fixture.clients.deliveries.startRecovery(request)).recovery!;
+  return (await fixture.clients.deliveries.recoverDeliveries(request)).recovery!;
 }
 
 async function until({ name }: Recovery, state: keyof typeof RecoveryState): Promise<Recovery> {
@@ -258,9 +258,9 @@ describe("a recovery", () => {
       fixture.weir.baseUrl,
       await fixture.weir.token({ scope: "subscriptions.write" }),
     );
-    expect(await rejectionOf(deliveries.startRecovery({}))).toMatchObject({ reason: "SCOPE_MISSING" });
+    expect(await rejectionOf(deliveries.recoverDeliveries({}))).toMatchObject({ reason: "SCOPE_MISSING" });
     const fieldsOf = async (request: Options) =>
-      (await rejectionOf(fixture.clients.deliveries.startRecovery(request))).violations
+      (await rejectionOf(fixture.clients.deliveries.recoverDeliveries(request))).violations
         .map(({ field }) => field)
         .toSorted();
     expect(await fieldsOf({})).toEqual(["mode", "since", "subscription"]);

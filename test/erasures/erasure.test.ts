@@ -268,7 +268,7 @@ describe("a marker that is erased", () => {
     });
     await webhook.until("kept", "DELIVERED");
     const replayAll = { subscription: webhook.name, mode: RecoveryMode.ALL, since: timestampFromMs(0) };
-    expect((await clients.deliveries.startRecovery(replayAll)).recovery!.counts).toMatchObject({
+    expect((await clients.deliveries.recoverDeliveries(replayAll)).recovery!.counts).toMatchObject({
       retried: 1n,
       created: 0n,
     });

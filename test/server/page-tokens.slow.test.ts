@@ -132,7 +132,7 @@ beforeAll(async () => {
       subscriptionId: id,
       subscription: { filter: "type = a", pull: {} },
     });
-    await call("v1.DeliveryService/StartRecovery", {
+    await call("v1.DeliveryService/RecoverDeliveries", {
       subscription: `subscriptions/${id}`,
       since: TIME,
       mode: "RECOVERY_MODE_FAILED",

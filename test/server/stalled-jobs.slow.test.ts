@@ -14,7 +14,7 @@ test("an erasure, a redrive and a recovery say why they make no progress", async
   const { name: subscription } = await fixture.pull();
   await clients.erasures.startErasure({ filter: "id = 1", dryRun: false });
   await clients.deadLetters.startRedrive({ dryRun: false });
-  await clients.deliveries.startRecovery({
+  await clients.deliveries.recoverDeliveries({
     subscription,
     mode: RecoveryMode.ALL,
     since: timestampFromMs(0),

@@ -47,7 +47,7 @@ async function count(from: string, ...values: unknown[]): Promise<number> {
 }
 
 function recover({ deliveries, main }: Subscriber, mode: RecoveryMode) {
-  return deliveries.startRecovery({ subscription: main, since: SINCE, mode, dryRun: false });
+  return deliveries.recoverDeliveries({ subscription: main, since: SINCE, mode, dryRun: false });
 }
 
 test("what a deleted tenant left is hidden from the next token at once, and then removed", async () => {

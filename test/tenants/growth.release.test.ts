@@ -56,7 +56,7 @@ async function tenantWithEvents(): Promise<Subscriber> {
 }
 
 function recover({ deliveries }: Subscriber, subscription: string) {
-  return deliveries.startRecovery({ subscription, since: SINCE, mode: RecoveryMode.ALL, dryRun: false });
+  return deliveries.recoverDeliveries({ subscription, since: SINCE, mode: RecoveryMode.ALL, dryRun: false });
 }
 
 const recoveriesEnd = () =>

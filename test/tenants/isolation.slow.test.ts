@@ -130,7 +130,7 @@ function publish(id: string, tenant: string, type: string, note: string) {
 async function readReferencesOfB(): Promise<References> {
   const { deliveries } = b;
   const recover = (subscription: string) =>
-    deliveries.startRecovery({
+    deliveries.recoverDeliveries({
       subscription,
       since: { seconds: 1n },
       mode: RecoveryMode.FAILED,

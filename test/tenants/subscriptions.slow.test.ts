@@ -221,7 +221,7 @@ describe("tenants", () => {
     await b.publish(PUBLIC, PUBLIC);
     const [pulled] = (await b.deliveries.pullDeliveries({ subscription: b.main })).deliveries;
     const start = { since: SINCE, mode: RecoveryMode.FAILED, dryRun: false };
-    const { recovery } = await b.deliveries.startRecovery({ subscription: b.main, ...start });
+    const { recovery } = await b.deliveries.recoverDeliveries({ subscription: b.main, ...start });
     const calls = (parent: string) => {
       const [name, delivery, recoveryName] = [b.main, pulled!.name, recovery!.name].map((each) =>
         each.replace(b.parent, parent),
@@ -253,7 +253,7 @@ describe("tenants", () => {
         ...(["pullDeliveries", "ackDeliveries", "nackDeliveries", "extendLeases"] as const).map(
           (method) => () => a.deliveries[method]({ subscription: name }),
         ),
-        () => a.deliveries.startRecovery({ subscription: name, ...start }),
+        () => a.deliveries.recoverDeliveries({ subscription: name, ...start }),
       ];
     };
     const answers = async (parent: string) =>
@@ -300,7 +300,7 @@ describe("a tenant's recovery", () => {
     for (let batch = 0; batch < 5; batch += 1) await a.publish(...Array.from({ length: 201 }, () => PUBLIC));
     await a.subscribe();
     const request = { subscription: a.main, since: SINCE, mode: RecoveryMode.MISSING };
-    const { recovery } = await a.deliveries.startRecovery({ ...request, dryRun: false });
+    const { recovery } = await a.deliveries.recoverDeliveries({ ...request, dryRun: false });
     await expect
       .poll(async () => (await a.deliveries.getRecovery({ name: recovery!.name })).recovery, SLOWLY)
       .toMatchObject({ state: RecoveryState.COMPLETED, counts: { created: 1_005n } });
@@ -325,7 +325,7 @@ describe("a tenant's recovery", () => {
     expect(await reasonOf(a.deliveries.retryDelivery({ name }))).toBe("DELIVERY_NOT_FOUND");
     expect(await reasonOf(operator.deliveries.retryDelivery({ name }))).toBe("TYPE_NOT_PUBLIC");
     for (const mode of [RecoveryMode.FAILED, RecoveryMode.ALL]) {
-      const { recovery } = await operator.deliveries.startRecovery({
+      const { recovery } = await operator.deliveries.recoverDeliveries({
         subscription: a.main,
         since: SINCE,
         mode,
@@ -343,7 +343,7 @@ describe("a tenant's recovery", () => {
     using _ = { [Symbol.dispose]: () => blocker.release(true) };
     await blocker.query("begin; lock table delivery.recovery_item");
     const start = (id: string) =>
-      a.deliveries.startRecovery({
+      a.deliveries.recoverDeliveries({
         subscription: `subscriptions/${id}`,
         since: SINCE,
         mode: RecoveryMode.FAILED,

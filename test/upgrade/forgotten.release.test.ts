@@ -111,7 +111,7 @@ it.runIf(hasHistory()).each(UNAWARE.slice(1))(
     await using current = await startDeliveryFixture({ databaseUrl, env, workers: false });
     const { deliveries, erasures } = current.clients;
     const everything = { mode: RecoveryMode.MISSING, since: { seconds: 1n }, dryRun: false };
-    const { recovery } = await deliveries.startRecovery({ subscription: hook.name, ...everything });
+    const { recovery } = await deliveries.recoverDeliveries({ subscription: hook.name, ...everything });
     await erasures.startErasure({ filter: "id = other", reason: "test", dryRun: false });
     const worker = await old.weir.startWorker({ WEIR_WORKER_ROLES: "deliver,maintain" });
     await untilRejected(worker, "due deliveries");

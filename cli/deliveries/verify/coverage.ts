@@ -8,17 +8,14 @@ import { toMicros } from "./evidence.ts";
  *
  * @param until a `--since` that is not before this time needs another `--until`.
  * @param subscription must have been read after the list, so that a change in between is seen.
+ * @param lastPage the last page of a list that has `since`.
  */
 export function findGap(
   since: Timestamp,
   until: Timestamp,
-  { createTime, updateTime }: Subscription,
-  lastPage: ListDeliveriesResponse,
+  { createTime }: Subscription,
+  { keptSince, filterSince, restoreTime }: ListDeliveriesResponse,
 ): string | undefined {
-  // A server of Weir 0.8 does not say when the filter changed, so any update counts.
-  const { keptSince, filterSince = updateTime!, restoreTime } = lastPage;
-  if (keptSince === undefined)
-    return "The server does not say whether retention has removed deliveries of this period. Upgrade it.";
   const starts: readonly (readonly [Timestamp | undefined, string])[] = [
     [keptSince, "Retention may have removed deliveries of this period."],
     [
@@ -26,7 +23,7 @@ export function findGap(
       "The subscription was created after this period began. The deliveries of an earlier one with its id, if there was one, cannot be checked.",
     ],
     [
-      toMicros(filterSince) > toMicros(createTime!) ? filterSince : undefined,
+      toMicros(filterSince!) > toMicros(createTime!) ? filterSince : undefined,
       "The filter may have changed since this period began. Events that an earlier filter did not match have no delivery.",
     ],
     [

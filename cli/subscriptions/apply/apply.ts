@@ -71,7 +71,7 @@ async function make(
       warnings.filter((warning) => !change.warnings.includes(warning)),
     );
   if (change.action === "update") {
-    const { after: updated, warnings } = await update(client, wanted.subscription, change.before);
+    const { after: updated, warnings } = await update(client, wanted.subscription);
     const filter = includesPath(wanted.hidden ?? [], ["filter"]) ? "THE NEW FILTER" : updated.filter;
     return [
       concealed(updated, wanted.hidden),

@@ -6,9 +6,8 @@ import {
 import { Code, hasCode } from "../../command/failure.ts";
 import { withRetries } from "../../command/retry.ts";
 import { type Timestamp } from "../../command/time.ts";
-import { ENDPOINT_CALL, parentOf } from "../../deliveries/subcommand.ts";
+import { ENDPOINT_CALL } from "../../deliveries/subcommand.ts";
 import { listSubscriptions } from "../list.ts";
-import { explainUnknownSetting } from "../older-server.ts";
 import { isTemporary } from "../temporary.ts";
 import { maskFor } from "./fields.ts";
 
@@ -23,10 +22,7 @@ export interface Outcome {
 /** An owner's subscriptions, without those of `weir listen`. */
 export function listOwned(client: WeirDeliveryClient, parent: string): Promise<Subscription[]> {
   return withinLimit(async () => {
-    const query = {
-      parent: await parentOf(client, { tenant: parent || undefined }),
-      includeExpectations: true,
-    };
+    const query = { parent, includeExpectations: true };
     return (await listSubscriptions(client, query)).items.filter((each) => !isTemporary(each));
   });
 }
@@ -54,32 +50,24 @@ export async function create(
     startTime,
     validateOnly,
   };
-  return toOutcome(
-    await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL)).catch(
-      (error: unknown) => explainUnknownSetting(error, request),
-    ),
-  );
+  return toOutcome(await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL)));
 }
 
 /** Returns what {@link update} would make of a subscription. */
 export async function validateUpdate(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
-  before: Subscription,
 ): Promise<Outcome> {
-  const request = { subscription, updateMask: { paths: maskFor(subscription, before) } };
-  return toOutcome(
-    await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)).catch(explainUnknownSetting),
-  );
+  const request = { subscription, updateMask: { paths: maskFor(subscription) } };
+  return toOutcome(await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)));
 }
 
 /** Replaces all settings of a subscription, if it still has its etag. */
 export async function update(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
-  before: Subscription,
 ): Promise<Outcome> {
-  const request = { subscription, updateMask: { paths: maskFor(subscription, before) } };
+  const request = { subscription, updateMask: { paths: maskFor(subscription) } };
   return toOutcome(await withinLimit(() => subscriptions.updateSubscription(request, ENDPOINT_CALL)));
 }
 

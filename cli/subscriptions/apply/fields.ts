@@ -11,9 +11,6 @@ import { DurationSchema } from "@bufbuild/protobuf/wkt";
 
 import { field_behavior, FieldBehavior, stored_with } from "../../../sdk/gen/weir/v1/options_pb.ts";
 import {
-  ExpectationSchema,
-  PullSchema,
-  RetryPolicySchema,
   Signature,
   type Subscription,
   SubscriptionSchema,
@@ -44,19 +41,6 @@ export const SIGNING_SECRET: Path = ["secret"];
 export const START_TIME = "start_time";
 
 const IDENTITY: readonly DescField[] = [SubscriptionSchema.field.name, SubscriptionSchema.field.etag];
-/** An older server rejects these in an update mask, so a mask names them only to set or remove a value. */
-const NEWER_FIELDS: readonly DescField[] = [
-  SubscriptionSchema.field.delay,
-  SubscriptionSchema.field.lateAfter,
-  SubscriptionSchema.field.expectEvery,
-  SubscriptionSchema.field.failureEvents,
-  RetryPolicySchema.field.maxAttempts,
-  ...ExpectationSchema.fields,
-  PullSchema.field.maxPerSecond,
-  PullSchema.field.maxInFlight,
-  PullSchema.field.fairBy,
-  PullSchema.field.maxInFlightPerGroup,
-];
 const TOKEN_PARAMETER = /token|key|secret|sig|auth|pass|code/i;
 /** Like the end of a Slack or Discord URL, and unlike a UUID or a word. */
 const TOKEN_SEGMENT = /^(?=.*[a-z])(?=.*[A-Z])(?=.*\d)[\w-]{20,}$|^[A-Za-z\d]{24}$/;
@@ -90,15 +74,14 @@ export function choicesIn(field: DescField): Map<string, string> {
 }
 
 /** An update mask with every setting that this version knows. Unlike "*", it leaves those of a newer server alone. */
-export function maskFor(wanted: Subscription, before: Subscription): string[] {
-  const used = [wanted, before].flatMap((each) => [...settingsOf(each).values()].map(({ field }) => field));
-  const fieldsOf = (message: DescMessage): DescField[] =>
-    writableFields(message).filter((field) => !NEWER_FIELDS.includes(field) || used.includes(field));
+export function maskFor(wanted: Subscription): string[] {
   const pathsOf = (field: DescField): string[] =>
     isGroup(field)
-      ? fieldsOf(field.message!).flatMap((inner) => pathsOf(inner).map((path) => `${field.name}.${path}`))
+      ? writableFields(field.message!).flatMap((inner) =>
+          pathsOf(inner).map((path) => `${field.name}.${path}`),
+        )
       : [field.name];
-  return fieldsOf(SubscriptionSchema)
+  return writableFields(SubscriptionSchema)
     .filter(({ oneof, localName }) => oneof === undefined || localName === wanted.destination.case)
     .flatMap(pathsOf);
 }

@@ -8,7 +8,6 @@ import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
 import { type Timestamp } from "../../command/time.ts";
 import { missingCredentialsIn } from "../format.ts";
-import { checkSettingsAccepted } from "../older-server.ts";
 import { create, listOwned, type Outcome, remove, validateUpdate } from "./calls.ts";
 import {
   choicesIn,
@@ -124,7 +123,6 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
 
 async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise<Change> {
   const { after, warnings } = await create(client, wanted, true);
-  checkSettingsAccepted(wanted, after);
   return { action: "create", name: after.name, wanted, after, warnings };
 }
 
@@ -145,7 +143,7 @@ async function planUpdate(
   });
   const settings = withValues(withStoredDefaults(wanted.subscription, before), kept);
   const subscription = { ...settings, name, etag };
-  const { after, warnings } = await validateUpdate(client, subscription, before);
+  const { after, warnings } = await validateUpdate(client, subscription);
   const is = settingsOf(after);
 
   const [wasMissing, isMissing] = [missingPathsOf(before), missingPathsOf(after)];

@@ -9,13 +9,12 @@ import {
   type ListDeliveriesRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { followUpStateOf } from "#frontend/deliveries/expectations.ts";
-import { SELECTION_NEEDS_UPGRADE } from "#frontend/deliveries/summary.ts";
 import { LIVE } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { Count, EventName, humanize, labelOf, Text } from "../admin/values.tsx";
 import { useUrlState } from "../lib/url-state.ts";
-import { Badge, EmptyState, Notice, type Tone } from "../ui/feedback.tsx";
+import { Badge, EmptyState, type Tone } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
@@ -137,8 +136,6 @@ export function Deliveries({ parent, filter = {}, columns = COLUMNS, hrefOf, chi
     webhookId === "" && (filter.eventType ?? filter.selection) === undefined ? LIVE : { retry: false },
   );
   const hrefWith = useHrefWith();
-  if (filter.selection && query.data?.selectionApplied === false)
-    return <Notice tone="warning">{SELECTION_NEEDS_UPGRADE}</Notice>;
   return (
     <Panel flush query={query}>
       {({ deliveries, nextPageToken }) => (

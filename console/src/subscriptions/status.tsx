@@ -13,10 +13,9 @@ const TONES: Readonly<Partial<Record<ConditionSeverity, Tone>>> = {
   [ConditionSeverity.PROBLEM]: "danger",
 };
 
-/** How to show a subscription's condition. An older server sends none. */
+/** How to show a subscription's condition. */
 export function statusOf({ condition }: Subscription): { label: string; tone: Tone } {
-  if (condition === undefined) return { label: "Health unknown", tone: "neutral" };
-  return { label: condition.title, tone: TONES[condition.severity] ?? "neutral" };
+  return { label: condition!.title, tone: TONES[condition!.severity] ?? "neutral" };
 }
 
 interface ConditionNoticeProps {

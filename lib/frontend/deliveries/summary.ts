@@ -10,10 +10,6 @@ import { type SubscriptionHealth } from "#gen/weir/v1/subscription_pb.ts";
 // What the CLI and the console both say about errors, consumers and the movement of a backlog. The texts can have any
 // character that a receiver sent.
 
-/** What to say instead of showing a list whose selection the server has ignored. */
-export const SELECTION_NEEDS_UPGRADE =
-  "Summaries, and selecting deliveries by error, consumer, version or time of finishing, need Weir 0.9 or newer. Upgrade the server.";
-
 /** What a partial summary means. */
 export const PARTIAL_SUMMARY =
   "This summary is partial: there are too many deliveries, so it counts only the newest. The real numbers can be higher.";

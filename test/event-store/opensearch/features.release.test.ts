@@ -96,8 +96,8 @@ test("a tenant searches, tails, exports, traces and backfills only its own event
   });
   const subscription = created.subscription!.name;
   const backfill = { subscription, mode: RecoveryMode.MISSING, since: timestampFromMs(0) };
-  expect((await acme.deliveries.startRecovery(backfill)).recovery!.counts).toMatchObject({ created: 1n });
-  await acme.deliveries.startRecovery({ ...backfill, dryRun: false });
+  expect((await acme.deliveries.recoverDeliveries(backfill)).recovery!.counts).toMatchObject({ created: 1n });
+  await acme.deliveries.recoverDeliveries({ ...backfill, dryRun: false });
   const pull = async () => (await acme.deliveries.pullDeliveries({ subscription })).deliveries;
   await expect.poll(async () => idsOf((await pull()).map(({ event }) => event))).toEqual(["own"]);
 });

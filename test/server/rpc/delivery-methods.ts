@@ -18,7 +18,7 @@ export function deliverySetup(
   return [
     [create, { subscriptionId: "queue", subscription: { filter: `source = "${source}"`, pull: {} } }],
     [create, { subscriptionId: "hook", subscription: { filter: 'type = "none"', webhook: { url } } }],
-    ["weir.v1.DeliveryService/StartRecovery", { ...RANGE, dryRun: false }],
+    ["weir.v1.DeliveryService/RecoverDeliveries", { ...RANGE, dryRun: false }],
   ];
 }
 

@@ -68,11 +68,10 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
     ordered: undefined,
     retry: draft.hasDestination ? "retry" : undefined,
     destination: draft.hasDestination ? draft.kind : undefined,
-    // An older server rejects these paths.
-    delay: draft.delay || original?.delay ? "delay" : undefined,
-    lateAfter: draft.lateAfter || original?.lateAfter ? "late_after" : undefined,
-    failureEvents: draft.failureEvents || original?.failureEvents ? "failure_events" : undefined,
-    expectEvery: draft.expectEvery || original?.expectEvery ? "expect_every" : undefined,
+    delay: "delay",
+    lateAfter: "late_after",
+    failureEvents: "failure_events",
+    expectEvery: "expect_every",
     expect: original?.expect && ["expect.filter", "expect.within", "expect.match"],
   };
   const { fields, problems, violations, error, warnings, isSaving, saved, onSubmit } = useSubscriptionForm({

@@ -3,12 +3,6 @@ import { type SyntheticEvent, useState } from "react";
 
 import { withoutPrecedenceWarnings } from "#frontend/search/precedence.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import {
-  describeIgnoredSetting,
-  describeRejectedSetting,
-  hasNewerSettings,
-  type NewerSettings,
-} from "#frontend/deliveries/older-server.ts";
 import { tenantIdIn, weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { fromTimeInput } from "../../admin/plan.tsx";
@@ -68,14 +62,8 @@ export function useSubscriptionForm(options: FormOptions) {
     async mutationFn(): Promise<{ name: string; newSecret: string } | undefined> {
       if (original === undefined) {
         const request = { subscriptionId: draft.id, subscription, secret, startTime };
-        if (hasNewerSettings(request)) {
-          const validated = await api.subscriptions
-            .createSubscription({ ...request, validateOnly: true })
-            .catch((error: unknown) => explainUnknownSetting(error, request));
-          const ignored = describeIgnoredSetting(request, validated.subscription!);
-          if (ignored !== undefined) throw new Error(ignored);
-          if (showWarnings(validated.warnings)) return undefined;
-        }
+        const validated = await api.subscriptions.createSubscription({ ...request, validateOnly: true });
+        if (showWarnings(validated.warnings)) return undefined;
         const created = await api.subscriptions.createSubscription(request);
         const newSecret = needsSecret && secret === "" ? created.secret : "";
         return { name: created.subscription?.name ?? "", newSecret };
@@ -86,14 +74,8 @@ export function useSubscriptionForm(options: FormOptions) {
       };
       // The update itself reports any error.
       const validated = await api.subscriptions.validateSubscriptionUpdate(update).catch(() => undefined);
-      // The mask names the destination and the retry policy as a whole, so an older server does not reject their newer settings.
-      const requested = {
-        subscription: { destination: subscription.destination, retry: subscription.retry },
-      };
-      const ignored = validated && describeIgnoredSetting(requested, validated.subscription!);
-      if (ignored !== undefined) throw new Error(ignored);
       if (showWarnings(validated?.warnings ?? [])) return undefined;
-      await api.subscriptions.updateSubscription(update).catch(explainUnknownSetting);
+      await api.subscriptions.updateSubscription(update);
       return { name: original.name, newSecret: "" };
     },
     onSuccess(saved) {
@@ -137,11 +119,6 @@ export function useSubscriptionForm(options: FormOptions) {
       if (problems.size === 0 && !save.isPending) save.mutate();
     },
   };
-}
-
-function explainUnknownSetting(error: unknown, creation?: NewerSettings): never {
-  const rejected = describeRejectedSetting(error, creation);
-  throw rejected === undefined ? error : new Error(rejected);
 }
 
 /** Converts a draft to a message. `problems` has the texts that cannot be parsed. All other checks are the server's. */
