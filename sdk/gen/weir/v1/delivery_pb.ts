@@ -137,8 +137,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   scheduleTime?: Timestamp | undefined;
 
   /**
-   * Why the delivery is unfinished, as human-readable text whose wording may change. Empty once it has finished. Weir
-   * 0.7 and earlier set neither this field nor can_retry, retry_effect or cancelled_schedule_time.
+   * Why the delivery is unfinished, as human-readable text whose wording may change. Empty once it has finished.
    *
    * @generated from field: string waiting_for = 16;
    */
@@ -191,7 +190,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
 
   /**
    * The event's subject. Empty without the unrestricted scope events.read, for a tenant token, if the event is erased or no longer
-   * stored, and in the event's own journey. Weir 0.9 and earlier never set it.
+   * stored, and in the event's own journey.
    *
    * @generated from field: string event_subject = 23;
    */
@@ -434,22 +433,21 @@ export type ListDeliveriesRequest = Message<"weir.v1.ListDeliveriesRequest"> & {
 
   /**
    * Only deliveries of events with exactly this type. Only for tenants' subscriptions: other deliveries do not record their
-   * type. Like the search for a webhook-id, it reads deliveries until the page is full. A server of Weir 0.3 ignores it.
+   * type. Like the search for a webhook-id, it reads deliveries until the page is full.
    *
    * @generated from field: string event_type = 9;
    */
   eventType: string;
 
   /**
-   * Only deliveries that are overdue. A server of Weir 0.8 ignores it.
+   * Only deliveries that are overdue.
    *
    * @generated from field: bool overdue = 10;
    */
   overdue: boolean;
 
   /**
-   * Only these deliveries. Like the search for a webhook-id, it reads deliveries until the page is full. A server of Weir 0.8
-   * ignores it, so check selection_applied.
+   * Only these deliveries. Like the search for a webhook-id, it reads deliveries until the page is full.
    *
    * @generated from field: weir.v1.DeliverySelection selection = 11;
    */
@@ -485,21 +483,21 @@ export type ListDeliveriesResponse = Message<"weir.v1.ListDeliveriesResponse"> &
 
   /**
    * Retention has removed none of the deliveries that were created at or after this time. It is the start of 1970 if none was
-   * ever removed. Set only on the last page, if the request names one subscription and has since. Weir 0.7 and earlier never set it.
+   * ever removed. Set only on the last page, if the request names one subscription and has since.
    *
    * @generated from field: google.protobuf.Timestamp kept_since = 3;
    */
   keptSince?: Timestamp | undefined;
 
   /**
-   * True if the request had a selection, and the server applied it to this page.
+   * True if the request had a selection. Only the command line and the console of Weir 0.12 need it.
    *
    * @generated from field: bool selection_applied = 4;
    */
   selectionApplied: boolean;
 
   /**
-   * The subscription has existed with its current filter since this time. Set with kept_since, but not by Weir 0.8.
+   * The subscription has existed with its current filter since this time. Set with kept_since.
    *
    * @generated from field: google.protobuf.Timestamp filter_since = 5;
    */
@@ -507,7 +505,7 @@ export type ListDeliveriesResponse = Message<"weir.v1.ListDeliveriesResponse"> &
 
   /**
    * When `weir restore` last put the database on hold, if it ever has. Deliveries that were created between the backup and
-   * this time are gone. Set with kept_since, but not by Weir 0.8.
+   * this time are gone. Set with kept_since.
    *
    * @generated from field: google.protobuf.Timestamp restore_time = 6;
    */
@@ -1045,8 +1043,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   state: RecoveryState;
 
   /**
-   * What the recovery does. A server of Weir 0.4 leaves it unspecified if it does not know the mode, or if there is a
-   * filter.
+   * What the recovery does.
    *
    * @generated from field: weir.v1.RecoveryMode mode = 4;
    */
@@ -1774,7 +1771,7 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
 
   /**
    * The version of the consumer's own code, such as a commit, with the same limits as `consumer`. Each attempt records
-   * the name and the version. Weir 0.8 and earlier reject it in JSON, and ignore it in binary requests.
+   * the name and the version.
    *
    * @generated from field: string consumer_version = 13;
    */
@@ -1798,8 +1795,7 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
 
   /**
    * Up to 500 leases to acknowledge first, as AckDeliveries does. They are committed before a long poll begins, and
-   * even if Weir then refuses to lease more. Pass them to AckDeliveries if the call fails, or if its response lacks
-   * accepts_acks.
+   * even if Weir then refuses to lease more. Pass them to AckDeliveries if the call fails.
    *
    * @generated from field: repeated string ack_ids = 5;
    */
@@ -1906,8 +1902,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   rateLimited: boolean;
 
   /**
-   * Always true. Servers of Weir 0.6 and earlier do not set it. They ignore the request's fields from number 5 on
-   * in a binary request, and reject them in JSON.
+   * Always true. Only the SDKs of Weir 0.12 need it.
    *
    * @generated from field: bool accepts_acks = 4;
    */
@@ -1938,14 +1933,14 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   mayPrefetch: boolean;
 
   /**
-   * Always true: the server applies ReleaseDeliveriesRequest.backoff. Servers of Weir 0.9 and earlier do not set this field.
+   * Always true. Only the SDKs of Weir 0.12 need it.
    *
    * @generated from field: bool accepts_backoff = 11;
    */
   acceptsBackoff: boolean;
 
   /**
-   * True if the next long poll may have a wait_id. Servers of Weir 0.7 and earlier never set it.
+   * True if the next long poll may have a wait_id.
    *
    * @generated from field: bool may_hand_over = 8;
    */
@@ -1960,8 +1955,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   waited?: Duration | undefined;
 
   /**
-   * True if the next call may have a next_wait_id. False if this call could not resume a long poll that Weir had kept
-   * open. Weir 0.9 and earlier never set it.
+   * True if the next call may have a next_wait_id. False if this call could not resume a long poll that Weir had kept open.
    *
    * @generated from field: bool may_keep_wait = 12;
    */
@@ -2053,7 +2047,7 @@ export type PulledDelivery = Message<"weir.v1.PulledDelivery"> & {
 
   /**
    * Set if the subscription has fair_by. It is an opaque text that is the same for all deliveries of one fairness
-   * group. The events that lack the field are a group too. Weir 0.8 and earlier never set it.
+   * group. The events that lack the field are a group too.
    *
    * @generated from field: string group = 9;
    */
@@ -2061,7 +2055,7 @@ export type PulledDelivery = Message<"weir.v1.PulledDelivery"> & {
 
   /**
    * True if the retry schedule has no retry after this attempt, so a nack fails the delivery permanently. A delivery
-   * without this flag can still expire before its next attempt. Weir 0.9 and earlier never set it.
+   * without this flag can still expire before its next attempt.
    *
    * @generated from field: bool last_attempt = 10;
    */
@@ -2097,7 +2091,7 @@ export type AckDeliveriesRequest = Message<"weir.v1.AckDeliveriesRequest"> & {
 
   /**
    * The ids in ack_ids for which no handler ran, because the consumer's inbox had already handled the event. Their attempts are
-   * recorded as skipped. Weir 0.9 and earlier reject this field in JSON, and ignore it in binary requests.
+   * recorded as skipped.
    *
    * @generated from field: repeated string skipped_ack_ids = 3;
    */
@@ -2274,8 +2268,7 @@ export type ReleaseDeliveriesRequest = Message<"weir.v1.ReleaseDeliveriesRequest
   /**
    * Postpones the deliveries until this time, at most 90 days from now, and by at least a second. Later deliveries of
    * an ordered key wait. A delivery that would be past its maximum age by then fails as EXPIRED at once. A tenant's
-   * deliveries cannot be postponed. A server of Weir 0.6 ignores it, so set it only if the pull's response had
-   * accepts_acks.
+   * deliveries cannot be postponed.
    *
    * @generated from field: google.protobuf.Timestamp due_time = 3;
    */
@@ -2283,8 +2276,7 @@ export type ReleaseDeliveriesRequest = Message<"weir.v1.ReleaseDeliveriesRequest
 
   /**
    * Postpones the deliveries like due_time, but for this long, so that the caller's clock does not matter. From 0 to 90
-   * days. This field takes precedence over due_time. Weir 0.7 rejects it in JSON. It ignores the field in binary
-   * requests, so set due_time as well in a binary request.
+   * days. This field takes precedence over due_time.
    *
    * @generated from field: google.protobuf.Duration delay = 4;
    */
@@ -2294,8 +2286,7 @@ export type ReleaseDeliveriesRequest = Message<"weir.v1.ReleaseDeliveriesRequest
    * Keeps the deliveries from being handed out for this long, at most 5 minutes, for a client that cannot begin them
    * now. Other deliveries go first meanwhile, but later deliveries of an ordered key wait. Unlike postponed deliveries,
    * these deliveries become late as usual, and may belong to a tenant. A delivery that would be past its maximum age by
-   * then fails as EXPIRED at once. This field cannot be combined with due_time or delay. Weir 0.8 and earlier reject it
-   * in JSON, and ignore it in binary requests.
+   * then fails as EXPIRED at once. This field cannot be combined with due_time or delay.
    *
    * @generated from field: google.protobuf.Duration backoff = 5;
    */
@@ -2453,8 +2444,7 @@ export type ExtendLeasesResponse = Message<"weir.v1.ExtendLeasesResponse"> & {
 
   /**
    * True if the subscription hands out no deliveries now, because it is paused or disabled, or Weir is on hold after a
-   * restore. The leases were extended. Release the deliveries that you have not started to process. Weir 0.8 and
-   * earlier never set it.
+   * restore. The leases were extended. Release the deliveries that you have not started to process.
    *
    * @generated from field: bool paused = 3;
    */
@@ -2894,8 +2884,7 @@ export const DeliveryService: GenService<{
   },
   /**
    * Counts a subscription's deliveries by their latest attempt: by its error, its consumer or that consumer's version. The
-   * summary is computed for each call, from at most 100,000 deliveries, or 10,000 for a tenant token. Weir 0.8 and earlier lack
-   * this method.
+   * summary is computed for each call, from at most 100,000 deliveries, or 10,000 for a tenant token.
    *
    * @generated from rpc weir.v1.DeliveryService.SummarizeDeliveries
    */
@@ -2945,7 +2934,7 @@ export const DeliveryService: GenService<{
   /**
    * Immediately retries a subscription's deliveries that are waiting for a retry, up to 50,000 in one call. Scheduled
    * and failed deliveries stay as they are. The call neither resumes the subscription nor closes its circuit. With
-   * `expect`, it makes Weir look for the follow-ups of overdue deliveries now. Weir 0.7 and earlier lack this method.
+   * `expect`, it makes Weir look for the follow-ups of overdue deliveries now.
    *
    * @generated from rpc weir.v1.DeliveryService.RetryWaitingDeliveries
    */
@@ -2955,8 +2944,7 @@ export const DeliveryService: GenService<{
     output: typeof RetryWaitingDeliveriesResponseSchema;
   },
   /**
-   * Like RetryWaitingDeliveries, but only for the deliveries that match a DeliverySelection. Weir 0.8 and earlier lack
-   * this method.
+   * Like RetryWaitingDeliveries, but only for the deliveries that match a DeliverySelection.
    *
    * @generated from rpc weir.v1.DeliveryService.RetrySelectedDeliveries
    */
@@ -2998,8 +2986,7 @@ export const DeliveryService: GenService<{
   },
   /**
    * Like RecoverDeliveries, but only for the deliveries that match a DeliverySelection. It creates no delivery. With
-   * RECOVERY_MODE_FAILED or RECOVERY_MODE_ALL, it also immediately retries the selected deliveries that are waiting for
-   * a retry. Weir 0.8 and earlier lack this method.
+   * RECOVERY_MODE_FAILED or RECOVERY_MODE_ALL, it also immediately retries the selected deliveries that are waiting for a retry.
    *
    * Errors: as for RecoverDeliveries.
    *
@@ -3032,8 +3019,8 @@ export const DeliveryService: GenService<{
     output: typeof CancelDeliveriesResponseSchema;
   },
   /**
-   * Like RecoverDeliveries, but without a filter. Use RecoverDeliveries instead, unless the server runs Weir 0.4 or
-   * earlier, which has only this method.
+   * Like RecoverDeliveries, but without a filter. Use RecoverDeliveries instead. This method exists only for the
+   * command line of Weir 0.12.
    *
    * @generated from rpc weir.v1.DeliveryService.StartRecovery
    */
@@ -3122,7 +3109,7 @@ export const DeliveryService: GenService<{
     output: typeof NackDeliveriesResponseSchema;
   },
   /**
-   * Fails leased deliveries as REJECTED, without a retry. Servers of Weir 0.5 lack this method.
+   * Fails leased deliveries as REJECTED, without a retry.
    *
    * @generated from rpc weir.v1.DeliveryService.RejectDeliveries
    */
@@ -3134,7 +3121,7 @@ export const DeliveryService: GenService<{
   /**
    * Gives back leased deliveries that the client has not begun to process. They use no attempt, and keep their places
    * in the queue. Deliveries that CancelDeliveries selected meanwhile are cancelled. With due_time or delay, the call
-   * postpones the deliveries. With backoff, it lets other deliveries go first. Servers of Weir 0.5 lack this method.
+   * postpones the deliveries. With backoff, it lets other deliveries go first.
    *
    * @generated from rpc weir.v1.DeliveryService.ReleaseDeliveries
    */
@@ -3144,8 +3131,7 @@ export const DeliveryService: GenService<{
     output: typeof ReleaseDeliveriesResponseSchema;
   },
   /**
-   * Sends a heartbeat for a pull consumer that is too busy to pull, or reports that the consumer is stopping. Weir 0.6
-   * and earlier lack this method.
+   * Sends a heartbeat for a pull consumer that is too busy to pull, or reports that the consumer is stopping.
    *
    * @generated from rpc weir.v1.DeliveryService.ReportConsumer
    */

@@ -93,8 +93,7 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
 
   /**
    * Each delivery is due this long after its event was accepted, or recorded in an outbox. At most 90 days. A change
-   * affects only new deliveries. A delay cannot be combined with coalescing, and a tenant's subscription cannot have a
-   * delay. A server of Weir 0.6 ignores this field, and leaves it out of its response.
+   * affects only new deliveries. A delay cannot be combined with coalescing, and a tenant's subscription cannot have a delay.
    *
    * @generated from field: google.protobuf.Duration delay = 22;
    */
@@ -102,8 +101,7 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
 
   /**
    * A delivery that stays unfinished for this long is late, which the subscription's condition reports. This setting
-   * does not change how events are delivered. From 1 minute to 30 days; unset means 15 minutes. A server of Weir 0.7
-   * ignores this field, and leaves it out of its response.
+   * does not change how events are delivered. From 1 minute to 30 days; unset means 15 minutes.
    *
    * @generated from field: google.protobuf.Duration late_after = 23;
    */
@@ -115,8 +113,7 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
    * pause ended, whichever is later. Weir's own events and recoveries do not count. From 1 minute to 62 days. A
    * tenant's subscription cannot set this field.
    *
-   * With neither a destination nor `expect`, the subscription has no deliveries. A server of Weir 0.8 ignores this field, and leaves
-   * it out of its response.
+   * With neither a destination nor `expect`, the subscription has no deliveries.
    *
    * @generated from field: google.protobuf.Duration expect_every = 24;
    */
@@ -133,7 +130,6 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   /**
    * Publish a `weir.subscription.event_failed` event for each delivery that fails permanently, unless the failed event is one of
    * Weir's own. A cancellation or an erasure is not a failure. It needs a destination, and a tenant's subscription cannot have it.
-   * A server of Weir 0.9 ignores this field, and leaves it out of its response.
    *
    * @generated from field: bool failure_events = 26;
    */
@@ -189,8 +185,7 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
   etag: string;
 
   /**
-   * Output only. The server's judgement of the subscription's state and health. Weir 0.5.0 and earlier do not set this
-   * field.
+   * Output only. The server's judgement of the subscription's state and health.
    *
    * @generated from field: weir.v1.SubscriptionCondition condition = 21;
    */
@@ -771,8 +766,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
    * The number of attempts after which a delivery fails, from 1 to 101, or to 21 for a tenant's subscription. With 1, a failure is
    * not retried. If there are too few delays, the last delay repeats. Default: one more than the number of delays.
    *
-   * Delivery is still at least once: after a crash, an event can arrive more often. A server of Weir 0.9 ignores this field, and
-   * leaves it out of its response.
+   * Delivery is still at least once: after a crash, an event can arrive more often.
    *
    * @generated from field: int32 max_attempts = 5;
    */
@@ -992,7 +986,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
 
   /**
    * How the backlog has changed in about the last minute. GetSubscription sets it if there is a backlog, and lists do
-   * not. It is absent if the subscription coalesces or has `expect`, and while no worker of Weir 0.9 or later counts
+   * not. It is absent if the subscription coalesces or has `expect`, and while no worker counts
    * the finished deliveries.
    *
    * @generated from field: weir.v1.BacklogTrend backlog_trend = 27;
@@ -1166,7 +1160,6 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
 
   /**
    * Create the subscription disabled, with this reason of at most 1,024 bytes. It sends nothing until ResumeSubscription.
-   * Weir 0.3 ignores this field, so first check that `validate_only` returns the reason.
    *
    * @generated from field: string disabled_reason = 6;
    */
@@ -1175,8 +1168,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
   /**
    * Also deliver the stored events whose time is this or later. It cannot be in the future. A recovery queues them, and
    * counts against a tenant's limits. An ordered subscription sends nothing until they are queued, and delivers them
-   * before all new events, in log order. With `expect`, Weir looks for the follow-ups of these events. A server of Weir
-   * 0.6 ignores this field, so first check that `validate_only` returns health.catch_up.
+   * before all new events, in log order. With `expect`, Weir looks for the follow-ups of these events.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 7;
    */
@@ -2360,8 +2352,7 @@ export const SubscriptionService: GenService<{
     output: typeof UpdateSubscriptionResponseSchema;
   },
   /**
-   * Checks an update and returns its result, but changes nothing and sends no handshake. This is not a `validate_only`
-   * field of UpdateSubscription, because Weir 0.3 would ignore that and make the change.
+   * Checks an update and returns its result, but changes nothing and sends no handshake.
    *
    * Scopes and errors: as UpdateSubscription.
    *

@@ -95,8 +95,7 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
   letterTopicRecords?: bigint | undefined;
 
   /**
-   * How many dead letters need attention. A record that has failed several times counts once. Absent if the server is
-   * version 0.1.0.
+   * How many dead letters need attention. A record that has failed several times counts once. Always set.
    *
    * @generated from field: optional int64 unresolved = 8;
    */
