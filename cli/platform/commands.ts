@@ -136,7 +136,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
       "Move the events from PostgreSQL to OpenSearch",
       () => Promise.resolve({ define: defineStore }),
     ],
-    ["log", "Move the event log to Kafka, or decompress it", () => Promise.resolve({ define: defineLog })],
+    ["log", "Move the event log to Kafka", () => Promise.resolve({ define: defineLog })],
   ]),
 ];
 
@@ -177,7 +177,7 @@ const MOVE_EXIT_CODES = {
 
 function defineLog(log: WeirCommand): void {
   log
-    .description(`Move an installation's event log from PostgreSQL to Kafka, or decompress it. ${SETTINGS}`)
+    .description(`Move an installation's event log from PostgreSQL to Kafka. ${SETTINGS}`)
     .exitCodes(MOVE_EXIT_CODES);
   const move = log.command("move");
   move
@@ -188,14 +188,6 @@ function defineLog(log: WeirCommand): void {
     .option("--yes", "carry out the plan, instead of only showing it")
     .exitCodes(MOVE_EXIT_CODES)
     .handler(() => execScript("log", "workers/log-move/main.ts", argumentsOf(move)));
-  log
-    .command("decompress")
-    .description(
-      "Rewrite the compressed batches of the log in PostgreSQL as uncompressed batches. Only a rollback from Weir 0.6.0 to 0.5.0 needs this. " +
-        "After an interruption, run it again.",
-    )
-    .exitCodes({ 0: "done", 1: "invalid settings, or a failure" })
-    .handler(() => execScript("log", "lib/event-log/postgres/decompress-command.ts", []));
 }
 
 function defineStore(store: WeirCommand): void {

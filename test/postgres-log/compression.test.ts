@@ -2,9 +2,7 @@ import { randomBytes } from "node:crypto";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 
 import { createTestDatabase } from "../support/database.ts";
-import { decompressLog, openHarness } from "../support/event-log/postgres-harness.ts";
-
-// test/upgrade/rolling.suite.ts has the version gate, and what the previous release does with a compressed batch.
+import { openHarness } from "../support/event-log/postgres-harness.ts";
 
 const database = await createTestDatabase();
 const harness = openHarness(database.url);
@@ -72,17 +70,3 @@ test.for([
   await db.pool.query(`update event_log.batch set records = ${damaged} where ${OF_TOPIC}`, [at.topic]);
   await expect(read(at, 1)).rejects.toThrow("the batch at offset 0 is damaged");
 });
-
-test(
-  "`weir log decompress` rewrites every compressed batch, and changes no record",
-  { tags: "slow" },
-  async () => {
-    const values = [...Array.from({ length: 70 }, repetitive), Buffer.alloc(1)];
-    const partitions = [await append(values), await append(values)];
-    expect(await decompressLog(database.url)).toBe(`Decompressed ${partitions.length * 70} batches.\n`);
-    for (const at of partitions) {
-      expect(await formatsOf(at.topic)).not.toContain(COMPRESSED);
-      expect(await read(at, 1_000_000)).toEqual(values.map(hex));
-    }
-  },
-);

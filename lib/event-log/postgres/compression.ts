@@ -13,7 +13,7 @@ const MAX_SHARE = 0.8;
 const PARAMS = { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_checksumFlag]: 1 };
 
 /** SQL: whether the column `records` is compressed. */
-export const IS_COMPRESSED: string = `get_byte(substring(records for 1), 0) = ${VERSION}`;
+const IS_COMPRESSED = `get_byte(substring(records for 1), 0) = ${VERSION}`;
 
 /** SQL: the length of the column `records` once it is decompressed. */
 export const PLAIN_BYTES: string = `case when ${IS_COMPRESSED}

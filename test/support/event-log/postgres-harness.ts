@@ -1,7 +1,4 @@
-import { execFile } from "node:child_process";
 import { hostname } from "node:os";
-import { join } from "node:path";
-import { promisify } from "node:util";
 
 import { type EventLog } from "#event-log/log.ts";
 import { openPostgresLog } from "#event-log/postgres/index.ts";
@@ -28,12 +25,6 @@ export function openLogAt(
 ): EventLog {
   const config = loadConfig(["database", "topics"], { WEIR_DATABASE_URL: url });
   return openPostgresLog(config, postgresTopicTable({ ...config.topics, ...topics }), log);
-}
-
-/** Runs `weir log decompress` on the database at `url`, and returns what it printed. */
-export async function decompressLog(url: string): Promise<string> {
-  const args = [join(import.meta.dirname, "../../../cli/weir.mjs"), "log", "decompress"];
-  return (await promisify(execFile)(process.execPath, args, { env: { WEIR_DATABASE_URL: url } })).stdout;
 }
 
 /** Opens a harness. Its topics go with the database. */
