@@ -236,20 +236,6 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
       ).toMatchObject([nobody, nobody]);
     });
 
-    it("is nobody, and not an earlier consumer, if Weir 0.8 leased it", async () => {
-      const queue = await fixtureOf().pull();
-      await queue.publish("a");
-      const subscription = queue.name;
-      const [pulled] = (await api().pullDeliveries({ subscription, consumer: "earlier" })).deliveries;
-      const [id, leasedAt] = pulled!.ackId.split("-");
-      await queryOnce(
-        fixtureOf().weir.databaseUrl,
-        `update delivery.delivery set leased_at = leased_at + '1 us' where id = ${id}`,
-      );
-      await api().ackDeliveries({ subscription, ackIds: [`${id}-${BigInt(leasedAt!) + 1n}`] });
-      expect((await queue.delivery("a")).attempts).toMatchObject([{ consumer: "", principal: "" }]);
-    });
-
     it("has no principal for a tenant", async () => {
       const { clients } = fixtureOf();
       await clients.eventTypes.updateEventType({

@@ -39,13 +39,10 @@ const FIELDS = {
 export async function raiseWatermark(db: Database, topic: string, storedUntil: bigint): Promise<void> {
   await orm(db.pool)
     .insert(watermarks)
-    .values({ topic, storedUntil, verifiedUntil: storedUntil })
+    .values({ topic, storedUntil })
     .onConflictDoUpdate({
       target: watermarks.topic,
-      set: {
-        storedUntil: sql`greatest(${watermarks.storedUntil}, excluded.stored_until)`,
-        verifiedUntil: sql`greatest(${watermarks.verifiedUntil}, excluded.verified_until)`,
-      },
+      set: { storedUntil: sql`greatest(${watermarks.storedUntil}, excluded.stored_until)` },
     });
 }
 

@@ -65,7 +65,7 @@ returning epoch, generation, next_offset, high_water, last_record_offset, last_r
   select to_offset from consumer.skip
   where skip.group_id = known.group_id and skip.topic = known.topic and skip.partition = known.partition and recorded_at >= known.log_since
   order by from_offset desc limit 1
-) as skipped_to, batches = 0 and generation = 1 and (log_id <> '${REJECTED_LOG}' or exists (select from admin.restore)) as has_begun,
+) as skipped_to, next_offset is null and generation = 1 and (log_id <> '${REJECTED_LOG}' or exists (select from admin.restore)) as has_begun,
   (select pg_postmaster_start_time()::text from event_log.topic where name = known.topic) as server_start,
   (select date_part('epoch', last_stored_at) * 1000 from admin.restore where released_at is null) as backup_time`;
 

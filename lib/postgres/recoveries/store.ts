@@ -5,7 +5,7 @@ import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
-import { FILTERED, recoveries } from "../schema/tables/recoveries.ts";
+import { recoveries } from "../schema/tables/recoveries.ts";
 import { isOverBudget } from "../tenants/budget.ts";
 import { type ChildRef, isIn, isParentOf, type SubscriptionSet } from "../subscriptions/restriction.ts";
 
@@ -49,10 +49,9 @@ export async function startRecovery(
     .where(and(eq(recoveries.subscription, key), IS_RUNNING));
   if (running !== undefined) return { recovery: { ...running, subscriptionId }, isNew: false };
   if (tenant !== null && (await countRunning(tx, tenant)) >= limit) return "limit";
-  const mode = range.filter === "" && !range.selection ? range.mode : sql`${range.mode + FILTERED}`;
   const [row] = await orm(tx)
     .insert(recoveries)
-    .values({ ...range, mode, subscription: key, startedBy })
+    .values({ ...range, subscription: key, startedBy })
     .returning();
   await announceJob(tx);
   return { recovery: { ...row!, subscriptionId }, isNew: true };

@@ -42,9 +42,6 @@ export const IS_LEASE_EXPIRED: string = `(${IS.leased} and ${unindexed("due_at <
 /** SQL: when a delivery's age starts. Weir 0.6 and earlier wrote `age_from` only if there was a maximum age. */
 export const AGE_START = "coalesce(age_from, created_at)";
 
-/** SQL: who holds a leased delivery, for `parseLeaseholder`. Null if Weir 0.8 leased it, which leaves an earlier holder in the row. */
-export const LEASEHOLDER = "case when leased_by_at = leased_at then leased_by end";
-
 /** Hides a condition from the planner, so that it cannot choose an index for it. */
 export function unindexed(condition: string): string {
   return `case when ${condition} then true else false end`;
@@ -64,6 +61,7 @@ const MAX_EARLIER_HOLDERS = 10;
 const END_LEASE = `leased_at = null,
   earlier_holders = (array_prepend(leased_by, array_remove(earlier_holders, leased_by)))[:${MAX_EARLIER_HOLDERS}]`;
 const RELEASE = `${END_LEASE}, due_at = ${notEarly("queued_at")}`;
+// Only Weir 0.12 reads `leased_by_at`. It shows no holder unless that equals `leased_at`.
 const NO_HOLDER = "leased_by = null, leased_by_at = null";
 const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
 const UNCANCEL = "failure_reason = null, cancelled_at = null";

@@ -106,8 +106,6 @@ test.concurrent("a loss period contains the lost events, however long the group 
   await raiseWatermark();
   await broker.deleteRecords(topic, 0, 2n);
   await raiseWatermark();
-  // As a worker of Weir 0.10 does.
-  await db.pool.query("update consumer.watermark set stored_until = now()");
   await storeUpTo(fixture, 3n);
   const [loss] = await lossesOf(fixture);
   expect(loss!.offsets).toEqual([{ partition: 0, from: 1n, to: 2n, count: 1n }]);

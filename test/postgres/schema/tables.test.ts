@@ -22,6 +22,7 @@ interface Table {
   readonly primaryKey: readonly string[];
 }
 
+// Drizzle names every column that it knows. So a column that the next release drops is marked as unused, and has no definition.
 const MIGRATED_TABLES = `
 select nspname || '.' || relname as name,
   (
@@ -29,6 +30,7 @@ select nspname || '.' || relname as name,
       'type', format_type(atttypid, atttypmod), 'notNull', attnotnull, 'hasDefault', atthasdef or attidentity <> ''
     ))
     from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped
+      and coalesce(col_description(attrelid, attnum), '') not like 'Unused, %'
   ) as columns,
   array(
     select attname::text from pg_constraint join pg_attribute on attrelid = conrelid and attnum = any(conkey)

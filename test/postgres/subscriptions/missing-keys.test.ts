@@ -15,10 +15,10 @@ beforeAll(async () => {
     from (values ('acme/old', 'old key secrets', null), ('acme/new', 'new key secrets', null),
       ('acme/keyless', null, null), ('acme/deleted', 'lost keysecrets', now())) as given (id, secrets, deleted_at);
     insert into delivery.queue (subscription, last_success_at) select key, now() + '1 s' from delivery.subscription;
-    insert into delivery.worker (name, key_ids, alive_until, leases_on_demand)
-    select name, key_ids::bytea[], now() + alive::interval, true
+    insert into delivery.worker (name, key_ids, alive_until)
+    select name, key_ids::bytea[], now() + alive::interval
     from (values ('both keys', '{"old key ", "new key "}', '1 h'), ('old key', '{"old key "}', '1 h'),
-      ('version 0.3', null, '1 h'), ('gone', '{}', '-1 h')) as given (name, key_ids, alive)`);
+      ('gone', '{}', '-1 h')) as given (name, key_ids, alive)`);
 });
 
 test("only a live worker that lacks a key in use is reported", async () => {
@@ -26,7 +26,6 @@ test("only a live worker that lacks a key in use is reported", async () => {
   expect(workers.map(({ worker, lacksKey }) => [worker, lacksKey])).toEqual([
     ["both keys", false],
     ["old key", true],
-    ["version 0.3", false],
   ]);
 });
 

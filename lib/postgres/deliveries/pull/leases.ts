@@ -12,7 +12,7 @@ import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { and, eq, type SQL, sql } from "../../db/drizzle.ts";
 import { type Orm, prepared } from "../../db/orm.ts";
-import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED, LEASEHOLDER } from "../../schema/delivery-states.ts";
+import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { skipsOldLeases } from "../../schema/delivery-lookups.ts";
 import { blockHandovers, type QueueLock } from "../../subscriptions/queue.ts";
@@ -266,7 +266,7 @@ function selectLeased(db: Orm, condition: SQL) {
       isInRun: sql<boolean>`${sql.raw(IS.inRun)}`,
       isHandedOver: sql<boolean>`${sql.raw(IS.handedOver)}`,
       suspicion: deliveries.suspicion,
-      holder: sql<string | null>`${sql.raw(LEASEHOLDER)}`,
+      holder: deliveries.leasedBy,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
       ageFrom: sql<number>`date_part('epoch', ${sql.raw(AGE_START)}) * 1000`,
       now: sql<number>`date_part('epoch', statement_timestamp()) * 1000`,

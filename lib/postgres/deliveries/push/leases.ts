@@ -271,8 +271,8 @@ export async function renewQueues(
 
 // The commit does not wait for the disk. If a crash of PostgreSQL loses an announcement, the worker's next one replaces it.
 const ANNOUNCE = `
-insert into delivery.worker (name, alive_until, leases_on_demand, key_ids, clock_offset_ms)
-values ($1, ${leaseEnd("$2")}, true, $3, $4)
+insert into delivery.worker (name, alive_until, key_ids, clock_offset_ms)
+values ($1, ${leaseEnd("$2")}, $3, $4)
 on conflict (name) do update set alive_until = excluded.alive_until, clock_offset_ms = excluded.clock_offset_ms
 returning set_config('synchronous_commit', 'off', true)`;
 

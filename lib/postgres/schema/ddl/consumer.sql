@@ -20,6 +20,7 @@ begin
   new.last_record_checksum := null;
   return new;
 end $$;
+COMMENT ON FUNCTION consumer.forget_last_record() IS 'Clears a checkpoint''s last record when the checkpoint accepts another log, as a restart, a takeover or an operator''s SQL can make it do.';
 
 CREATE FUNCTION consumer.forget_leader_epoch() RETURNS trigger
     LANGUAGE plpgsql
@@ -29,6 +30,7 @@ begin
   new.epoch_end := null;
   return new;
 end $$;
+COMMENT ON FUNCTION consumer.forget_leader_epoch() IS 'Clears the remembered leader when the partition belongs to another log, or ends before the end that this leader reported.';
 
 CREATE FUNCTION consumer.open_loss_period(lost_topic text, watermark timestamp with time zone, is_replaced boolean) RETURNS timestamp with time zone
     LANGUAGE plpgsql
@@ -73,7 +75,7 @@ CREATE FUNCTION consumer.record_loss(lost_topic text, lost_partition integer, lo
     AS $$
   insert into consumer.lost_offsets as known (topic, since, partition, from_offset, to_offset, count)
   values (
-    lost_topic, consumer.open_loss_period(lost_topic, (select verified_until from consumer.watermark where topic = lost_topic), false),
+    lost_topic, consumer.open_loss_period(lost_topic, (select stored_until from consumer.watermark where topic = lost_topic), false),
     lost_partition, lost_from, lost_to, lost_to - lost_from)
   on conflict (topic, since, partition) do update
   set from_offset = least(known.from_offset, excluded.from_offset), to_offset = greatest(known.to_offset, excluded.to_offset),
@@ -89,6 +91,7 @@ begin
   perform consumer.open_loss_period(new.topic, (select stored_until from consumer.watermark where topic = new.topic), true);
   return null;
 end $$;
+COMMENT ON FUNCTION consumer.record_loss_period() IS 'Opens a loss period at the watermark when a checkpoint accepts a recreated or truncated log.';
 
 CREATE FUNCTION consumer.record_lost_skip() RETURNS trigger
     LANGUAGE plpgsql
@@ -104,6 +107,7 @@ begin
   end if;
   return null;
 end $$;
+COMMENT ON FUNCTION consumer.record_lost_skip() IS 'Adds the offsets that a checkpoint skips as LOST to a loss period.';
 
 CREATE FUNCTION consumer.record_server_change() RETURNS trigger
     LANGUAGE plpgsql
@@ -112,6 +116,7 @@ begin
   perform event_log.record_server_change();
   return null;
 end $$;
+COMMENT ON FUNCTION consumer.record_server_change() IS 'Records a change of server when a worker takes over a partition of the log in this database, before it stores a record with a reused offset.';
 
 CREATE TABLE consumer.checkpoint (
     next_offset bigint,
@@ -141,7 +146,7 @@ COMMENT ON COLUMN consumer.checkpoint.records IS 'The number of records consumed
 COMMENT ON COLUMN consumer.checkpoint.owner IS 'The worker that last took over the partition.';
 COMMENT ON COLUMN consumer.checkpoint.log_id IS 'The id of the topic in the event log. If null, the next read sets it. If empty, the log ends below next_offset, and the partition is stopped until an operator acts.';
 COMMENT ON COLUMN consumer.checkpoint.log_since IS 'When reading the current log began. Older rows with the same offsets are from before the topic was recreated or truncated.';
-COMMENT ON COLUMN consumer.checkpoint.batches IS 'Unused, but Weir 0.5 increments it.';
+COMMENT ON COLUMN consumer.checkpoint.batches IS 'Unused, but Weir 0.12 names it in its statements.';
 COMMENT ON COLUMN consumer.checkpoint.last_record_offset IS 'The offset of the last record that the checkpoint has passed in this log. Null if it is not known.';
 COMMENT ON COLUMN consumer.checkpoint.last_record_checksum IS 'The checksum of that record. If the log has a different record there, it has gone backwards and reused its offsets.';
 
@@ -276,7 +281,7 @@ CREATE TABLE consumer.loss_period (
 COMMENT ON TABLE consumer.loss_period IS 'Events that were accepted in this period may have left the event log before they were stored.';
 COMMENT ON COLUMN consumer.loss_period.since IS 'The watermark at the time. If there was none, -infinity or a time at the start of 1970.';
 COMMENT ON COLUMN consumer.loss_period.is_log_replaced IS 'The topic was recreated or truncated, so Weir cannot count the lost records.';
-COMMENT ON COLUMN consumer.loss_period.is_failover IS 'The log is in this database, and lost its newest records in a failover or a restore. is_log_replaced is then true as well, so that Weir 0.11 reports a truncated topic.';
+COMMENT ON COLUMN consumer.loss_period.is_failover IS 'The log is in this database, and lost its newest records in a failover or a restore. is_log_replaced is then true as well, because the lost records cannot be counted.';
 
 CREATE TABLE consumer.lost_offsets (
     from_offset bigint NOT NULL,
@@ -386,7 +391,7 @@ CREATE TABLE consumer.watermark (
     verified_until timestamp with time zone
 );
 COMMENT ON TABLE consumer.watermark IS 'Every record that the topic accepted before this time has been processed.';
-COMMENT ON COLUMN consumer.watermark.verified_until IS 'Like stored_until, which Weir 0.10 also raises past records that the log has lost. Null if only Weir 0.10 or older has written the row.';
+COMMENT ON COLUMN consumer.watermark.verified_until IS 'Unused, but Weir 0.12 names it in its statements.';
 
 ALTER TABLE ONLY consumer.checkpoint
     ADD CONSTRAINT checkpoint_pkey PRIMARY KEY (group_id, topic, partition);

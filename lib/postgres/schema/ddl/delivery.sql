@@ -42,14 +42,6 @@ begin
   return (select version from delivery.subscription_list);
 end $$;
 
-CREATE FUNCTION delivery.lock_subscription_list() RETURNS uuid
-    LANGUAGE plpgsql
-    AS $$
-begin
-  perform delivery.reject_old_version();
-  return null;
-end $$;
-
 CREATE TABLE delivery.subscription (
     key integer NOT NULL,
     uid uuid DEFAULT gen_random_uuid() NOT NULL,
@@ -146,22 +138,7 @@ begin
   order by occurred_at, event_hash;
   return null;
 end $$;
-
-CREATE FUNCTION delivery.reject_old_version() RETURNS void
-    LANGUAGE plpgsql
-    AS $$
-begin
-  raise object_not_in_prerequisite_state using
-    message = 'Weir 0.1 and 0.2 cannot use this database any more. Stop this process, and start the current version. No event is lost.';
-end $$;
-
-CREATE FUNCTION delivery.reject_old_worker() RETURNS trigger
-    LANGUAGE plpgsql
-    AS $$
-begin
-  perform delivery.reject_old_version();
-  return new;
-end $$;
+COMMENT ON FUNCTION delivery.record_unsuccessful() IS 'Remembers how the removed deliveries ended that did not succeed, whichever statement removes them.';
 
 CREATE FUNCTION delivery.require_version() RETURNS trigger
     LANGUAGE plpgsql
@@ -288,7 +265,7 @@ COMMENT ON COLUMN delivery.delivery.wait_id IS 'The waiting pull to which storin
 COMMENT ON COLUMN delivery.delivery.overdue IS 'Why the last look for its event''s follow-up found none: NO_FOLLOW_UP or NO_VALUE. It means nothing once the delivery has finished.';
 COMMENT ON COLUMN delivery.delivery.postpone_count IS 'How often a consumer has postponed it. Weir 0.8 and earlier do not count.';
 COMMENT ON COLUMN delivery.delivery.leased_by IS 'Who pulled it: the name of the consumer, its version and its principal, with tabs between them.';
-COMMENT ON COLUMN delivery.delivery.leased_by_at IS 'The leased_at of that pull. Weir 0.8 sets neither column, so after its pulls the two times differ.';
+COMMENT ON COLUMN delivery.delivery.leased_by_at IS 'The leased_at of that pull. Weir 0.12 shows who holds a lease only if the two times are equal.';
 COMMENT ON COLUMN delivery.delivery.earlier_holders IS 'The latest values of leased_by whose leases ended without an attempt. Cleared when a handler succeeds.';
 
 ALTER TABLE delivery.delivery ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
@@ -456,16 +433,16 @@ CREATE TABLE delivery.recovery (
     CONSTRAINT recovery_state_check CHECK ((state = ANY (ARRAY['RUNNING'::text, 'COMPLETED'::text, 'CANCELLED'::text])))
 )
 WITH (fillfactor='50');
-COMMENT ON COLUMN delivery.recovery.mode IS 'With a filter it ends in _FILTERED, so that Weir 0.4 does not show it as a recovery of the whole range.';
+COMMENT ON COLUMN delivery.recovery.mode IS 'Weir 0.12 and earlier append _FILTERED if it has a filter or a selection. Readers ignore that suffix.';
 COMMENT ON COLUMN delivery.recovery.cursor IS 'How far planning has read.';
 COMMENT ON COLUMN delivery.recovery.planned IS 'All its items are written, so queueing can begin.';
 COMMENT ON COLUMN delivery.recovery.by_failure_time IS 'since and until are times of failure, not event times.';
-COMMENT ON COLUMN delivery.recovery.steps IS 'Unused, but Weir 0.5 increments it.';
+COMMENT ON COLUMN delivery.recovery.steps IS 'Unused, but Weir 0.12 names it in its statements.';
 COMMENT ON COLUMN delivery.recovery.log_ends IS 'The end offsets of the event log when a cancellation started.';
 COMMENT ON COLUMN delivery.recovery.pass_started_at IS 'When a cancellation last began to read the queue from its front.';
 COMMENT ON COLUMN delivery.recovery.unstored IS 'How many records below log_ends were not stored at that time.';
 COMMENT ON COLUMN delivery.recovery.is_catch_up IS 'It was created with its subscription, and queues the events from the start time on.';
-COMMENT ON COLUMN delivery.recovery.selection IS 'Narrows it by error, consumer, version or time of finishing. Its mode then ends in _FILTERED.';
+COMMENT ON COLUMN delivery.recovery.selection IS 'Narrows it by error, consumer, version or time of finishing.';
 
 ALTER TABLE delivery.recovery ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME delivery.recovery_id_seq
@@ -540,9 +517,9 @@ CREATE TABLE delivery.worker (
 )
 WITH (fillfactor='50');
 COMMENT ON TABLE delivery.worker IS 'The workers that have the deliver role.';
-COMMENT ON COLUMN delivery.worker.leases_on_demand IS 'Always true. Weir 0.2 does not set it, and is rejected.';
+COMMENT ON COLUMN delivery.worker.leases_on_demand IS 'Unused, but Weir 0.12 names it in its statements.';
 COMMENT ON COLUMN delivery.worker.started_at IS 'When the worker first announced itself.';
-COMMENT ON COLUMN delivery.worker.key_ids IS 'The ids of its WEIR_SECRET_KEYS. Encrypted secrets start with such an id. Null for Weir 0.3.';
+COMMENT ON COLUMN delivery.worker.key_ids IS 'The ids of its WEIR_SECRET_KEYS. Encrypted secrets start with such an id.';
 COMMENT ON COLUMN delivery.worker.clock_offset_ms IS 'How far its clock is ahead of the database''s, or if negative behind. 0 unless that is enough to matter.';
 
 ALTER TABLE ONLY delivery.attempt_count
@@ -683,9 +660,6 @@ CREATE INDEX subscription_max_age_idx ON delivery.subscription USING btree (key)
 COMMENT ON INDEX delivery.subscription_max_age_idx IS 'Finds the subscriptions that have a maximum age.';
 COMMENT ON INDEX delivery.subscription_pkey IS 'Finds a subscription by its key, by which the other tables refer to it.';
 
-CREATE INDEX subscription_special_tenant_idx ON delivery.subscription USING btree (key) WHERE ((deleted_at IS NULL) AND (tenant ~ '[^A-Za-z0-9._:-]'::text));
-COMMENT ON INDEX delivery.subscription_special_tenant_idx IS 'No query of a supported release uses it. It has the subscriptions of tenants whose ids contain special characters.';
-
 CREATE INDEX subscription_tenant_idx ON delivery.subscription USING btree (tenant, id) WHERE (deleted_at IS NULL);
 COMMENT ON INDEX delivery.subscription_tenant_idx IS 'Loads and lists the subscriptions of one tenant, or of the operator.';
 COMMENT ON INDEX delivery.unsuccessful_pkey IS 'Finds an event''s rows for its journey, and the rows of expired events to delete them.';
@@ -703,8 +677,6 @@ CREATE TRIGGER record_filter_change BEFORE UPDATE OF filter ON delivery.subscrip
 CREATE TRIGGER record_purged AFTER DELETE ON delivery.delivery REFERENCING OLD TABLE AS removed FOR EACH STATEMENT EXECUTE FUNCTION delivery.record_purged();
 
 CREATE TRIGGER record_unsuccessful AFTER DELETE ON delivery.delivery REFERENCING OLD TABLE AS removed FOR EACH STATEMENT EXECUTE FUNCTION delivery.record_unsuccessful();
-
-CREATE TRIGGER reject_old_worker BEFORE INSERT ON delivery.worker FOR EACH ROW WHEN ((NOT new.leases_on_demand)) EXECUTE FUNCTION delivery.reject_old_worker();
 
 CREATE TRIGGER require_special_ids BEFORE UPDATE OF owner ON delivery.publisher FOR EACH ROW WHEN ((new.owner IS NOT NULL)) EXECUTE FUNCTION delivery.require_version();
 

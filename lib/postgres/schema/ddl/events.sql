@@ -60,14 +60,6 @@ CREATE FUNCTION events.blocks_of(moment timestamp with time zone, type text, sou
     LANGUAGE sql IMMUTABLE PARALLEL SAFE
     RETURN ARRAY[events.block_of('24:00:00'::interval, moment), (events.block_of('03:00:00'::interval, moment) + 1), (events.block_of('00:10:00'::interval, moment) + 2), (events.block_of('00:00:30'::interval, moment) + 3), ((events.block_of('24:00:00'::interval, moment) + 1024) + (hashtext(type) & 1023)), ((events.block_of('24:00:00'::interval, moment) + 2048) + (hashtext(source) & 1023)), ((events.block_of('24:00:00'::interval, moment) + 3072) + (hashtext(subject) & 63))];
 
-CREATE FUNCTION events.clear_readable_data() RETURNS trigger
-    LANGUAGE plpgsql
-    AS $$
-begin
-  new.readable_data := null;
-  return new;
-end $$;
-
 CREATE FUNCTION events.day_of(moment timestamp with time zone) RETURNS timestamp with time zone
     LANGUAGE sql IMMUTABLE PARALLEL SAFE
     RETURN date_bin('24:00:00'::interval, moment, '2000-01-01 00:00:00+00'::timestamp with time zone);
@@ -79,6 +71,7 @@ begin
   new.located := '{}';
   return new;
 end $$;
+COMMENT ON FUNCTION events.forget_located() IS 'Clears the recorded indices after a commit that did not record its own, such as one by weir store move.';
 
 CREATE FUNCTION events.is_skewed(occurred_at timestamp with time zone, receive_time timestamp with time zone) RETURNS boolean
     LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -579,8 +572,6 @@ ALTER INDEX events.event_shape_idx ATTACH PARTITION events.event_default_shape_d
 ALTER INDEX events.event_terms_idx ATTACH PARTITION events.event_default_terms_blocks_of_idx;
 
 ALTER INDEX events.event_receive_idx ATTACH PARTITION events.event_default_timezone_timezone1_idx;
-
-CREATE TRIGGER clear_readable_data BEFORE UPDATE ON events.event FOR EACH ROW WHEN (((new.data IS NULL) AND (new.readable_data IS NOT NULL))) EXECUTE FUNCTION events.clear_readable_data();
 
 CREATE TRIGGER forget_located BEFORE UPDATE OF commits ON events.committed_offsets FOR EACH ROW WHEN ((new.located_commits = old.located_commits)) EXECUTE FUNCTION events.forget_located();
 

@@ -19,8 +19,6 @@ export const checkpoints = consumer.table(
     epoch: int8().notNull(),
     generation: int8().notNull().default(1n),
     records: int8().notNull().default(0n),
-    /** Unused, but Weir 0.5 increments it. */
-    batches: int8().notNull().default(0n),
     lastRecordOffset: int8("last_record_offset"),
     lastRecordChecksum: integer("last_record_checksum"),
     logId: text("log_id"),

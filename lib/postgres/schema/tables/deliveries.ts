@@ -206,8 +206,6 @@ export const notices = schema.table(
 export const deliveryWorkers = schema.table("worker", {
   name: text().primaryKey(),
   aliveUntil: timestampMicros("alive_until").notNull(),
-  /** Must be true: that is how the database tells a current worker from one of Weir 0.2. */
-  leasesOnDemand: boolean("leases_on_demand").notNull().default(false),
   startedAt: defaultNow("started_at"),
   keyIds: bytea("key_ids").array(),
   clockOffsetMs: doublePrecision("clock_offset_ms").notNull().default(0),

@@ -15,7 +15,7 @@ const defaultNow = (name: string) =>
 
 type Mode = "FAILED" | "MISSING" | "ALL" | "UNDO_CANCEL" | "CANCEL";
 
-/** The stored mode of a recovery with a filter or a selection ends in this, so that Weir 0.4 takes it for no mode that it knows. */
+/** Weir 0.12 and earlier append this to the stored mode of a recovery with a filter or a selection. */
 export const FILTERED = "_FILTERED";
 
 const mode = customType<{ data: Mode; driverData: string }>({
@@ -41,8 +41,6 @@ export const recoveries = schema.table("recovery", {
   until: timestampMicros(),
   byFailureTime: boolean("by_failure_time").notNull().default(false),
   isCatchUp: boolean("is_catch_up").notNull().default(false),
-  /** Unused, but Weir 0.8 names it in its statements. */
-  steps: int8().notNull().default(0n),
   cursor: jsonb().$type<readonly string[]>(),
   planned: boolean().notNull().default(false),
   retried: int8().notNull().default(0n),

@@ -32,8 +32,6 @@ export const alertState = pgSchema("admin").table("alert_state", {
 export const watermarks = pgSchema("consumer").table("watermark", {
   topic: text().primaryKey(),
   storedUntil: timestampMicros("stored_until").notNull(),
-  /** Like `storedUntil`, which Weir 0.10 also raises past lost records. */
-  verifiedUntil: timestampMicros("verified_until"),
 });
 
 /** The periods whose events may have left the log before they were stored. Functions in the database add them. */

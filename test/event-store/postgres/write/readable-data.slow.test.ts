@@ -36,7 +36,7 @@ async function idsWhere(condition: string): Promise<readonly string[]> {
   return (await suite.db.pool.query<{ id: string }>(text)).rows.map(({ id }) => id);
 }
 
-test("only a payload that PostgreSQL cannot read as it is has a copy, and Weir 0.3 does not try to read it", async () => {
+test("only a payload that PostgreSQL cannot read as it is has a copy", async () => {
   const copied = ["cut-emoji", "nul", "bom", "utf-16", "lines", "form", "latin1"];
   expect(await idsWhere("readable_data is not null")).toEqual(copied);
   expect(await idsWhere("data_form not in ('j', 't')")).toEqual(copied);
@@ -46,11 +46,6 @@ test("only a payload that PostgreSQL cannot read as it is has a copy, and Weir 0
 test("an erasure removes the copy", async () => {
   await erase({ db: suite.db, store: createEventStore(suite.db) }, events, Date.now());
   expect(await idsWhere("readable_data is not null")).toEqual([]);
-});
-
-test("an erasure by Weir 0.3, which does not know the copy, removes it too", async () => {
-  await suite.db.pool.query("update events.event set data = null, data_form = null where id <> 'form'");
-  expect(await idsWhere("readable_data is not null")).toEqual(["form"]);
 });
 
 test("rows that Weir 0.3 stored cause no error, and are found only where they match", async () => {
