@@ -106,17 +106,14 @@ test("an installation whose indices were taken over neither starts nor deletes t
 
 test("an index of Weir 0.3 is marked if the database lists it, and is otherwise not adopted", async () => {
   const cluster = await openPrefix();
-  const { db, migrate, owners, runTask, write } = await install(cluster);
+  const { db, migrate, owners, write } = await install(cluster);
   await migrate();
   await addIndex(db.pool, await createUnmarked(cluster, "2020.02.02"));
   expect(await owners()).toContain("unmarked");
   await migrate();
   expect(await owners()).toEqual(new Set(["own"]));
 
-  // An old worker creates these during the upgrade.
-  await addIndex(db.pool, await createUnmarked(cluster, "2020.03.03"));
   await createUnmarked(cluster, "2020.01.01");
-  await runTask("marking indices");
   expect(await owners()).toEqual(new Set(["own", "unknown"]));
   await expect(migrate()).rejects.toThrow(/may belong.*2020\.01\.01.*--take-over/);
   await expect(write(OLD)).rejects.toThrow(FLAG);

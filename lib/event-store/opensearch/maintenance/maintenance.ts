@@ -11,7 +11,6 @@ import { listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { spanOf } from "../index-ranges.ts";
 import { createUpcomingIndices, finishRemovals } from "../indices.ts";
-import { markIndices, readClusterIndices } from "../marks.ts";
 import { layoutOf } from "../writer.ts";
 import { expunge } from "./expunge.ts";
 import { checkForLosses } from "./losses.ts";
@@ -67,7 +66,6 @@ export function createOpenSearchMaintenance({
         everyMs: 0,
         run: () => createUpcomingIndices(cluster, db, layoutOf(cluster, retention)),
       },
-      { name: "marking indices", everyMs: 0, run: () => markListed(cluster, db) },
       {
         name: "checking for lost events",
         everyMs: 0,
@@ -80,14 +78,4 @@ export function createOpenSearchMaintenance({
     upkeep: IDLE,
     indexing: IDLE,
   };
-}
-
-/** Marks the indices that workers of Weir 0.3 have created since the last migration. */
-async function markListed(cluster: Cluster, db: Database): Promise<void> {
-  const found = await readClusterIndices(cluster, db.pool);
-  await markIndices(
-    cluster,
-    db.pool,
-    found.filter(({ owner }) => owner === "unmarked"),
-  );
 }
