@@ -14,9 +14,9 @@ export function digestOf(secret: string): string {
 }
 
 /** Makes a secret that starts with the prefix. */
-export function createSecret(prefix: string, toDigest: (secret: string) => string = digestOf): NewSecret {
+export function createSecret(prefix: string): NewSecret {
   const secret = prefix + randomBytes(32).toString("hex");
-  return { secret, hash: Buffer.from(toDigest(secret), "hex") };
+  return { secret, hash: Buffer.from(digestOf(secret), "hex") };
 }
 
 /** Returns a function that finds the bearer token in an Authorization header, if the token starts with the prefix. */

@@ -60,7 +60,7 @@ export function createTenantService(
       fields.check("description", checkLabel(description));
       fields.throwIfInvalid();
       const createdAt = BigInt(Date.now()) * 1_000n;
-      const { secret, hash } = generateSecret(tenant);
+      const { secret, hash } = generateSecret();
       const values = {
         tenant,
         hash,

@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { createContextValues } from "@connectrpc/connect";
 import { afterEach, expect, expectTypeOf, test, vi } from "vitest";
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
@@ -10,7 +11,7 @@ import { createTokenLookup, createViewerKeys, type LookUpToken } from "./token-l
 import { createTenantTokens, generateSecret, rejectOthers } from "./tokens.ts";
 import { signViewerSecret } from "./viewer-secret.ts";
 
-const { secret, hash } = generateSecret("acme");
+const { secret, hash } = generateSecret();
 const { tailEvents } = TailService.method;
 const HEADER = `Bearer ${secret}`;
 const FOUND: FoundToken = {
@@ -29,6 +30,16 @@ const FOUND: FoundToken = {
 const NO_KEYS = createViewerKeys(async () => [], {} as Logger);
 
 afterEach(() => void vi.useRealTimers());
+
+test("a token that Weir 0.12 made for a tenant with special characters is looked up by the hash that it stored", async () => {
+  const special = `weir_tt_x${"0f".repeat(32)}`;
+  const stored = createHash("sha256").update(` ${special}`).digest("hex");
+  const lookUp: LookUpToken = async (digest) => (digest === stored ? FOUND : undefined);
+  const authenticate = createTenantTokens(lookUp, NO_KEYS, DEFAULT_TENANT_LIMITS).authenticateOr(
+    rejectOthers,
+  );
+  expect(await authenticate(`Bearer ${special}`)).toMatchObject({ tenant: { id: "acme" } });
+});
 
 test.each([
   ["another server deletes it", () => Promise.resolve(undefined), "The token is unknown"],

@@ -2,7 +2,6 @@ import { type DescMethod } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { DEFAULT_TENANT_LIMITS, type TenantLimits } from "#core/tenants/limits.ts";
-import { hasSpecialCharacters } from "#core/tenants/tenant.ts";
 import { type FoundToken } from "#postgres/tenants/tokens.ts";
 import {
   type AnyCaller,
@@ -38,10 +37,7 @@ export const NO_TENANT = "";
 
 /** Lets secret scanners recognise a leaked token, and tells it from a JSON Web Token. */
 const PREFIX = "weir_tt_";
-/**
- * Starts the secrets of tenants whose ids have special characters. They are hashed in a way that Weir 0.3 cannot find, because
- * it would show the events of the tenant "a" to "a/b".
- */
+/** Weir 0.12 and earlier gave this prefix to the secrets of tenants whose ids have special characters, and stored another hash for them. */
 const SPECIAL_PREFIX = `${PREFIX}x`;
 const secretIn = secretReader(PREFIX);
 const viewerSecretIn = secretReader(VIEWER_PREFIX);
@@ -73,8 +69,8 @@ export const rejectOthers: Authenticate = async (header) => ({
 });
 
 /** Makes the secret of a new token, and the hash to store. */
-export function generateSecret(tenant: string): NewSecret {
-  return createSecret(hasSpecialCharacters(tenant) ? SPECIAL_PREFIX : PREFIX, tokenDigestOf);
+export function generateSecret(): NewSecret {
+  return createSecret(PREFIX);
 }
 
 function tokenDigestOf(secret: string): string {

@@ -18,11 +18,6 @@ export function isTenantId(text: string): boolean {
   return PLAIN.test(text) || (!UNUSABLE.test(text) && encodeUtf8(text).byteLength <= MAX_BYTES);
 }
 
-/** Whether an id has more than ASCII letters, digits and `._:-`. Weir 0.3 does not know such ids. */
-export function hasSpecialCharacters(id: string): boolean {
-  return !PLAIN.test(id);
-}
-
 /** The tenant that an event belongs to. Undefined if its extension is missing or is no tenant id. */
 export function tenantOf({ extensions }: Pick<CloudEvent, "extensions">): string | undefined {
   const value = extensions.get(TENANT_EXTENSION);
