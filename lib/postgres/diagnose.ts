@@ -342,7 +342,7 @@ async function checkProcesses(client: pg.Client): Promise<Result> {
   if (older.length === 0) return ok("No older server or worker is connected.");
   return note(
     `An older version of Weir is running: ${listProcesses(older)}.`,
-    "Upgrade or stop it. Until then, features that it would mishandle are refused.",
+    "Upgrade or stop it before you use the new features of this version.",
   );
 }
 

@@ -58,7 +58,7 @@ export function openOutboxes(
   const { config, resources } = process;
   const log = process.log.scope("outbox");
   const pool = {
-    // Not "weir server": in Weir's own database, the version gate would take it for an older one.
+    // Not "weir server": in Weir's own database, `weir migrate` and `weir doctor` would take it for an older one.
     applicationName: "weir outbox monitor",
     poolSize: POOL_SIZE,
     connectTimeoutMs: config.database.connectTimeoutMs,

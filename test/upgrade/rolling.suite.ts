@@ -52,8 +52,8 @@ export function describeRollingUpgrades(versions: readonly Release[]): void {
   });
 }
 
-/** Whether this code has a gated feature that the release lacks. */
-async function lacksFeature(root: string): Promise<boolean> {
+/** Whether the release has a lower feature level than this code. */
+async function hasLowerLevel(root: string): Promise<boolean> {
   const gate = (await import(join(root, "lib/postgres/db/version-gate.ts"))) as {
     SHOW_FEATURE_LEVEL: string;
   };
@@ -115,7 +115,7 @@ function declareTests(version: Release): void {
   /** The requests that repeated an event, or that reached a webhook while it had another. */
   const faults = () => ({ repeated: receiver.requests.length - sent, overlaps });
 
-  /** What the version gate finds, as `weir doctor` reports it. */
+  /** What `weir doctor` says about older processes. */
   const olderProcesses = async (): Promise<string | undefined> =>
     (await diagnose(installation.databaseUrl, { WEIR_KAFKA_BROKERS: installation.brokers }))[
       "PostgreSQL processes"
@@ -221,10 +221,10 @@ function declareTests(version: Release): void {
   );
 
   test(
-    "the version gate names each process of the release until it has stopped, if it lacks a feature",
+    "`weir doctor` names each process of the release until it has stopped, if its level is lower",
     { timeout: SLOW },
     async () => {
-      const [both, server] = (await lacksFeature(installation.released.root))
+      const [both, server] = (await hasLowerLevel(installation.released.root))
         ? [/running: a server at 127.0.0.1 .*, a worker at 127.0.0.1 /, /running: a server at [^,]*$/]
         : [NO_OLDER, NO_OLDER];
       expect(await olderProcesses()).toMatch(both);

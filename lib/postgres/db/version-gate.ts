@@ -9,19 +9,8 @@ import { queryRow } from "./sessions/connection.ts";
 /** The oldest release that may run beside this code. The migrations record the same in migration.minimum_version. */
 export const MINIMUM = { version: "0.12.0", level: 32 } as const;
 
-/**
- * What an older process would mishandle, named so that "Cannot use NAME" reads well. The levels count on from the
- * minimum's, so only append, and do so in the commit that implements the feature.
- */
-const FEATURES = [
-  "the features of this release", // level 33
-] as const;
-
-/** A feature that needs every process to know it. */
-export type GatedFeature = (typeof FEATURES)[number];
-
-/** This code's feature level. */
-export const FEATURE_LEVEL: number = MINIMUM.level + FEATURES.length;
+/** This code's feature level. Processes are compared by it, so each minor release has a higher one. */
+export const FEATURE_LEVEL = 33;
 
 const LOCK_CLASS = "pg_catalog.hashtext('weir.feature_level')";
 
@@ -48,15 +37,11 @@ select array(
 ) as processes`;
 
 /**
- * Names the servers and workers that are connected to this database and lack a feature, by default the newest one. An
- * example is "a worker at 10.0.0.7 (backend pid 4711)". Those of one kind and address count as one. Call it outside a
- * transaction.
+ * Names the servers and workers of older releases that are connected to this database. An example is "a worker at 10.0.0.7
+ * (backend pid 4711)". Those of one kind and address count as one. Call it outside a transaction.
  */
-export async function findOlderProcesses(
-  db: Pick<pg.ClientBase, "query">,
-  feature: GatedFeature = FEATURES.at(-1)!,
-): Promise<readonly string[]> {
-  return await findProcesses(db, findBelow(MINIMUM.level + FEATURES.indexOf(feature) + 1));
+export function findOlderProcesses(db: Pick<pg.ClientBase, "query">): Promise<readonly string[]> {
+  return findProcesses(db, findBelow(FEATURE_LEVEL));
 }
 
 /** If servers or workers below the minimum version are connected, a sentence that names them. */

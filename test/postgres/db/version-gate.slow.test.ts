@@ -1,13 +1,8 @@
-import { Code, createContextValues } from "@connectrpc/connect";
 import pg from "pg";
 import { expect, it } from "vitest";
 
-import { type Database } from "#postgres/db/pool.ts";
-import { findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
+import { FEATURE_LEVEL, findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
 
-import { type Caller, callerKey } from "../../../server/auth/auth.ts";
-import { requireFeature } from "../../../server/rpc/version-gate.ts";
-import { rejectionOf } from "../../support/server/clients.ts";
 import { createOwnedDatabase, queryOnce } from "../../support/postgres/owned-database.ts";
 import { openDatabase, useDatabase } from "../../support/postgres/fixture.ts";
 
@@ -24,12 +19,6 @@ async function connect(url: string, name: string, level?: number) {
     await client.query("select pg_advisory_lock_shared(hashtext('weir.feature_level'), $1)", [level]);
   const { rows } = await client.query<{ pid: number }>("select pg_backend_pid() as pid");
   return { pid: rows[0]!.pid, [Symbol.asyncDispose]: () => client.end() };
-}
-
-function pass(replica: Database, caller: Partial<Caller> = {}): Promise<void> {
-  const values = createContextValues().set(callerKey, caller as Caller);
-  const databases = { adminDatabase: suite.db, progressDatabase: replica };
-  return requireFeature(databases, "the features of this release", { values });
 }
 
 it("names the servers and workers below the level, once each, until they are gone", async () => {
@@ -67,11 +56,11 @@ it("lets no session below the minimum version advance a checkpoint, even without
   await advance(MINIMUM.level);
 });
 
-it("keeps the level of a feature", async () => {
-  await using _server = await connect(suite.url, "weir server", 33);
-  expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toEqual([]);
-  await using _worker = await connect(suite.url, "weir workers", 32);
-  expect(await findOlderProcesses(suite.db.pool, "the features of this release")).toHaveLength(1);
+it("names a process of the minimum version, and none of this version", async () => {
+  await using _server = await connect(suite.url, "weir server", FEATURE_LEVEL);
+  expect(await findOlderProcesses(suite.db.pool)).toEqual([]);
+  await using _worker = await connect(suite.url, "weir workers", MINIMUM.level);
+  expect(await findOlderProcesses(suite.db.pool)).toHaveLength(1);
 });
 
 it("ignores newer processes, commands and other databases", async () => {
@@ -104,18 +93,4 @@ it("tells the processes of another role apart, though not their address", async 
   await current.pool.query("select");
   await using worker = await connect(owned.superuserUrl, "weir workers");
   expect(await findOlderProcesses(db.pool)).toEqual([`a worker (backend pid ${worker.pid})`]);
-});
-
-it("refuses a call for a server that only the read replica sees, and does not tell a tenant where it is", async () => {
-  await pass(other.db);
-  await using _server = await connect(other.url, "weir server");
-  const refusal = { code: Code.FailedPrecondition, reason: "OLDER_VERSION_RUNNING" };
-  expect(await rejectionOf(pass(other.db))).toMatchObject({
-    ...refusal,
-    message: expect.stringContaining("a server at 127.0.0.1") as string,
-  });
-  expect(await rejectionOf(pass(other.db, { tenant: { id: "acme" } as never }))).toMatchObject({
-    ...refusal,
-    message: expect.not.stringContaining("127.0.0.1") as string,
-  });
 });
