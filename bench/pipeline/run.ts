@@ -11,7 +11,7 @@ import { compareStores } from "./opensearch.ts";
 
 // `npm run bench -- pipeline`: measures events from an HTTP request to a searchable row, with every role running, for
 // this checkout and a released commit in turns. It reads CPU time and memory from /proc, so it needs Linux.
-// `--kafka` puts the event log in Kafka, which releases before 0.4.0 need. `--opensearch` compares the two stores of this
+// `--kafka` puts the event log in Kafka. `--opensearch` compares the two stores of this
 // checkout instead (opensearch.ts). `--github` sends payloads like GitHub's, and by default a tenth as many.
 
 type Result = Stored & Accepted;

@@ -1,13 +1,8 @@
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-import {
-  checkOutReleased,
-  LATEST_RELEASE,
-  RELEASES,
-  libraryFile,
-} from "../../test/support/programs/released.ts";
+import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../test/support/programs/released.ts";
 import { choose, positive } from "./options.ts";
 import { printRow } from "./report.ts";
 import { printRatio, type Target } from "./rounds.ts";
@@ -24,7 +19,7 @@ export interface Version {
   readonly postgresSettings: Readonly<Record<string, string>>;
 }
 
-/** The `parseArgs` options that {@link compareVersions} reads. `--against` takes any commit. */
+/** The `parseArgs` options that {@link compareVersions} reads. `--against` takes any commit since 0.8.0. */
 export const VERSION_OPTIONS: Readonly<
   Record<"against" | "versions" | "rounds", { type: "string"; default: string }>
 > = {
@@ -104,19 +99,15 @@ export function currentVersion(): Promise<Version> {
   return versionAt(ROOT);
 }
 
-/** The version in a folder. 0.1.0 has no flags or settings, and runs with the defaults of Node.js and PostgreSQL. */
+/** The version in a folder. */
 export async function versionAt(root: string): Promise<Version> {
-  const [flagsFile, settingsFile] = [
-    libraryFile(root, "runtime/node-flags.json"),
-    join(root, "dev/database/settings.ts"),
-  ];
-  const flags = (existsSync(flagsFile) ? JSON.parse(readFileSync(flagsFile, "utf8")) : {}) as Record<
-    string,
-    string[]
-  >;
-  const { LAUNCHER_SETTINGS = {} } = (
-    existsSync(settingsFile) ? await import(pathToFileURL(settingsFile).href) : {}
-  ) as { LAUNCHER_SETTINGS?: Record<string, string> };
+  const flagsFile = join(root, "lib/runtime/node-flags.json");
+  const flags = JSON.parse(readFileSync(flagsFile, "utf8")) as Record<string, string[]>;
+  const { LAUNCHER_SETTINGS } = (await import(
+    pathToFileURL(join(root, "dev/database/settings.ts")).href
+  )) as {
+    LAUNCHER_SETTINGS: Record<string, string>;
+  };
   return {
     root,
     nodeFlags: (name) => [...(flags["all"] ?? []), ...(flags[name] ?? [])],

@@ -44,7 +44,7 @@ describe.runIf(hasHistory())("an outbox that an earlier release installed", () =
   ): Promise<void> {
     await record(shop.app, { id, subject: "k" });
     const { createRelay } = await import(join(previous, "workers/outbox/relay.ts"));
-    const { openOutboxDatabase } = await import(libraryFile(previous, "postgres/outbox/database.ts"));
+    const { openOutboxDatabase } = await import(join(previous, "lib/postgres/outbox/database.ts"));
     const limits = { poolSize: 3, connectTimeoutMs: 5_000, timeoutMs: 20_000 };
     await using db = openOutboxDatabase({ ...limits, id: "shop", url: shop.relayUrl, log: silentLogger });
     const old = version === "previous" && { create: createRelay, db };
