@@ -59,7 +59,7 @@ const CHOOSE = `
 insert into admin.event_log as log (kind) values ($1)
 on conflict (is_only) do update set kind = excluded.kind where not log.is_used`;
 
-// Weir 0.3 does not call admin.use_event_log, and OpenSearch needs Kafka.
+// A database from Weir 0.3 has no record that it uses Kafka, and OpenSearch needs Kafka.
 const KEEP_KAFKA_IF_NEEDED = `
 update admin.event_log set is_used = true
 where kind = 'kafka' and not is_used and (

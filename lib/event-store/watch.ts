@@ -112,7 +112,7 @@ export function createChoiceWatch(
 async function checkMarks(db: Database, config: OpenSearchConfig): Promise<boolean> {
   await using cluster = await openCluster(config);
   const found = await readClusterIndices(cluster, db.probes, CLUSTER_TIMEOUT_MS).catch(() => undefined);
-  // An unknown index may be one that a worker of Weir 0.3 is about to list. Until then it is neither read nor deleted.
+  // An unknown index is neither read nor deleted, so it is no reason to exit.
   assertOwn(found?.filter(({ owner }) => owner === "foreign") ?? []);
   return found !== undefined;
 }

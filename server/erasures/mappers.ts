@@ -134,7 +134,7 @@ export function readContaining({ filter, reason, containing }: StartErasureReque
   if (filter !== "")
     fields.check(
       "filter",
-      "With containing, leave filter empty and use containing.filter. An older server would erase all that filter matches.",
+      "With containing, leave filter empty. To narrow the events that are searched, use containing.filter.",
     );
   fields.take(readFilter(narrowing), "containing.filter");
   fields.throwIfInvalid();

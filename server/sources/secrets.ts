@@ -9,7 +9,7 @@ export interface SourceSecrets {
   readonly secret: string;
   /** Valid until the row's `oldSecretExpiresAt`. */
   readonly oldSecret?: string | undefined;
-  /** The source has no secret yet. `secret` is one that nobody knows, with which a server of 0.4 rejects every request. */
+  /** The source has no secret yet. `secret` is then one that nobody knows, so no signature matches it. */
   readonly isPlaceholder?: true;
   /** For a provider whose handshake has one. */
   readonly verifyToken?: string | undefined;

@@ -4,7 +4,7 @@ import { type ViewerKey } from "#postgres/tenants/viewer-keys.ts";
 // A viewer token is not stored. Its secret says what it allows: PREFIX SIGNATURE.KEY.EXPIRY.NONCE.FILTER,
 // followed by .TYPES if it has no tenant.
 
-/** Differs from that of tenant tokens, so that an older server cannot take a viewer for its tenant. */
+/** Differs from that of tenant tokens, so that the prefix alone tells how to verify a token. */
 export const VIEWER_PREFIX = "weir_vt_";
 
 const UUID = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";

@@ -4,10 +4,7 @@ export const CONSUMER_TIMEOUT_MS = 60_000;
 /** The most consumers of one subscription that are listed by name. */
 export const MAX_CONSUMERS = 100;
 
-/**
- * The request header with an id that a consumer chooses at each start. It is not a field of the requests, because Weir 0.7
- * would reject that in JSON.
- */
+/** The request header with an id that a consumer chooses at each start. */
 export const INSTANCE_HEADER = "weir-consumer-instance";
 
 /** The name of `weir deliveries pull --follow`. A person usually runs it, so a short run does not replace a vanished consumer. */

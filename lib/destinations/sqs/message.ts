@@ -11,7 +11,7 @@ import {
 } from "../driver.ts";
 import { readLimits, toLimitFields } from "../limits.ts";
 
-/** What is encrypted of an SQS subscription. Weir 0.3 would post to the queue as to a webhook if this had `keys`. */
+/** What is encrypted of an SQS subscription. */
 export interface SqsSecrets {
   /** Absent after a change of origin erased it. */
   readonly secretAccessKey?: string | undefined;

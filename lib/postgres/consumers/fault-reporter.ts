@@ -26,7 +26,6 @@ export function createFaultReporter(db: Database, log: Logger, roles: readonly R
   let hasReported = false;
   const task = createPeriodicTask("Reporting faults", INTERVAL_MS, log.scope("status"), async () => {
     const found = [
-      // A server of Weir 0.9 expects every fault to have a role.
       ...listProcessFaults().map((fault) => ({ ...fault, role: "process" })),
       ...roles.flatMap(({ name: role, faults = [], postponed = [] }) => [
         ...faults.map((message) => ({ role, message })),

@@ -35,7 +35,7 @@ interface Row {
 const KEYS = "unnest($1::uuid[], $2::timestamptz[]) with ordinality as wanted (event_hash, occurred_at, nth)";
 /** How many kept events with one name a look-up considers. */
 const MAX_NAMESAKES = 100;
-/** Older releases take the lock by this name. */
+/** Every process must take the lock by the same name, also during a rolling upgrade. */
 const LOCK = "hashtext('weir.held-events')";
 
 // An expired event can be sent again with other content, and deliveries then read that one from the store.

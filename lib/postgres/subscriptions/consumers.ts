@@ -8,8 +8,8 @@ import { firstDueOf, leasesOf } from "../schema/delivery-lookups.ts";
 // The programs that pull a subscription. A consumer is live until it says that it stops, or goes silent. A silent one that has a
 // name has vanished, and is remembered until another takes its place.
 //
-// Each instance of a consumer has its own row, whose `name` is the consumer's name, a tab and the instance's id. The id has no
-// column, because Weir 0.8 needs the primary key as it is. Clients that send no id share the row of their name.
+// Each instance of a consumer has its own row, whose `name` is the consumer's name, a tab and the instance's id. Clients that
+// send no id share the row of their name.
 
 /** A consumer that has called Weir within the last minute, and has not stopped. */
 export interface LiveConsumer {

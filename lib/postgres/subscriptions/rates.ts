@@ -26,7 +26,7 @@ export const DELETE_OLD_FINISH_COUNTS =
   "delete from delivery.finish_count where time < now() - interval '2 min'";
 
 // One row about the rows `subscription` and `queue`. The period begins with an interval about a minute ago, and ends at the
-// first notice that is not counted yet. A success without a count means that a worker of Weir 0.8 does the publishing.
+// first notice that is not counted yet. A success without any count is still waiting to be counted, so the rate is not known.
 const FINISHED = `
 select since, until, case when until > since and (count > 0 or (queue.last_success_at >= since) is not true)
   then count / date_part('epoch', until - since) end as per_second

@@ -7,7 +7,7 @@ import { commitOffsets, type PartitionLog } from "./committed-offsets.ts";
 import { type IndexRow } from "./indices.ts";
 
 // An event's time chooses its index, and says nothing about its offset. So each commit records the offsets that went to
-// each index. Weir 0.3 and a move do not, and what they committed counts as being in every index.
+// each index. What a move or Weir 0.3 has committed lacks that record, and counts as being in every index.
 
 /** A record, and the index that has its event. A duplicate counts too, because it may have written the original again. */
 export interface Located extends PartitionLog, LogPosition {

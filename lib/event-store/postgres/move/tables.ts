@@ -34,7 +34,7 @@ export async function resumeRetention(tx: Tx): Promise<void> {
   await tx.query({ text: "drop trigger reject_removal on events.log_floor" });
 }
 
-// A server that still reads this table would return stale results, and its tails would pass over new events. Every version
+// A server that still reads this table would return stale results, and its tails would pass over new events. A server
 // reports this SQLSTATE as DATABASE_UNAVAILABLE, so clients retry and keep their cursors.
 const HIDE = `
 alter table events.event rename to moved_event;

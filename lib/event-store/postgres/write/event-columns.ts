@@ -44,7 +44,7 @@ function toRow(stored: StoredEvent): Row {
   };
 }
 
-/** The columns `data_form` and `readable_data`. Weir 0.3 knows only "j" and "t", and reads `data` for them. */
+/** The columns `data_form` and `readable_data`. Filters read `data` for "j" and "t", and the copy for "J" and "T". */
 function formOf(payload: Payload | undefined): readonly [form?: string, readable?: Uint8Array] {
   if (payload === undefined || payload.kind === "unreadable") return [];
   if (payload.kind === "text") return payload.isVerbatim ? ["t"] : ["T", encodeUtf8(payload.searchable)];

@@ -35,7 +35,7 @@ export function shapeOf(event: CloudEvent, payload: Payload | undefined): bigint
     text += value === undefined ? "-" : "+";
   for (const name of [...extensions.keys()].toSorted()) text += lengthPrefixed(name);
   if (hasPaths) text += `(${pathsOf([payload.root], MAX_PATH)})`;
-  // Weir 0.3 sees no paths in such a row, and must not let it stand in for rows in which it does.
+  // A row that filters read from its copy never stands in for one that they read as it is.
   if (hasPaths && !payload.isVerbatim) text += "~";
   return hashOf(text);
 }
