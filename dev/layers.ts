@@ -30,7 +30,8 @@ const BACKEND = [
 
 /** The layers by folder. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
-  "lib/core": { layers: [], packages: [], packagesIn: { testing: [PROTOBUF] } },
+  // The SDK ships it, so a package must be small and pure, work in browsers and as CommonJS, and be in sdk/package.json.
+  "lib/core": { layers: [], packages: ["@bufbuild/protobuf/wire"], packagesIn: { testing: [PROTOBUF] } },
   "lib/runtime": { layers: ["#core/**"], packages: [NODE, "@opentelemetry/*", "pino", "pino-pretty", "zod"] },
   "lib/postgres-client": { layers: ["#core/**"], packages: [NODE, "pg"] },
   "lib/postgres": {
@@ -94,6 +95,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: [
       NODE,
       PROTOBUF,
+      "@exodus/bytes/encoding-lite.js",
       "commander",
       "csv-parse{,/sync}",
       "jiti",
