@@ -13,10 +13,12 @@ test.each([
 ])("decodes UTF-8, and UTF-16 with a byte order mark (%#)", (bytes) => expect(decodeText(bytes)).toBe(TEXT));
 
 test.each([
-  [Buffer.from("café", "latin1"), "not valid UTF-8"],
-  [utf16("{}"), "without a byte order mark"],
-  [utf16("\ufeff{}").subarray(0, 5), "not valid UTF-16LE"],
-  [Buffer.from("fffe00007b000000", "hex"), "UTF-32"],
-])("guesses nothing else (%#)", (bytes, message) => {
-  expect(() => decodeText(bytes)).toThrow(message);
+  Buffer.from("café", "latin1"),
+  utf16("{}"),
+  utf16("{}").swap16(),
+  utf16("\ufeff{}").subarray(0, 5),
+  Buffer.from("fffe00007b000000", "hex"),
+  Buffer.from("0000feff0000007b", "hex"),
+])("guesses nothing else (%#)", (bytes) => {
+  expect(() => decodeText(bytes)).toThrow("not valid UTF-8, or UTF-16 with a byte order mark");
 });

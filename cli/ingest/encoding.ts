@@ -1,14 +1,11 @@
+import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
 import { InvalidArgumentError } from "commander";
 
-import { detectEncoding } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { ByteReader } from "./byte-reader.ts";
 
-/** Inputs that are not text, by their first bytes in hexadecimal. */
-const ARCHIVES = [
-  { pattern: /^(504b0304|d0cf11e0)/, error: "The input is a workbook or a ZIP archive. Save it as CSV." },
-  { pattern: /^1f8b/, error: "The input is compressed. Use: gunzip -c FILE | weir send -" },
-];
+/** A control character other than white space among the first four. No JSON or CSV starts like that. */
+const NOT_TEXT = /^.{0,3}[^\P{Cc}\s]/su;
 
 /** Parses the value of --encoding into the encoding's standard name. */
 export function encodingName(label: string): string {
@@ -21,12 +18,17 @@ export function encodingName(label: string): string {
 
 /**
  * Converts the input to UTF-8. A byte order mark overrides `encoding`. UTF-8 passes through unchecked, so that an invalid
- * byte affects only its record. Throws a UsageError if any other input cannot be decoded.
+ * byte affects only its record. Throws a UsageError if the input is not text, or if any other encoding is invalid.
  */
-export async function* toUtf8(input: AsyncIterable<Buffer>, encoding?: string): AsyncGenerator<Buffer> {
+export async function* toUtf8(input: AsyncIterable<Buffer>, encoding = "utf-8"): AsyncGenerator<Buffer> {
   const reader = new ByteReader(input);
   await reader.peek(3);
-  const name = detect(reader.bytes.subarray(0, 4), encoding);
+  const name = getBOMEncoding(reader.bytes) ?? encoding;
+  if (NOT_TEXT.test(new TextDecoder(name).decode(reader.bytes.subarray(0, 4))))
+    throw new UsageError(
+      `The input is not ${name} text. Save a workbook as CSV, unpack a compressed file, and save UTF-32 as UTF-8. ` +
+        "For UTF-16 without a byte order mark, add --encoding utf-16le or --encoding utf-16be.",
+    );
   const decoder = new TextDecoder(name, { fatal: true });
   const decode = (chunk: Buffer, stream: boolean): Buffer => {
     try {
@@ -37,14 +39,4 @@ export async function* toUtf8(input: AsyncIterable<Buffer>, encoding?: string): 
   };
   while ((await reader.peek(0)) !== undefined) yield decode(reader.take(reader.bytes.length), true);
   yield decode(Buffer.alloc(0), false);
-}
-
-function detect(start: Buffer, given: string | undefined): string {
-  const archive = ARCHIVES.find(({ pattern }) => pattern.test(start.toString("hex")));
-  if (archive !== undefined) throw new UsageError(archive.error);
-  const { encoding, isMarked } = detectEncoding(start);
-  if (encoding === "utf-32") throw new UsageError("The input is UTF-32. Save it as UTF-8.");
-  if (isMarked) return encoding;
-  if (given !== undefined || encoding === "utf-8") return given ?? encoding;
-  throw new UsageError(`The input looks like UTF-16 without a byte order mark. Add --encoding ${encoding}.`);
 }

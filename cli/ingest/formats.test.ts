@@ -72,6 +72,9 @@ describe("CSV", () => {
     [Buffer.from(clean, "utf16le"), "--encoding utf-16le"],
     [utf16(clean).subarray(0, -1), "not valid utf-16le"],
     ["PK\x03\x04", "workbook"],
+    [Buffer.from("d0cf11e0a1b11ae1", "hex"), "workbook"],
+    [Buffer.from("1f8b0808", "hex"), "compressed"],
+    [Buffer.from("fffe000069000000", "hex"), "UTF-32"],
     ["1,/s,t\n", "No CSV header found"],
     ["id,source,type,extensions_json\n", "CSV from weir export"],
   ])("stops at unreadable input %#", async (input, message) => {
