@@ -1,3 +1,4 @@
+import { base64Decode } from "@bufbuild/protobuf/wire";
 import { Code, ConnectError } from "@connectrpc/connect";
 
 /** The claims of a JWT. Weir accepts only a JWT that names its user in `sub`. */
@@ -11,7 +12,7 @@ export function claimsOf(token: string): Claims | undefined {
   const parts = token.split(".");
   if (parts.length !== 3) return undefined;
   try {
-    const claims = JSON.parse(atob(parts[1]!.replaceAll("-", "+").replaceAll("_", "/"))) as Claims;
+    const claims = JSON.parse(new TextDecoder().decode(base64Decode(parts[1]!))) as Claims;
     return typeof claims.sub === "string" ? claims : undefined;
   } catch {
     return undefined;

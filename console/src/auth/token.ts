@@ -1,3 +1,4 @@
+import { base64Decode } from "@bufbuild/protobuf/wire";
 import { Code, ConnectError } from "@connectrpc/connect";
 
 import { DEFAULT_SCOPE_CLAIMS, readScopes, type ScopeClaims } from "#core/scope-claims.ts";
@@ -61,8 +62,7 @@ async function describe(token: string): Promise<Session | undefined> {
 function decodeJwt(token: string): Session | undefined {
   const payload = /^[\w-]+\.([\w-]+)\.[\w-]+$/.exec(token)?.[1] ?? "";
   try {
-    const binary = atob(payload.replaceAll("-", "+").replaceAll("_", "/"));
-    const json = new TextDecoder().decode(Uint8Array.from(binary, (char) => char.charCodeAt(0)));
+    const json = new TextDecoder().decode(base64Decode(payload));
     const claims = JSON.parse(json) as Record<string, unknown>;
     const { sub, exp } = claims;
     if (typeof sub !== "string" || typeof exp !== "number") return undefined;

@@ -39,7 +39,7 @@ describe("base64", () => {
       maxLength: 12,
     });
     fc.assert(
-      fc.property(nearly, fc.constantFrom("standard" as const, "url" as const), (text, alphabet) => {
+      fc.property(nearly, fc.constantFrom("std" as const, "url" as const), (text, alphabet) => {
         const bytes = decodeBase64(text, alphabet);
         expect(bytes === undefined ? text : encodeBase64(bytes, alphabet)).toBe(text);
       }),

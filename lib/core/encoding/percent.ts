@@ -1,8 +1,8 @@
 import { asciiSet, consistsOf, isHexDigit, LETTERS_AND_DIGITS } from "./ascii.ts";
-import { decodeUtf8, decodeUtf8Lossy, encodeUtf8 } from "./utf8.ts";
+import { decodeUtf8Lossy, encodeUtf8 } from "./utf8.ts";
 
 /** The characters of RFC 3986 § 2.3. */
-export const UNRESERVED: Uint8Array = asciiSet(`${LETTERS_AND_DIGITS}-._~`);
+export const UNRESERVED: Uint8Array = /* @__PURE__ */ asciiSet(`${LETTERS_AND_DIGITS}-._~`);
 
 const HEX = "0123456789ABCDEF";
 
@@ -16,12 +16,13 @@ export function percentEncode(text: string, kept: Uint8Array): string {
   return out;
 }
 
-const INCOMPLETE_ESCAPE = /%(?![\da-f]{2})/i;
-
 /** Percent-decodes once. Returns undefined if a "%" lacks its two hex digits or the result is not UTF-8. */
 export function percentDecode(text: string): string | undefined {
-  if (!text.includes("%")) return text;
-  return INCOMPLETE_ESCAPE.test(text) ? undefined : decodeUtf8(percentDecodeBytes(text));
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Percent-decodes once, to bytes. A "%" that lacks its two hex digits stays. */

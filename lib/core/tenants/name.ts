@@ -1,4 +1,5 @@
-import { encodeUtf8 } from "../encoding/utf8.ts";
+import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
+import { percentDecode, percentEncode } from "../encoding/percent.ts";
 import { type Result } from "../reason.ts";
 import { quote, reject } from "../violations.ts";
 import { isTenantId, TENANT_ID_RULE } from "./tenant.ts";
@@ -12,16 +13,15 @@ export interface TokenName {
 /** The `parent` that stands for every tenant. */
 export const ALL_TENANTS = "tenants/-";
 
-/** Special characters, and "-" by itself, so that no text gives {@link ALL_TENANTS}. */
-const ENCODED = /[^A-Za-z0-9._:-]+|^-$/g;
+const KEPT = /* @__PURE__ */ asciiSet(`${LETTERS_AND_DIGITS}._:-`);
 
 /**
  * Returns a tenant's resource name, such as "tenants/auth0%7C123" for "auth0|123". Every byte but ASCII letters, digits
  * and `._:-` is percent-encoded in upper case. For a text that is no tenant id, the server rejects the result.
  */
 export function formatTenantName(id: string): string {
-  const encode = (byte: number): string => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
-  return `tenants/${id.replace(ENCODED, (text) => Array.from(encodeUtf8(text), encode).join(""))}`;
+  // No text may give ALL_TENANTS.
+  return `tenants/${id === "-" ? "%2D" : percentEncode(id, KEPT)}`;
 }
 
 /**
@@ -30,8 +30,8 @@ export function formatTenantName(id: string): string {
  */
 export function tenantIdIn(name: string): string | undefined {
   const [prefix, encoded = ""] = /^tenants\/([^/]+)/.exec(name) ?? [];
-  const id = decode(encoded);
-  return id !== undefined && formatTenantName(id) === prefix ? id : undefined;
+  const id = percentDecode(encoded);
+  return id !== undefined && isTenantId(id) && formatTenantName(id) === prefix ? id : undefined;
 }
 
 /** Returns the id in `tenants/{tenant}`, or INVALID_NAME on `field`. {@link ALL_TENANTS} names none. */
@@ -45,15 +45,6 @@ export function parseTenantName(name: string, field = "name"): Result<string> {
 /** Tells a caller how to write a tenant's id in a name. */
 export const SPELLING =
   "Percent-encode every character of the tenant's id but ASCII letters, digits and . _ : - in upper case, as in tenants/auth0%7C123.";
-
-function decode(encoded: string): string | undefined {
-  try {
-    const id = decodeURIComponent(encoded);
-    return isTenantId(id) ? id : undefined;
-  } catch {
-    return undefined;
-  }
-}
 
 export function formatTokenName({ tenant, id }: TokenName): string {
   return `${formatTenantName(tenant)}/tokens/${id}`;
