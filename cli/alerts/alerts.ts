@@ -1,9 +1,9 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, WebhookFormat } from "../../sdk/deliveries.ts";
 import { type Chat, chatTemplate } from "../../lib/frontend/deliveries/chat-templates.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { fromMillis } from "../command/duration.ts";
 import { EXIT_CODES } from "../command/subcommand.ts";
 import { describeAttempts } from "../deliveries/format.ts";
 import {
@@ -29,7 +29,10 @@ const PACE = { maxPerSecond: 1, maxInFlight: 1 };
 /** These are the 100 delays that a subscription may have. They last for about seven hours. */
 const RETRY_SECONDS = [2, 5, 10, 15, 30, ...Array<number>(15).fill(60), ...Array<number>(80).fill(300)];
 /** A chat can answer 404 or 403 during an outage of its own. */
-const RETRY = { retryAllStatuses: true, delays: RETRY_SECONDS.map((seconds) => fromMillis(seconds * 1_000)) };
+const RETRY = {
+  retryAllStatuses: true,
+  delays: RETRY_SECONDS.map((seconds) => durationFromMs(seconds * 1_000)),
+};
 const UPDATED_FIELDS = [
   "retry.retry_all_statuses",
   "retry.delays",

@@ -1,5 +1,6 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+
 import { parseDuration } from "../../lib/frontend/duration.ts";
-import { fromMillis } from "./duration.ts";
 import { UsageError } from "./usage-error.ts";
 
 const TIME = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}(?::\d{2})?)(?:\.(\d+))?(Z|[+-]\d{2}:\d{2})$/i;
@@ -22,7 +23,7 @@ export function parseTimestamp(text: string): Timestamp | undefined {
   if (relative !== null) {
     const [, sign, length = "0s"] = relative;
     const ms = parseDuration(length);
-    return ms === undefined ? undefined : fromMillis(Date.now() + (sign === "-" ? -ms : ms));
+    return ms === undefined ? undefined : timestampFromMs(Date.now() + (sign === "-" ? -ms : ms));
   }
   const [, time, fraction = "", offset] = TIME.exec(text) ?? [];
   const millis = time === undefined ? Number.NaN : Date.parse(`${time}${offset!}`);

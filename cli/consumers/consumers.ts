@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError, Option } from "commander";
 
 import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
@@ -210,7 +211,10 @@ async function display(
 
 async function act(context: Context, [, rpc, method]: (typeof ACTIONS)[number]): Promise<number> {
   const { client, name, waitSeconds } = context;
-  const response = await client[method]({ name, wait: toDuration(waitSeconds) }, timeoutOf(context));
+  const response = await client[method](
+    { name, wait: durationFromMs(Math.round(waitSeconds * 1_000)) },
+    timeoutOf(context),
+  );
   printCurl(context.options, curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
   const text = `${response.changed ? "" : "Nothing to change.\n"}${describeConsumer(consumerOf(response))}`;
   await context.print([response], text);
@@ -233,7 +237,7 @@ async function restart(context: Context): Promise<number> {
     { response, text: describePlan(response.seeks), isEmpty: false },
     group,
     async () => {
-      const wait = toDuration(waitSeconds);
+      const wait = durationFromMs(Math.round(waitSeconds * 1_000));
       const run = await client.restartConsumer({ name, target, wait, dryRun: false }, timeoutOf(context));
       await print([run], describeConsumer(consumerOf(run)));
     },
@@ -286,11 +290,6 @@ function curlOf({ url }: Context, rpc: string, request: object): string {
 
 function timeoutOf({ waitSeconds }: Context): { readonly timeoutMs: number } {
   return { timeoutMs: waitSeconds * 1_000 + RESPONSE_MARGIN_MS };
-}
-
-function toDuration(seconds: number): { readonly seconds: bigint; readonly nanos: number } {
-  const whole = Math.floor(seconds);
-  return { seconds: BigInt(whole), nanos: Math.round((seconds - whole) * 1e9) };
 }
 
 function consumerOf({ consumer }: { readonly consumer?: Consumer | undefined }): Consumer {

@@ -1,3 +1,4 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { type ApiKey, createWeirAdminClient, toApiJson } from "../../sdk/admin.ts";
@@ -5,7 +6,6 @@ import { labelsOf } from "../../lib/frontend/scopes.ts";
 import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
-import { fromMillis } from "../command/duration.ts";
 import { Code } from "../command/failure.ts";
 import { table, time } from "../command/layout.ts";
 import { createHandleWith, EXIT_CODES, readPages, type SubcommandContext } from "../command/subcommand.ts";
@@ -120,7 +120,7 @@ async function createKey({ client, options, print }: Context<CreateOptions>, id:
     throw new UsageError(
       "Say what the key may do, such as --source /billing, --subscription invoices or --preset read-only.",
     );
-  const expireTime = ttl === undefined ? undefined : fromMillis(Date.now() + ttl);
+  const expireTime = ttl === undefined ? undefined : timestampFromMs(Date.now() + ttl);
   const response = await client.createApiKey({
     apiKeyId: id,
     apiKey: { scopes: chosen, description, expireTime },

@@ -1,3 +1,4 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError, Option } from "commander";
 
 import { describeAbsentFields, describeGaps, filterErrors } from "../../lib/frontend/search/stats.ts";
@@ -6,7 +7,6 @@ import { createCalendar } from "../../sdk/stats/days.ts";
 import { filterArgument, repeated, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
-import { fromMillis } from "../command/duration.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { formatTimestamp, type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -68,7 +68,7 @@ function timeOrDate(text: string): Timestamp {
     // In every time zone, midnight or noon in UTC falls on the same date.
     const days = ["00", "12"].map((hour) => Date.parse(`${text}T${hour}:00Z`)).map(createCalendar("day"));
     const day = days.find(({ date }) => date === text);
-    if (day !== undefined) return fromMillis(day.start);
+    if (day !== undefined) return timestampFromMs(day.start);
   } catch (error) {
     throw error instanceof StatsError ? new InvalidArgumentError(withoutControls(error.message)) : error;
   }

@@ -1,8 +1,9 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+
 import { createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { duration } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
-import { fromMillis } from "../command/duration.ts";
 import {
   createHandle,
   defineGroup,
@@ -139,7 +140,7 @@ async function rotateSecret(
   const { source, warnings } = await client.rotateSourceSecret({
     name: sourceName(id),
     secret: readVariable(options.secretEnv, "--secret-env"),
-    overlap: options.overlap === undefined ? undefined : fromMillis(options.overlap),
+    overlap: options.overlap === undefined ? undefined : durationFromMs(options.overlap),
   });
   await print([source!], describeSource(source!));
   process.stderr.write(`${describeWarnings(warnings)}The new secret works now.\n`);

@@ -1,7 +1,8 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+
 import { type Subscription } from "../../sdk/deliveries.ts";
 import { describeExpectations, type Sentence } from "../../lib/frontend/deliveries/expectations.ts";
 import { duration } from "../command/arguments.ts";
-import { fromMillis } from "../command/duration.ts";
 import { type Field, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { flag, setting, type Setting, unlessZero } from "./setting.ts";
@@ -28,7 +29,7 @@ export const EXPECTATION_SETTINGS: readonly Setting[] = [
   setting(
     "expect.within",
     flag("--within <duration>", "how long that follow-up may take, from 1m to 90d", duration),
-    fromMillis,
+    durationFromMs,
   ),
   setting(
     "expect.match",

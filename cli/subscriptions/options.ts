@@ -1,10 +1,11 @@
 import { X509Certificate } from "node:crypto";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type Option } from "commander";
 
 import { Signature, type Subscription, WebhookFormat } from "../../sdk/deliveries.ts";
 import { describeLimits } from "../../lib/frontend/deliveries/limits.ts";
 import { duration, integer, repeated } from "../command/arguments.ts";
-import { formatDuration, fromMillis } from "../command/duration.ts";
+import { formatDuration } from "../command/duration.ts";
 import { choicesOf, excerpt, type Field, nameOf, valueOf } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeScheme, SCHEME_OPTIONS } from "../signatures/scheme-options.ts";
@@ -75,7 +76,7 @@ export const SETTINGS: readonly Setting[] = [
       "the delay before each retry, such as 5s,5m,1h (empty: 17 retries in 5 days)",
       listOf(duration),
     ),
-    (delays: number[]) => delays.map(fromMillis),
+    (delays: number[]) => delays.map(durationFromMs),
   ),
   setting(
     "retry.max_attempts",
@@ -157,7 +158,7 @@ export const SETTINGS: readonly Setting[] = [
   setting(
     "push.timeout",
     flag("--timeout <duration>", "the timeout of each webhook or SQS request (initially 15s)", duration),
-    fromMillis,
+    durationFromMs,
   ),
   setting(
     "destination.max_in_flight",
@@ -189,7 +190,7 @@ export const SETTINGS: readonly Setting[] = [
       "visibility timeout: how long a pull consumer may hold a delivery (initially 30s)",
       duration,
     ),
-    fromMillis,
+    durationFromMs,
   ),
   setting(
     "pull.fair_by",

@@ -1,6 +1,5 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
-
-import { fromMillis } from "../command/duration.ts";
 
 /** An option, and the field of a Subscription that it sets. */
 export interface Setting {
@@ -28,5 +27,5 @@ export function flag(
 
 /** Reads a duration that 0 removes. */
 export function unlessZero(ms: number): unknown {
-  return ms === 0 ? undefined : fromMillis(ms);
+  return ms === 0 ? undefined : durationFromMs(ms);
 }

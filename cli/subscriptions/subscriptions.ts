@@ -1,3 +1,4 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
@@ -7,7 +8,6 @@ import { duration, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
 import { type ConnectionOptions } from "../command/connection.ts";
-import { fromMillis } from "../command/duration.ts";
 import { choicesOf, time, valueOf } from "../command/layout.ts";
 import { defineGroup } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
@@ -270,7 +270,7 @@ async function rotateSecret(
   { client, options, print }: Context<SecretOptions & ExtraSignatureOptions & { overlap?: number }>,
   id: string,
 ): Promise<void> {
-  const overlap = options.overlap === undefined ? undefined : fromMillis(options.overlap);
+  const overlap = options.overlap === undefined ? undefined : durationFromMs(options.overlap);
   const name = subscriptionName(id, options);
   let [secret = "", extraSecret = ""] = [readSecret(options), readExtraSecret(options)];
   // With --source, the same option gave the handler's secret.

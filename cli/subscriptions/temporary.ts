@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { type Subscription, SubscriptionState, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
-import { fromMillis } from "../command/duration.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
 import { listSubscriptions } from "./list.ts";
@@ -31,7 +31,7 @@ export async function createTemporarySubscription(
     subscription: {
       filter,
       description: DESCRIPTION + hostname(),
-      retry: { delays: RETRY_DELAYS_MS.map(fromMillis) },
+      retry: { delays: RETRY_DELAYS_MS.map(durationFromMs) },
       destination: { case: "pull", value: {} },
     },
   });

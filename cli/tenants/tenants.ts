@@ -1,9 +1,9 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError } from "commander";
 
 import { createWeirTenantClient, toApiJson, type WeirTenantClient } from "../../sdk/tenants.ts";
 import { duration, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { fromMillis } from "../command/duration.ts";
 import { time } from "../command/layout.ts";
 import {
   createHandle,
@@ -100,7 +100,7 @@ export function define(command: WeirCommand): void {
       async ({ client, options, print }: Context<TokenOptions>, id: string) => {
         const response = await client.tenants.createTenantToken({
           parent: tenantName(id),
-          ttl: options.ttl === undefined ? undefined : fromMillis(options.ttl),
+          ttl: options.ttl === undefined ? undefined : durationFromMs(options.ttl),
           readOnly: options.readOnly === true,
           description: options.description ?? "",
         });

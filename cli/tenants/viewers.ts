@@ -1,7 +1,8 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+
 import { createWeirTenantClient, toApiJson, type WeirTenantClient } from "../../sdk/tenants.ts";
 import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { fromMillis } from "../command/duration.ts";
 import { time } from "../command/layout.ts";
 import { createHandle, EXIT_CODES, type SubcommandContext } from "../command/subcommand.ts";
 
@@ -35,7 +36,7 @@ export function define(command: WeirCommand): void {
       const response = await client.tenants.createViewerToken({
         types: options.type,
         filter: options.filter,
-        ttl: options.ttl === undefined ? undefined : fromMillis(options.ttl),
+        ttl: options.ttl === undefined ? undefined : durationFromMs(options.ttl),
       });
       await print([response], `${response.secret}\n`);
       process.stderr.write(`It works until ${time(response.expireTime)}.\n`);

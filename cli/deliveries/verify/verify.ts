@@ -1,11 +1,10 @@
-import { durationMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { durationMs, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 
 import { type ListDeliveriesResponse } from "../../../sdk/gen/weir/v1/delivery_pb.ts";
 import { createWeirClient, Summary, type WeirClient } from "../../../sdk/index.ts";
 import { timestamp } from "../../command/arguments.ts";
 import { type WeirCommand } from "../../command/command.ts";
 import { connect, type ConnectionOptions, isTenant } from "../../command/connection.ts";
-import { fromMillis } from "../../command/duration.ts";
 import { jsonLine } from "../../command/json.ts";
 import { toText } from "../../command/layout.ts";
 import { formatTimestamp, type Timestamp, toDate } from "../../command/time.ts";
@@ -132,12 +131,12 @@ async function checkRequest(client: WeirClient, options: Options): Promise<void>
 
 async function findDefaultUntil(client: WeirClient, name: string): Promise<Timestamp> {
   const { delay } = (await client.subscriptions.getSubscription({ name })).subscription!;
-  return fromMillis(Date.now() - SETTLE_MS - (delay ? durationMs(delay) : 0));
+  return timestampFromMs(Date.now() - SETTLE_MS - (delay ? durationMs(delay) : 0));
 }
 
 function choosePeriod(options: Options, defaultUntil: Timestamp): Period {
   const { until = defaultUntil } = options;
-  const { since = fromMillis(toDate(until).getTime() - DAY_MS) } = options;
+  const { since = timestampFromMs(toDate(until).getTime() - DAY_MS) } = options;
   if (toDate(until).getTime() > Date.now()) throw new UsageError("--until cannot be in the future.");
   if (toMicros(since) >= toMicros(until))
     throw new UsageError(

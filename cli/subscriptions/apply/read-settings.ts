@@ -1,5 +1,4 @@
 import {
-  create,
   type DescField,
   type DescMessage,
   fromJson,
@@ -8,11 +7,10 @@ import {
   ScalarType,
   toJson,
 } from "@bufbuild/protobuf";
-import { DurationSchema } from "@bufbuild/protobuf/wkt";
+import { durationFromMs, DurationSchema } from "@bufbuild/protobuf/wkt";
 
 import { SubscriptionSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { parseDuration } from "../../../lib/frontend/duration.ts";
-import { fromMillis } from "../../command/duration.ts";
 import { parseTimestamp, type Timestamp } from "../../command/time.ts";
 import { isExactNumber, isObject } from "../../files/exact-json.ts";
 import { variableOrEmpty } from "../option-values.ts";
@@ -90,7 +88,7 @@ export function readSettings(members: unknown, report: Report): FileSettings {
     if (isDuration(field)) {
       const ms = typeof value === "string" || value === 0 ? parseDuration(String(value)) : undefined;
       if (ms === undefined) return report(path, "Give a duration with its unit, such as 30s, 5m or 2h.");
-      return toJson(DurationSchema, create(DurationSchema, fromMillis(ms)));
+      return toJson(DurationSchema, durationFromMs(ms));
     }
     if (field.message !== undefined) return readMessage(field.message, value, path);
     if (field.enum !== undefined) {

@@ -1,3 +1,5 @@
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
 import { reject } from "../violations.ts";
 import { murmur2 } from "../partition-key.ts";
@@ -35,16 +37,14 @@ const EVENT_SEPARATOR = "~";
  * cursors.
  */
 export function encodeTailCursor({ offsets, since }: TailPosition, topic: string): string {
-  const bytes: number[] = [VERSION];
-  writeVarint(bytes, BigInt(since));
+  const writer = new BinaryWriter().uint32(VERSION).uint64(since);
   let next = 0;
   for (const [partition, offset] of [...offsets].toSorted(([a], [b]) => a - b)) {
     if (offset === 0n) continue;
-    writeVarint(bytes, BigInt(partition - next));
-    writeVarint(bytes, offset);
+    writer.uint64(partition - next).uint64(offset);
     next = partition + 1;
   }
-  const body = Uint8Array.from(bytes);
+  const body = writer.finish();
   const checksum = new Uint8Array(CHECKSUM_BYTES);
   new DataView(checksum.buffer).setInt32(0, checksumOf(body, topic));
   return encodeBase64(concatBytes([body, checksum]), "url");
@@ -85,11 +85,11 @@ function decodeBody(
   body: Uint8Array,
 ): (TailPosition & { readonly offsets: Map<number, bigint> }) | undefined {
   const offsets = new Map<number, bigint>();
-  const reader = { bytes: body, at: 1 };
+  const reader = new BinaryReader(body.subarray(1));
   const since = readVarint(reader);
   if (since === undefined || since > Number.MAX_SAFE_INTEGER) return undefined;
   let next = 0;
-  while (reader.at < body.length) {
+  while (reader.pos < reader.len) {
     const [step, offset] = [readVarint(reader), readVarint(reader)];
     if (step === undefined || offset === undefined || offset > MAX_OFFSET) return undefined;
     const partition = next + Number(step);
@@ -100,24 +100,13 @@ function decodeBody(
   return { offsets, since: Number(since) };
 }
 
-// Base-128 varints, as in Protocol Buffers.
-
-function writeVarint(bytes: number[], value: bigint): void {
-  let rest = value;
-  for (; rest > 0x7fn; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
-  bytes.push(Number(rest));
-}
-
-function readVarint(reader: { readonly bytes: Uint8Array; at: number }): bigint | undefined {
-  let value = 0n;
-  for (let shift = 0n; shift < 64n; shift += 7n) {
-    const byte = reader.bytes[reader.at];
-    if (byte === undefined) return undefined;
-    reader.at += 1;
-    value |= BigInt(byte & 0x7f) << shift;
-    if (byte < 0x80) return value;
+/** Returns undefined if the varint is cut off or too long. */
+function readVarint(reader: BinaryReader): bigint | undefined {
+  try {
+    return BigInt(reader.uint64());
+  } catch {
+    return undefined;
   }
-  return undefined;
 }
 
 function invalidCursor(what: string): Result<never> {
