@@ -1,3 +1,5 @@
+export { formatBytes, plural } from "../../lib/frontend/amounts.ts";
+
 const REDRAW_MS = 200;
 const BAR_WIDTH = 24;
 
@@ -39,18 +41,6 @@ export function formatBar(done: number, total: number): string {
 /** For example, "1,234,567". */
 export function formatCount(value: number): string {
   return Math.round(value).toLocaleString("en");
-}
-
-/** For example, "1.5 GiB". */
-export function formatBytes(bytes: bigint): string {
-  let [amount, unit] = [Number(bytes) / 1024, "KiB"];
-  for (const larger of ["MiB", "GiB", "TiB"]) if (amount >= 1024) [amount, unit] = [amount / 1024, larger];
-  return `${amount.toFixed(1)} ${unit}`;
-}
-
-/** A count with its noun, for example "1 event" or "1,234 events". */
-export function plural(count: number | bigint, one: string, many = `${one}s`): string {
-  return `${formatCount(Number(count))} ${Number(count) === 1 ? one : many}`;
 }
 
 /** Events per second, for example "1,234/s". */

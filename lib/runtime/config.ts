@@ -1,4 +1,5 @@
 import { ignoredParameters, ignoredVariables } from "#core/database-url.ts";
+import { editDistance } from "#core/filter/suggest.ts";
 
 import { weirCommand } from "./installation.ts";
 import { type ExportConfig, resolveExportConfig } from "./telemetry/export-config.ts";
@@ -166,7 +167,7 @@ export function unknownVariables(env: Environment = process.env): readonly strin
     .map((name) => {
       const own = name.slice(PREFIX.length);
       const nearest = known
-        .map((other) => [distance(own, other.slice(PREFIX.length)), other] as const)
+        .map((other) => [editDistance(own, other.slice(PREFIX.length)), other] as const)
         .sort(([a], [b]) => a - b)[0];
       // Three edits can turn a short name into an unrelated one.
       const isNear = nearest !== undefined && nearest[0] <= Math.min(3, own.length / 2);
@@ -202,17 +203,3 @@ const PREFIX = "WEIR_";
  * examples and docs/operating/runbook.md.
  */
 const NOT_SETTINGS = /^WEIR_(DEV_|TEST_|URL$|WORKERS_URL$|OUTBOX_URL$|TOKEN$)/;
-
-/** The Levenshtein distance. */
-function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, index) => index);
-  for (let i = 0; i < a.length; i++) {
-    const next = [i + 1];
-    for (let j = 0; j < b.length; j++) {
-      const changed = (row[j] ?? 0) + (a[i] === b[j] ? 0 : 1);
-      next.push(Math.min(changed, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
-}

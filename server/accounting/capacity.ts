@@ -1,3 +1,4 @@
+import { formatBytes } from "#core/byte-size.ts";
 import { expiryTime, forecastFullDay, type Outlook, type RetentionPlan } from "#core/store/forecast.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
@@ -85,11 +86,4 @@ function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): Findi
 
 function dateOf(time: number): string {
   return new Date(time).toISOString().slice(0, "YYYY-MM-DD".length);
-}
-
-/** For example, "1.5 GiB". */
-export function formatBytes(bytes: number | bigint): string {
-  let [amount, unit] = [Number(bytes) / 1024, "KiB"];
-  for (const larger of ["MiB", "GiB", "TiB"]) if (amount >= 1024) [amount, unit] = [amount / 1024, larger];
-  return `${amount.toFixed(1)} ${unit}`;
 }

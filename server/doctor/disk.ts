@@ -1,10 +1,11 @@
+import { formatBytes } from "#core/byte-size.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { checkCapacity, formatBytes } from "../accounting/capacity.ts";
+import { checkCapacity } from "../accounting/capacity.ts";
 
 /** Notes a database that nears its capacity, or that grows with neither a capacity nor a retention. */
 export async function checkDisk({

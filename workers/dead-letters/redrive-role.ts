@@ -5,6 +5,7 @@ import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letter
 import { type ReplayOptions } from "#event-log/dead-letters/replay.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Producer, type PublishResult } from "#event-log/log.ts";
+import { backoff } from "#event-log/waiting.ts";
 import { type ReplayedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import {
   claimRedrive,
@@ -84,12 +85,11 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     let due = performance.now();
     const failing = (error: string, replayed: readonly ReplayedDeadLetter[] = []): RedriveProgress => {
       telemetry.count("weir.redrive.chunks", { outcome: "failed" });
-      const waitMs =
-        Math.min(FIRST_WAIT_MS * 2 ** failures, MAX_RETRY_WAIT_MS, leaseMs) * (0.8 + Math.random() * 0.2);
+      const waitMs = backoff(failures + 1, FIRST_WAIT_MS, Math.min(MAX_RETRY_WAIT_MS, leaseMs));
       log.warn("A redrive chunk failed and will be retried", {
         redrive: redrive.id,
         error,
-        inMs: Math.round(waitMs),
+        inMs: waitMs,
       });
       const failure = { error, waitMs };
       return { replayed, counts: tally(counts, replayed.length), cursor, isLast: false, failure, leaseMs };

@@ -1,6 +1,7 @@
 import { Download } from "lucide-react";
 
 import { formatBytes } from "../lib/format.ts";
+import { hex, hexDump } from "../lib/hex.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
 
@@ -58,16 +59,4 @@ function printable(bytes: Uint8Array): string | undefined {
   } catch {
     return undefined;
   }
-}
-
-function hex(byte: number): string {
-  return byte.toString(16).padStart(2, "0");
-}
-
-function hexDump(bytes: Uint8Array): string {
-  return Array.from({ length: Math.ceil(bytes.length / 16) }, (_, line) => {
-    const row = [...bytes.subarray(line * 16, line * 16 + 16)];
-    const text = row.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
-    return `${(line * 16).toString(16).padStart(4, "0")}  ${row.map(hex).join(" ").padEnd(47)}  ${text}`;
-  }).join("\n");
 }

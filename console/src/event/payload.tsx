@@ -6,6 +6,7 @@ import { useMemo } from "react";
 import { attributeOf, dataOf, type Event } from "#sdk/index.ts";
 import { download } from "../lib/download.ts";
 import { formatBytes } from "../lib/format.ts";
+import { hexDump } from "../lib/hex.ts";
 import { childrenOf, parseJson } from "../lib/json.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
@@ -78,15 +79,4 @@ export function Payload({ event }: { readonly event: Event }) {
       )}
     </Panel>
   );
-}
-
-function hexDump(bytes: Uint8Array): string {
-  const lines = [];
-  for (let offset = 0; offset < bytes.length; offset += 16) {
-    const line = [...bytes.subarray(offset, offset + 16)];
-    const hex = line.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
-    const ascii = line.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
-    lines.push(`${offset.toString(16).padStart(4, "0")}  ${hex.padEnd(47)}  ${ascii}`);
-  }
-  return lines.join("\n");
 }

@@ -2,6 +2,8 @@ import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 
 import { type Zone } from "./preferences.ts";
 
+export { formatBytes, plural } from "#frontend/amounts.ts";
+
 const exact = new Intl.NumberFormat("en");
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 
@@ -13,19 +15,6 @@ export function formatCount(count: number | bigint): string {
 /** Formats 12345 as "12.3K". */
 export function formatCompact(count: number | bigint): string {
   return compact.format(count);
-}
-
-/** Formats a count with its noun: "1 event", "2 events". */
-export function plural(count: number | bigint, one: string, many = `${one}s`): string {
-  return `${formatCount(count)} ${Number(count) === 1 ? one : many}`;
-}
-
-/** Formats a size, such as "1.5 KiB". */
-export function formatBytes(size: number | bigint): string {
-  const bytes = Number(size);
-  if (bytes < 1024) return `${bytes} B`;
-  const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));
-  return `${(bytes / 1024 ** power).toFixed(1)} ${"KMGT".charAt(power - 1)}iB`;
 }
 
 /** Formats a duration in its largest unit, such as "250 ms", "1.5 s" or "3 h". */

@@ -22,7 +22,7 @@ export function simplified(name: string): string {
 }
 
 /** The number of insertions, deletions, substitutions and adjacent swaps that turn one string into the other. */
-function editDistance(a: string, b: string): number {
+export function editDistance(a: string, b: string): number {
   let [beforeLast, last] = [[] as number[], Array.from({ length: b.length + 1 }, (_, at) => at)];
   for (let i = 1; i <= a.length; i += 1) {
     const row = [i];
