@@ -24,8 +24,8 @@ async function formatsOf(topic: string): Promise<number[]> {
 }
 
 /** Appends each value as a batch of its own. A record's timestamp is its offset. */
-async function append(values: readonly Buffer[], name?: string): Promise<{ topic: string; partition: 0 }> {
-  const topic = await harness.topic(1, name === undefined ? {} : { name });
+async function append(values: readonly Buffer[]): Promise<{ topic: string; partition: 0 }> {
+  const topic = await harness.topic(1);
   onTestFinished(() => harness.deleteRecords(topic, 0, BigInt(values.length)));
   const topics = [{ name: topic, maxMessageBytes: 1_048_576 }];
   await using producer = eventLog.createProducer({ topics, telemetry });
@@ -46,11 +46,6 @@ test("only a large batch that shrinks is compressed, and all are read back exact
   expect(await formatsOf(at.topic)).toEqual([PLAIN, COMPRESSED, PLAIN, COMPRESSED]);
   expect(await read(at, 100_000)).toEqual(values.map(hex));
   expect(await admin.offsetAt(at, 3)).toBe(3n);
-});
-
-test("dead letters are not compressed", async () => {
-  const { topic } = await append([repetitive()], eventLog.topics[1].name);
-  expect(await formatsOf(topic)).toEqual([PLAIN]);
 });
 
 test("the limit of a fetch counts the decompressed bytes", async () => {

@@ -35,7 +35,7 @@ export async function openOneProcess(url: string): Promise<OneProcess> {
   const connections = stack.use(openConnections(config, silentLogger));
   const backend = {
     name: "PostgreSQL",
-    createSender: () => createPostgresSender(connections, name, (plain) => plain),
+    createSender: () => createPostgresSender(connections, name),
   };
   const producer = stack.use(
     createQueuedProducer(backend, { topics: [topic], telemetry: harness.telemetry }, silentLogger),

@@ -19,9 +19,6 @@ const IS_COMPRESSED = `get_byte(substring(records for 1), 0) = ${VERSION}`;
 export const PLAIN_BYTES: string = `case when ${IS_COMPRESSED}
   then ('x' || encode(substring(records from 2 for 4), 'hex'))::bit(32)::int4 else octet_length(records) end`;
 
-/** Turns an encoded batch into the bytes to store. */
-export type Compressor = (plain: Buffer) => Buffer;
-
 /** Compresses a batch if that pays, and otherwise returns it as it is. */
 export function compress(plain: Buffer): Buffer {
   if (plain.length < MIN_BYTES) return plain;

@@ -10,7 +10,6 @@ import { type EventLog } from "../log.ts";
 import { createQueuedProducer } from "../producer/producer.ts";
 import { type ProducerBackend } from "../producer/sender.ts";
 import { createPostgresAdmin } from "./admin.ts";
-import { compress } from "./compression.ts";
 import { openConnections, request } from "./connections.ts";
 import { createFailoverWatch } from "./failover-watch.ts";
 import { openMember } from "./member.ts";
@@ -30,16 +29,14 @@ export function openPostgresLog(
   const log = parentLog.scope("event-log");
   const connections = openConnections(config, log, budget);
   const admin = createPostgresAdmin(connections);
-  const [events, deadLetters] = topics;
+  const [events] = topics;
   const watch = createFailoverWatch(connections.requests, events.name, log);
   const producers: ProducerBackend = {
     name: "PostgreSQL",
     createSender(topic) {
-      // Dead letters are few and stay long, so they keep the format that every version reads.
-      if (topic === deadLetters.name) return createPostgresSender(connections, topic, (plain) => plain);
-      if (topic !== events.name) return createPostgresSender(connections, topic, compress);
+      if (topic !== events.name) return createPostgresSender(connections, topic);
       watch.start();
-      return createPostgresSender(connections, topic, compress, watch);
+      return createPostgresSender(connections, topic, watch);
     },
   };
   return {

@@ -8,7 +8,7 @@ import { type Batch } from "../producer/pending-record.ts";
 import { rejectIfMissingTooLong, type Sender, type SendResult } from "../producer/sender.ts";
 import { within } from "../waiting.ts";
 import { encodeBatch } from "./batch-format.ts";
-import { type Compressor } from "./compression.ts";
+import { compress } from "./compression.ts";
 import { type Connections, describeError, describeMissing, SERVER_START } from "./connections.ts";
 import { createAnnouncer } from "./announcer.ts";
 import { type FailoverWatch } from "./failover-watch.ts";
@@ -39,7 +39,6 @@ const BUSY_INTERVAL_MS = 8;
 export function createPostgresSender(
   connections: Connections,
   topic: string,
-  compress: Compressor,
   watch?: Pick<FailoverWatch, "remember">,
 ): Sender {
   const { appends } = connections;
