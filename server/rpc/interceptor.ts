@@ -3,6 +3,7 @@ import { abortable, abortableItems, causeOf } from "../http/deadlines.ts";
 import { callKey, methodName, onAbort } from "./call.ts";
 import { asInputError, type ErrorMapper } from "./error-mapper.ts";
 import { toConnectError } from "./errors.ts";
+import { checkKnownFields, rejectsUnknownFields } from "./unknown-fields.ts";
 
 /**
  * Admits a call when its request has arrived. Ends it soon after its signal is aborted, even if the handler ignores the
@@ -29,6 +30,7 @@ export function createInterceptor(mapError: ErrorMapper): Interceptor {
       // A unary call frees its slots before the response is sent, so a client that is slow to read it holds none.
       using _ = request.stream ? undefined : await call?.admit?.();
       if (method.methodKind === "unary") call?.reservation.release();
+      if (!request.stream && rejectsUnknownFields(method)) checkKnownFields(method, request.message);
       const response = await abortable(next(inner), signal);
       return response.stream ? { ...response, message: responseMessages(response.message) } : response;
     } catch (error) {

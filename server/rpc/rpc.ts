@@ -28,6 +28,7 @@ import { type Access, isOpenService, methodAccess, methodExceptions } from "../a
 import { createInterceptor } from "./interceptor.ts";
 import { rejectPreviewInUrl } from "./preview-in-url.ts";
 import { createStreamRegistry } from "./streams.ts";
+import { rejectsUnknownFields } from "./unknown-fields.ts";
 import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMethods } from "./fast-path.ts";
 
 /** Options of {@link createRpc}. */
@@ -167,7 +168,7 @@ export function createRpc(options: RpcOptions): Rpc {
     compressMinBytes: COMPRESS_MIN_BYTES,
     readMaxBytes: options.readLimitBytes,
     jsonOptions: JSON_OPTIONS,
-    // Nothing reads unknown fields, and each would cost an allocation.
+    // Each unknown field costs an allocation, so only the services that reject them read them.
     binaryOptions: { readUnknownFields: false },
     shutdownSignal: options.shutdown,
     requestGate: gate,
@@ -236,7 +237,7 @@ function endAtExpiry(call: Call, { expiresAt }: AnyCaller, context: HandlerConte
   onAbort(call.signal, () => clearTimeout(timer));
 }
 
-/** Wraps a router to report every registered service, and to lower the message size limit of open services. */
+/** Wraps a router to report every registered service, and to set how each service reads its messages. */
 function observeServices(
   router: ConnectRouter,
   onService: <S extends DescService>(service: S, implementation: Partial<ServiceImpl<S>>) => void,
@@ -249,8 +250,11 @@ function observeServices(
     },
     service(service, implementation, own) {
       onService(service, implementation);
-      const isOpen = isOpenService(service.typeName);
-      router.service(service, implementation, isOpen ? { ...own, readMaxBytes: OPEN_MESSAGE_BYTES } : own);
+      router.service(service, implementation, {
+        ...own,
+        ...(isOpenService(service.typeName) && { readMaxBytes: OPEN_MESSAGE_BYTES }),
+        ...(service.methods.some(rejectsUnknownFields) && { binaryOptions: { readUnknownFields: true } }),
+      });
       return this;
     },
   };
