@@ -17,11 +17,12 @@ export function toEventResult(admitted: Admitted): EventResult {
 }
 
 /** The response to a batch: one result per index. */
-export function toBatchResponse(
-  admitted: readonly Admitted[],
-  warnings: string[],
-): BatchCreateEventsResponse {
-  return { $typeName: "weir.v1.BatchCreateEventsResponse", results: admitted.map(toEventResult), warnings };
+export function toBatchResponse(admitted: readonly Admitted[]): BatchCreateEventsResponse {
+  return {
+    $typeName: "weir.v1.BatchCreateEventsResponse",
+    results: admitted.map(toEventResult),
+    warnings: [],
+  };
 }
 
 /** The limits of a batch. */

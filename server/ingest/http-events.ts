@@ -12,7 +12,7 @@ import { type HttpCall } from "../http/http-routes.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type Validate } from "./validate.ts";
 import { rejectPreviewInQuery } from "../rpc/preview-in-url.ts";
-import { warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
+import { requireOwnKeys, withHeaderKey } from "./idempotency-header.ts";
 import { publisherOf } from "./publisher.ts";
 import { receiptJson } from "./receipt-json.ts";
 import { batchDoc, handshakeDoc, publishDoc, validateDoc } from "./route-docs.ts";
@@ -48,8 +48,9 @@ export function createEventRoutes({
     throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
     const arrivals = decodeBatch(call, limits.batchEvents);
     throwIfInvalid(batchSizeViolations({ events: arrivals.length }, limits, ""));
-    const admitted = await admission.admitAll(arrivals.map(submissionsOf(call)), call.signal);
-    return batchResponse(admitted, warnOfHeaderKey(call.headers));
+    const events = arrivals.map(({ decoded }) => decoded);
+    requireOwnKeys(events, call.headers);
+    return batchResponse(await admission.admitAll(arrivals.map(submissionsOf(call)), call.signal));
   }
   return [
     {
@@ -118,7 +119,7 @@ function headerOf({ headers }: HttpCall, name: string): string | undefined {
   return values.length === 0 ? undefined : values.join(",");
 }
 
-function batchResponse(admitted: readonly Admitted[], warnings: readonly string[]): HttpResponse {
+function batchResponse(admitted: readonly Admitted[]): HttpResponse {
   const failures = admitted.filter((each) => !each.ok).map(({ failure }) => failure);
   const primary = primaryFailure(failures);
   const body = {
@@ -127,7 +128,6 @@ function batchResponse(admitted: readonly Admitted[], warnings: readonly string[
         ? { receipt: receiptJson(each.acceptance) }
         : toMessageJson(EventResultSchema, toEventResult(each)),
     ),
-    ...(warnings.length > 0 && { warnings }),
   };
   if (primary === undefined) return jsonResponse(200, body);
   // The violations belong to one event and appear in its result.

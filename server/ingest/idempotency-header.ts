@@ -4,6 +4,7 @@ import { type CloudEvent } from "#core/event.ts";
 import { IDEMPOTENCY_KEY_EXTENSION } from "#core/idempotency-key.ts";
 import { type Result, type Violation } from "#core/reason.ts";
 import { reject } from "#core/violations.ts";
+import { invalidField } from "../rpc/errors.ts";
 import { type Arrival } from "./event-formats.ts";
 
 const HEADER = "idempotency-key";
@@ -30,12 +31,17 @@ export function keyHeaderOf(headers: Headers): HttpHeaders {
 }
 
 /**
- * Returns the warnings for a batch or a stream, to which the header does not apply. Keys made of it and each event's index
- * would name other events when a part is sent again, and an error would stop clients that add it to every request.
+ * Throws INVALID_ARGUMENT if a batch or a stream has the header, and one of its valid events has no key of its own. Keys
+ * made of the header and each event's index would name other events when a part is sent again.
+ *
+ * @param first the number by which the sender knows the first of these events.
  */
-export function warnOfHeaderKey(headers: HttpHeaders): string[] {
-  const warning = `The header Idempotency-Key has no effect on a batch or a stream. Give each event its own key in the extension ${IDEMPOTENCY_KEY_EXTENSION}.`;
-  return headers.some(([name]) => name === HEADER) ? [warning] : [];
+export function requireOwnKeys(events: readonly Decoded[], headers: HttpHeaders, first: bigint = 1n): void {
+  if (!headers.some(([name]) => name === HEADER)) return;
+  const index = events.findIndex((each) => each.ok && !each.value.extensions.has(IDEMPOTENCY_KEY_EXTENSION));
+  if (index < 0) return;
+  const description = `The header Idempotency-Key cannot deduplicate a batch or a stream, and event ${first + BigInt(index)} has no key of its own. Give each event a key in the extension ${IDEMPOTENCY_KEY_EXTENSION}, or remove the header.`;
+  throw invalidField(HEADER, "INVALID_REQUEST", description);
 }
 
 function readKey([value = "", ...others]: readonly string[]): Result<string> {

@@ -69,7 +69,7 @@ const HEADERS: readonly Parameter[] = [
     name: "Idempotency-Key",
     in: "header",
     description:
-      "Sets the extension `weiridempotencykey`, unless the event has it: 1 to 256 printable ASCII characters, bare or as a quoted string. Events with the same source, tenant and key are stored once, whatever their id and time. It has no effect on a batch, whose response says so in `warnings`.",
+      "Sets the extension `weiridempotencykey`, unless the event has it: 1 to 256 printable ASCII characters, bare or as a quoted string. Events with the same source, tenant and key are stored once, whatever their id and time. A batch with this header is rejected, unless each of its events has the extension.",
     schema: { type: "string", minLength: 1 },
   },
 ];

@@ -14,7 +14,7 @@ import { type BatchRequest, readValidBatch } from "./batch-request.ts";
 import { callerOf } from "../auth/auth.ts";
 import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
-import { keyHeaderOf, warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
+import { keyHeaderOf, requireOwnKeys, withHeaderKey } from "./idempotency-header.ts";
 import { type FromBytes } from "../rpc/fast-path.ts";
 import { messageSize } from "../rpc/message-size.ts";
 import { publisherOf } from "./publisher.ts";
@@ -81,6 +81,7 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
     waitFor: Stage,
     context: HandlerContext,
   ): Promise<BatchCreateEventsResponse> {
+    requireOwnKeys(events, keyHeaderOf(context.requestHeader));
     const sender = senderOf(context);
     const submissions = events.map((decoded, index) => ({
       ...sender,
@@ -88,8 +89,7 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
       trace: traceOfEvent(traceContexts[index], sender.trace),
     }));
     const admitted = await admission.admitAll(submissions, context.signal);
-    const warnings = warnOfHeaderKey(keyHeaderOf(context.requestHeader));
-    const response = toBatchResponse(await waitForStage(admitted, waitFor, context), warnings);
+    const response = toBatchResponse(await waitForStage(admitted, waitFor, context));
     if (waitFor === Stage.FANNED_OUT)
       for (const { outcome } of response.results)
         if (outcome.case === "receipt") markFannedOut(outcome.value);
@@ -139,7 +139,7 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
       return streamResponses(requests, {
         admission,
         sender: senderOf(context),
-        warnings: warnOfHeaderKey(keyHeaderOf(context.requestHeader)),
+        headers: keyHeaderOf(context.requestHeader),
         signal: context.signal,
         stopping,
       });

@@ -1,10 +1,12 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
+import { type HttpHeaders } from "#core/cloudevents/http-binary.ts";
 import { type StreamEventsRequest, type StreamEventsResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { type Admission, type Submission } from "./admit.ts";
 import { abortableItems } from "../http/deadlines.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toOutcome } from "./event-results.ts";
+import { requireOwnKeys } from "./idempotency-header.ts";
 import { fromCloudEventMessage } from "../rpc/mappers.ts";
 import { traceOfEvent } from "./trace-contexts.ts";
 
@@ -16,8 +18,8 @@ export interface EventStreamOptions {
   readonly admission: Admission;
   /** What all events of the stream have in common. */
   readonly sender: Omit<Submission, "decoded">;
-  /** Sent in the first response. */
-  readonly warnings: string[];
+  /** The call's Idempotency-Key header, if it has one. */
+  readonly headers: HttpHeaders;
   /** Aborted when the call ends for any reason. */
   readonly signal: AbortSignal;
   /** Aborted with a SHUTTING_DOWN error when no more events may be accepted. */
@@ -33,7 +35,7 @@ export interface EventStreamOptions {
  */
 export async function* streamResponses(
   requests: AsyncIterable<StreamEventsRequest>,
-  { admission, sender, warnings, signal, stopping }: EventStreamOptions,
+  { admission, sender, headers, signal, stopping }: EventStreamOptions,
 ): AsyncGenerator<MessageInitShape<typeof StreamEventsResponseSchema>> {
   const responses: MessageInitShape<typeof StreamEventsResponseSchema>[] = [];
   let credit = STREAM_WINDOW;
@@ -59,6 +61,7 @@ export async function* streamResponses(
       credit -= 1;
       const trace = traceOfEvent(traceContext, sender.trace);
       const submission = { ...sender, trace, decoded: fromCloudEventMessage(event) };
+      requireOwnKeys([submission.decoded], headers, sequence);
       const { admitted } = await admission.enqueue(submission, signal);
       pending += 1;
       void admitted
@@ -76,7 +79,7 @@ export async function* streamResponses(
       changed();
     });
 
-  yield { credit, warnings };
+  yield { credit };
   while (isReading || pending > 0 || responses.length > 0) {
     const response = responses.shift();
     if (response === undefined) {

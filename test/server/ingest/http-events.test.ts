@@ -167,7 +167,7 @@ describe("the header Idempotency-Key", () => {
     ["is taken as it is", toBinaryMode, "100% a", undefined, "100% a"],
     ["may be a quoted string", toStructured, String.raw`"a \"b\""`, undefined, 'a "b"'],
     ["gives way to the event's own key", toStructuredProtobuf, '"', "own", "own"],
-    ["is ignored on a batch", (event: Sketch) => toJsonBatch([event]), "a", undefined, undefined],
+    ["gives way to the keys of a batch", (event: Sketch) => toJsonBatch([event]), "a", "own", "own"],
   ])("%s", async (_, encode, header, weiridempotencykey, expected) => {
     const event = sketch({ weiridempotencykey });
     const { headers, body } = encode(event);

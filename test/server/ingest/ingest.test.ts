@@ -284,25 +284,33 @@ test.each(["Connect binary", "Connect JSON", "gRPC"] as const)(
   },
 );
 
-test.each([
-  [{ "Idempotency-Key": "k" }, [expect.stringContaining("weiridempotencykey")]],
-  [{}, []],
-])("a batch or a stream gets a warning if it has the header: %j", async (header, warnings) => {
-  const { headers, body } = toJsonBatch([sketch()]);
+test("with Idempotency-Key, each event of a batch or a stream needs a key of its own", async () => {
+  const header = { "Idempotency-Key": "k" };
+  const [keyed, bare] = [sketch({ weiridempotencykey: "own" }), sketch()];
+  const refusal = /event 2 .*weiridempotencykey/;
+  const { headers, body } = toJsonBatch([keyed, bare]);
   const response = await fetch(`${weir.baseUrl}/v1/events`, {
     method: "POST",
     headers: { authorization: `Bearer ${token}`, ...headers, ...header },
     body,
   });
-  expect({ warnings: [], ...((await response.json()) as object) }).toMatchObject({
-    results: [{ receipt: {} }],
-    warnings,
+  expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(refusal)]);
+  const events = [toMessage(keyed), toMessage(bare)];
+  const ingest = (protocol: "gRPC" | "Connect binary") =>
+    createClients(weir.baseUrl, token, protocol, header).ingest;
+  for (const protocol of ["gRPC", "Connect binary"] as const)
+    await expect(ingest(protocol).batchCreateEvents({ events })).rejects.toThrow(refusal);
+  const logged = (await readLog(weir, weir.topic)).flatMap((record) => record.headers);
+  expect(logged.map(([, value]) => value?.toString())).not.toContain(keyed.attributes["id"]);
+
+  const receipt = { outcome: { case: "receipt" } };
+  expect(await ingest("gRPC").batchCreateEvents({ events: [events[0]!] })).toMatchObject({
+    results: [receipt],
   });
-  const { ingest } = createClients(weir.baseUrl, token, "gRPC", header);
-  const event = toMessage(sketch());
-  expect(await ingest.batchCreateEvents({ events: [event] })).toMatchObject({ warnings });
-  const responses = [];
-  for await (const each of ingest.streamEvents(Readable.from([{ sequence: 1n, event }])))
-    responses.push(each);
-  expect(responses).toMatchObject([{ warnings }, { outcome: { case: "receipt" }, warnings: [] }]);
+  const responses: unknown[] = [];
+  const requests = events.map((event, index) => ({ sequence: BigInt(index + 1), event }));
+  await expect(async () => {
+    for await (const each of ingest("gRPC").streamEvents(Readable.from(requests))) responses.push(each);
+  }).rejects.toThrow(refusal);
+  expect(responses).toMatchObject([{}, { sequence: 1n, ...receipt }]);
 });

@@ -165,8 +165,7 @@ export type BatchCreateEventsResponse = Message<"weir.v1.BatchCreateEventsRespon
   results: EventResult[];
 
   /**
-   * Warnings about parts of the request that had no effect, namely the header Idempotency-Key. Each event needs its own
-   * key, in the extension weiridempotencykey.
+   * Warnings about parts of the request that had no effect. This release sends none.
    *
    * @generated from field: repeated string warnings = 2;
    */
@@ -454,6 +453,8 @@ export const IngestService: GenService<{
    * These errors fail the whole call, and nothing is published:
    * - INVALID_ARGUMENT if the batch is empty (INVALID_REQUEST), or has more than 256 events or 8 MiB (TOO_LARGE, with
    *   limit, actual and unit).
+   * - INVALID_ARGUMENT (INVALID_REQUEST) if the call has the header Idempotency-Key, and an event lacks the extension
+   *   weiridempotencykey. Such an event also ends a StreamEvents call, after the results of the events before it.
    * - UNIMPLEMENTED (STAGE_UNSUPPORTED) for an unsupported wait_for.
    *
    * CreateEvent's other errors appear in the results.
