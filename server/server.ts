@@ -15,6 +15,8 @@ import { createBodyBudget } from "./http/body-budget.ts";
 import { createCors } from "./http/cors.ts";
 import { createDispatch } from "./http/dispatch.ts";
 import { createHttpRoutes, type HttpRoute } from "./http/http-routes.ts";
+import { type ServerRequest } from "./http/exchange.ts";
+import { isProxied } from "./http/proxies.ts";
 import { consoleUrlOf } from "./console/feature.ts";
 import { createServing } from "./http/serving.ts";
 import { openApiRoute } from "./openapi/serve.ts";
@@ -26,7 +28,7 @@ import { createTopicSetup } from "./topic-setup.ts";
 
 /** Options of {@link createServer}. */
 export interface ServerOptions {
-  /** Whether /metrics on the main port needs the scope admin.read. Default: it needs no token. */
+  /** Whether /metrics on the main port always needs the scope admin.read. Default: only through a proxy. */
   readonly protectsMetrics?: boolean;
 }
 
@@ -124,7 +126,13 @@ export async function createServer(
   };
   const serving = { drainTimeoutMs: config.process.drainTimeoutMs, shutdown, log: listener.log };
   const featureRoutes = parts.flatMap((part) => part.httpRoutes ?? []);
-  const metricsRoute = { ...health.metricsRoute, ...(protectsMetrics && { scope: "admin.read" as const }) };
+  const metricsRoute = {
+    ...health.metricsRoute,
+    scope: "admin.read" as const,
+    ...(!protectsMetrics && {
+      isOpenTo: (request: ServerRequest) => !isProxied(request, config.process.host),
+    }),
+  };
   const mainRoutes = tenantsOnly
     ? [...featureRoutes.filter(({ path }) => path.startsWith("/portal")), ...health.publicRoutes]
     : [...featureRoutes, ...health.statusRoutes, ...(http.metricsPort === undefined ? [metricsRoute] : [])];

@@ -128,6 +128,7 @@ export const metricsDoc: RouteDoc = () => ({
   operationId: "GetMetrics",
   tag: SERVER_TAG,
   summary: "Get the metrics",
-  description: "Returns this process's metrics, in the Prometheus text format.",
+  description:
+    "Returns this process's metrics, in the Prometheus text format. A request through a proxy always needs a token with the scope `admin.read`.",
   responses: { 200: { description: "The metrics.", content: { "text/plain": { schema: TEXT } } } },
 });

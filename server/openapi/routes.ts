@@ -32,9 +32,10 @@ export function anyBytes(description: string): Content {
 
 /** Completes the description of a route from its declaration. */
 export function describeRoute(
-  { path, scope, narrowScope }: Pick<HttpRoute, "path" | "scope" | "narrowScope">,
+  { path, narrowScope, ...route }: Pick<HttpRoute, "path" | "scope" | "narrowScope" | "isOpenTo">,
   { tag, curl = { curl: [] }, ...operation }: RouteDescription,
 ): Operation {
+  const scope = route.isOpenTo === undefined ? route.scope : undefined;
   const token = scope === undefined ? [] : [TOKEN_HEADER];
   return {
     ...operation,

@@ -1,6 +1,7 @@
 import { type HandlerContext } from "@connectrpc/connect";
 import { isLoopbackHost } from "#runtime/http.ts";
 import { type Logger } from "#runtime/log.ts";
+import { PROXY_HEADERS } from "../http/proxies.ts";
 
 /** How the links in a response begin. */
 export interface LinkBase {
@@ -12,15 +13,6 @@ export interface LinkBase {
 
 /** Returns the base of the links for one call. */
 export type LinkBaseOf = (call: Pick<HandlerContext, "url" | "requestHeader">) => LinkBase;
-
-const PROXY_HEADERS = [
-  "forwarded",
-  "via",
-  "x-forwarded-for",
-  "x-forwarded-host",
-  "x-forwarded-proto",
-  "x-real-ip",
-];
 
 const WARNING =
   "WEIR_PUBLIC_URL is not set, so links may have the wrong address or lack HTTPS. Set it to the address at which others reach Weir.";

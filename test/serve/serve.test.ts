@@ -2,7 +2,8 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, request } from "node:http";
-import { type AddressInfo } from "node:net";
+import { type AddressInfo, connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { loadConfig } from "#runtime/config.ts";
@@ -31,6 +32,23 @@ test("one process accepts, stores and delivers, and on loopback shows the metric
   const metrics = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   expect(metrics).toMatch(/^weir_request_duration/m);
   expect(metrics).toMatch(/^weir_persist_records_total/m);
+});
+
+test.each([
+  ["HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Forwarded-For: 192.0.2.1", "401"],
+  ["HTTP/1.1\r\nHost: events.example.com", "401"],
+  ["HTTP/1.0\r\nHost: 127.0.0.1", "401"],
+  ["HTTP/1.1\r\nHost: localhost:8080", "200"],
+])("/metrics needs a token only if the request came through a proxy: %j", async (head, status) => {
+  const statusWith = async (token: string): Promise<string | undefined> => {
+    const socket = connect(Number(new URL(weir.baseUrl).port), "127.0.0.1");
+    socket.write(`GET /metrics ${head}\r\n${token}Connection: close\r\n\r\n`);
+    return (await text(socket)).split(" ")[1];
+  };
+  expect([await statusWith(""), await statusWith(`Authorization: Bearer ${KEY}\r\n`)]).toEqual([
+    status,
+    "200",
+  ]);
 });
 
 test("the log has the console's address, and a command that is given it as Weir's URL says what to change", async () => {
