@@ -1,12 +1,24 @@
-import { adoptHostVariables, ConfigError, ignoredDatabaseOptions, loadConfig } from "#runtime/config.ts";
+import {
+  adoptHostVariables,
+  type Config,
+  ConfigError,
+  ignoredDatabaseOptions,
+  loadConfig,
+  missingProtections,
+} from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
+import { SETTINGS } from "#runtime/settings.ts";
 
 import { PREPARE_SETTINGS, prepareInstallation } from "./prepare.ts";
 
 /** Prepares the database and the topics. Returns one line per error. */
 async function setup(): Promise<readonly string[]> {
   try {
-    const config = loadConfig(["process", ...PREPARE_SETTINGS]);
+    const groups = ["process", ...PREPARE_SETTINGS] as const;
+    const others = (Object.keys(SETTINGS) as (keyof Config)[]).filter(
+      (key) => !groups.some((own) => own === key),
+    );
+    const config = loadConfig(groups, undefined, missingProtections(others));
     const { logLevel: level, logFormat: format } = config.process;
     const log = await createLogger({ name: "setup", level, format });
     for (const warning of ignoredDatabaseOptions()) log.warn(warning);

@@ -62,16 +62,33 @@ const MISPLACED = new RegExp(`[?;, ](${PARAMETERS.join("|")})=`);
 /** Values that ask for what Weir does anyway. */
 const WITHOUT_EFFECT = /^(.*=|sslsni=1|sslcertmode=allow|target_session_attrs=(any|prefer-standby))$/;
 
-/** A warning for each parameter that is ignored, but decides in libpq where or how safely it connects. None has a value in it. */
-export function ignoredParameters(parameters: Values, place: string): string[] {
+/** The ignored parameters that choose a database or a password. All others ask for a protection. */
+const NOT_PROTECTIVE = ["hostaddr", "dbname", "service", "passfile", "target_session_attrs"];
+
+/** A parameter that is ignored, but decides in libpq where or how safely it connects. It has no value, which may be secret. */
+export interface IgnoredParameter {
+  readonly name: string;
+  readonly advice: string;
+  /** Whether the connection is less safe than its URL says. */
+  readonly isProtective: boolean;
+}
+
+/** Finds the ignored parameters among those of a URL. */
+export function findIgnored(parameters: Values): IgnoredParameter[] {
   return Object.entries(parameters).flatMap(([name, value]) => {
     const misplaced = MISPLACED.exec(`${name}=${value}`)?.[1];
-    if (misplaced !== undefined) return `${misplaced} in ${place} is ignored; put a single & before it`;
+    if (misplaced !== undefined)
+      return { name: misplaced, advice: "put a single & before it", isProtective: true };
     const advice =
       IGNORED.find(([parameter]) => parameter !== "" && parameter === name)?.[2] ?? adviceOnSpelling(name);
     if (advice === undefined || WITHOUT_EFFECT.test(`${name}=${value}`)) return [];
-    return `${name} in ${place} is ignored; ${advice}`;
+    return { name, advice, isProtective: !NOT_PROTECTIVE.includes(name) };
   });
+}
+
+/** A warning for each ignored parameter of the URL that `place` names. */
+export function ignoredParameters(parameters: Values, place: string): string[] {
+  return findIgnored(parameters).map(({ name, advice }) => `${name} in ${place} is ignored; ${advice}`);
 }
 
 function adviceOnSpelling(name: string): string | undefined {

@@ -59,6 +59,7 @@ describe("loadConfig", () => {
     expect(config.topics).toMatchObject({ events: "weir.events.v1", eventsMaxBytes: 2 * 1024 * 1024 });
     expect(config.jwt).toEqual({
       algorithm: "HS256",
+      anyAudience: false,
       key: { kind: "secret", secret: SECRET },
       issuer: undefined,
       audience: undefined,
@@ -158,9 +159,14 @@ describe("loadConfig", () => {
     ]);
   });
 
+  it("needs to be told whether retention drops expired events", () => {
+    expect(namesOf(["maintenance"], { WEIR_RETENTION: "7d" })).toEqual(["WEIR_RETENTION_DROP"]);
+    expect(loadConfig(["maintenance"], {}).maintenance.retentionDrop).toBe(false);
+  });
+
   it("reads a calendar period, and rejects one shorter than the minimum retention", () => {
     const read = (retention: string) =>
-      loadConfig(["maintenance"], { WEIR_RETENTION: retention }).maintenance;
+      loadConfig(["maintenance"], { WEIR_RETENTION: retention, WEIR_RETENTION_DROP: "false" }).maintenance;
     expect(read("13mo")).toMatchObject({ retention: { months: 13, days: 0 }, retentionDrop: false });
     expect(read("1 d").retention).toEqual({ months: 0, days: 1 });
     expect(read("").retention).toBeUndefined();
@@ -354,14 +360,14 @@ describe("the key that verifies tokens", () => {
     ["invalid PEM", { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWT_PUBLIC_KEY: "MCowBQ" }, "WEIR_JWT_PUBLIC_KEY"],
     ["an invalid URL", { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWKS_URL: "issuer/jwks" }, "WEIR_JWKS_URL"],
   ])("%s", (_, env, name) => {
-    expect(namesOf(["jwt"], env)).toEqual(name === undefined ? [] : [name]);
+    expect(namesOf(["jwt"], { WEIR_JWT_AUDIENCE: "weir", ...env })).toEqual(name === undefined ? [] : [name]);
   });
 
   it("may be PEM with escaped line breaks, or a file", () => {
     const path = join(folder, "key.pub");
     writeFileSync(path, `${PEM}\n`);
     const key = { kind: "publicKey", pem: PEM };
-    const algorithm = { WEIR_JWT_ALGORITHM: "EdDSA" };
+    const algorithm = { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWT_AUDIENCE: "weir" };
     expect(
       loadConfig(["jwt"], { ...algorithm, WEIR_JWT_PUBLIC_KEY: PEM.replaceAll("\n", "\\n") }).jwt.key,
     ).toEqual(key);

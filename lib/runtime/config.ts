@@ -37,13 +37,15 @@ export class ConfigError extends Error {
 /**
  * Reads the given groups of settings from the environment. An empty variable counts as unset.
  *
+ * @param found problems to report together with those of the groups.
  * @throws ConfigError that names every invalid variable, not just the first.
  */
 export function loadConfig<G extends keyof Config>(
   groups: readonly G[],
   env: Environment = process.env,
+  found: readonly ConfigProblem[] = [],
 ): Pick<Config, G> {
-  const problems: ConfigProblem[] = [];
+  const problems = [...found];
   const report: Report = (name, problem) =>
     problems.push({
       name,
@@ -55,6 +57,23 @@ export function loadConfig<G extends keyof Config>(
   );
   if (problems.length > 0) throw new ConfigError(problems);
   return Object.fromEntries(entries) as Pick<Config, G>;
+}
+
+/**
+ * Returns the problems in these groups that are about a missing protection, for `weir migrate` to report before any
+ * server restarts. Other problems are left out, because it often runs without the servers' files and further settings.
+ */
+export function missingProtections(groups: readonly (keyof Config)[]): readonly ConfigProblem[] {
+  const problems: ConfigProblem[] = [];
+  for (const group of groupsInUse(groups)) {
+    const settings: readonly Setting[] = Object.values(SETTINGS[group].settings);
+    const unset = settings.filter((each) => each.protects && settingText(each) === undefined);
+    const names = [SETTINGS.search.settings.databaseUrl, ...unset].map(({ name }) => name);
+    readGroup(process.env, SETTINGS[group], (name, problem) => {
+      if (names.includes(name)) problems.push({ name, problem });
+    });
+  }
+  return problems;
 }
 
 /**
@@ -130,6 +149,9 @@ function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
   const given = new Set<string>();
   for (const [key, setting] of Object.entries(group.settings)) {
     if (settingText(setting, env) !== undefined) given.add(key);
+    else if (setting.protects)
+      for (const name of misspellingsOf(setting, env))
+        report(setting.name, `is not set, but ${name} is, which is not a setting. Rename or unset ${name}.`);
     const text = settingText(setting, env) ?? setting.default;
     if (text === undefined) {
       values[key] = undefined;
@@ -156,8 +178,28 @@ function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
   return group.build === undefined ? values : group.build(values as never, report, given);
 }
 
+/** Returns the variables that were probably meant as this setting. Unless one edit apart, their value must suit it too. */
+function misspellingsOf(setting: Setting, env: Environment): readonly string[] {
+  return findUnknown(env)
+    .filter(({ name, meant }) => {
+      const value = env[name]?.trim();
+      if (meant !== setting.name || !value) return false;
+      return distance(name, meant) === 1 || setting.schema.safeParse(value).success;
+    })
+    .map(({ name }) => name);
+}
+
 /** Returns a warning for each WEIR_ variable that is not a setting, with a suggestion if one is close, and the {@link ignoredDatabaseOptions}. */
 export function unknownVariables(env: Environment = process.env): readonly string[] {
+  return findUnknown(env)
+    .map(
+      ({ name, meant }) =>
+        `${name} is not a setting and is ignored${meant ? `; did you mean ${meant}?` : ""}`,
+    )
+    .concat(ignoredDatabaseOptions(env));
+}
+
+function findUnknown(env: Environment): readonly { name: string; meant: string | undefined }[] {
   const known = Object.values<AnyGroup>(SETTINGS).flatMap((group) =>
     Object.values(group.settings).map((setting) => setting.name as string),
   );
@@ -171,10 +213,8 @@ export function unknownVariables(env: Environment = process.env): readonly strin
         .sort(([a], [b]) => a - b)[0];
       // Three edits can turn a short name into an unrelated one.
       const isNear = nearest !== undefined && nearest[0] <= Math.min(3, own.length / 2);
-      const hint = isNear ? `; did you mean ${nearest[1]}?` : "";
-      return `${name} is not a setting and is ignored${hint}`;
-    })
-    .concat(ignoredDatabaseOptions(env));
+      return { name, meant: isNear ? nearest[1] : undefined };
+    });
 }
 
 /** Returns a warning for each of libpq's parameters in a database URL, and each of its variables, that Weir ignores. */
@@ -183,7 +223,7 @@ export function ignoredDatabaseOptions(env: Environment = process.env): readonly
   const { name, schema } = outbox.settings.outboxes;
   const urls = [
     ...[database.settings.url, search.settings.databaseUrl].map(
-      (each) => [each.name, env[each.name] ?? ""] as const,
+      (each) => [each.name, each.schema.safeParse(env[each.name]).data ?? ""] as const,
     ),
     ...(schema.safeParse(env[name]).data ?? []).map(
       ({ url }, index) => [`${name} (item ${index + 1})`, url] as const,

@@ -58,6 +58,7 @@ describe("npm run config", () => {
       WEIR_KAFKA_BROKERS: "kafka:9092",
       WEIR_JWT_ALGORITHM: "EdDSA",
       WEIR_JWKS_URL: "https://issuer/keys",
+      WEIR_JWT_AUDIENCE: "weir",
       WEIR_PROT: "1",
     });
     expect(stderr).toBe("WEIR_PROT is not a setting and is ignored; did you mean WEIR_PORT?\n");

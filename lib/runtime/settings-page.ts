@@ -117,6 +117,7 @@ generated from \`lib/runtime/settings\` by \`npm run config -- --markdown\`.
 
 An empty variable counts as unset. Durations need a unit: \`250ms\`, \`30s\`, \`10m\`, \`24h\`, \`7d\`. So do sizes:
 \`1024B\`, \`512KiB\`, \`64MiB\`, \`1GiB\`. Lists are comma-separated. A process reads only the groups that it needs. If
-any value is invalid, it lists all invalid values and does not start. It warns about unknown \`WEIR_\` variables.
+any value is invalid, it lists all invalid values and does not start. It warns about unknown \`WEIR_\` variables,
+and does not start if one looks like a misspelling of an unset setting that restricts access, such as \`WEIR_TENANTS_ONLY\`.
 
 The standard \`OTEL_\` variables are described in [telemetry.md](telemetry.md#opentelemetry-variables).`;

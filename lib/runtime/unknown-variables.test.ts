@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { unknownVariables } from "./config.ts";
+import { type Environment, loadConfig, unknownVariables } from "./config.ts";
 
 describe("unknownVariables", () => {
   it("names unknown variables and suggests a similar setting", () => {
@@ -37,32 +37,64 @@ describe("unknownVariables", () => {
   });
 });
 
+describe("a near miss of a setting that restricts access", () => {
+  const load = (env: Environment): object =>
+    loadConfig(["tenants", "http", "database", "kafka"], { WEIR_DATABASE_URL: "postgres://db/weir", ...env });
+
+  it.each([
+    ["WEIR_TENANT_ONLY", "true", "WEIR_TENANTS_ONLY"],
+    ["WEIR_TENANT_ONLY", "1", "WEIR_TENANTS_ONLY"],
+    ["WEIR_METRIC_PORT", "9100", "WEIR_METRICS_PORT"],
+    ["WEIR_KAFKA_SSL", "true", "WEIR_KAFKA_TLS"],
+  ])("stops the start: %s=%s", (name, value, meant) => {
+    expect(() => load({ [name]: value })).toThrow(`${meant} is not set, but ${name} is`);
+  });
+
+  it.each<Environment>([
+    { WEIR_TENANT_ONLY: "true", WEIR_TENANTS_ONLY: "false" },
+    { WEIR_TENANT_ONLY: "" },
+    { WEIR_PROT: "1", WEIR_API_KEY: "key", WEIR_DB_PORT: "tcp://10.0.0.1:5432", PGSSLCRL: "crl.pem" },
+    { WEIR_DATABASE_NAME: "weir", WEIR_KAFKA_URL: "kafka:9092", WEIR_METRICS_HOST: "metrics" },
+  ])("is not in %j", (env) => {
+    expect(load(env)).toMatchObject({ tenants: { tenantsOnly: false } });
+  });
+});
+
 describe("what libpq would read, and Weir does not", () => {
   const url = "postgres://weir:hunter2@db/weir";
 
-  it.each([
-    "hostaddr",
-    "dbname",
-    "service",
-    "passfile",
-    "requirepeer",
-    "target_session_attrs",
-    "sslcrl",
-    "sslMode",
-  ])("names the parameter %s in each URL, without its value", (name) => {
-    const own = `${url}?${name}=hunter2`;
-    const warnings = unknownVariables({
-      WEIR_DATABASE_URL: own,
-      WEIR_READ_DATABASE_URL: own,
-      WEIR_OUTBOXES: `billing=${url}?sslmode=require,shop=${own}`,
-    });
-    expect(warnings).toEqual(
-      ["WEIR_DATABASE_URL", "WEIR_READ_DATABASE_URL", "WEIR_OUTBOXES (item 2)"].map((place): unknown =>
-        expect.stringContaining(`${name} in ${place} is ignored`),
-      ),
-    );
-    expect(warnings.join()).not.toContain("hunter2");
-  });
+  it.each(["hostaddr", "dbname", "service", "passfile", "target_session_attrs"])(
+    "names the parameter %s in each URL, without its value",
+    (name) => {
+      const own = `${url}?${name}=hunter2`;
+      const warnings = unknownVariables({
+        WEIR_DATABASE_URL: own,
+        WEIR_READ_DATABASE_URL: own,
+        WEIR_OUTBOXES: `billing=${url}?sslmode=require,shop=${own}`,
+      });
+      expect(warnings).toEqual(
+        ["WEIR_DATABASE_URL", "WEIR_READ_DATABASE_URL", "WEIR_OUTBOXES (item 2)"].map((place): unknown =>
+          expect.stringContaining(`${name} in ${place} is ignored`),
+        ),
+      );
+      expect(warnings.join()).not.toContain("hunter2");
+      expect(loadConfig(["database"], { WEIR_DATABASE_URL: own }).database.url).toBe(own);
+    },
+  );
+
+  it.each(["sslcrl", "sslcrldir", "requirepeer", "sslMode"])(
+    "refuses the security parameter %s in Weir's own URLs, and warns of it in an outbox's",
+    (name) => {
+      const own = `${url}?${name}=hunter2`;
+      const env = { WEIR_DATABASE_URL: own, WEIR_READ_DATABASE_URL: own, WEIR_OUTBOXES: `shop=${own}` };
+      const load = (): object => loadConfig(["database", "search", "outbox"], env);
+      expect(load).toThrow(
+        new RegExp(`WEIR_DATABASE_URL has ${name},.*\n  WEIR_READ_DATABASE_URL has [^\n]*$`),
+      );
+      expect(load).not.toThrow("hunter2");
+      expect(unknownVariables(env)).toEqual([expect.stringContaining(`${name} in WEIR_OUTBOXES (item 1)`)]);
+    },
+  );
 
   it.each(["PGHOSTADDR", "PGSERVICE", "PGSSLROOTCERT", "PGSSLCRL", "PGTARGETSESSIONATTRS"])(
     "names %s once",
@@ -83,8 +115,9 @@ describe("what libpq would read, and Weir does not", () => {
     ["encrypt=true", /^encrypt in .* ignored/],
     ["application_name=a?sslmode=require", /^sslmode in .* ignored.* & before it$/],
     ["application_name=a&amp;channel_binding=require", /^channel_binding in .* & before it$/],
-  ])("warns that %s protects nothing", (query, warning) => {
-    expect(unknownVariables({ WEIR_DATABASE_URL: `${url}?${query}` })).toEqual([
+  ])("says that %s protects nothing", (query, warning) => {
+    expect(() => loadConfig(["database"], { WEIR_DATABASE_URL: `${url}?${query}` })).toThrow("would ignore");
+    expect(unknownVariables({ WEIR_OUTBOXES: `shop=${url}?${query}` })).toEqual([
       expect.stringMatching(warning),
     ]);
   });
@@ -101,5 +134,6 @@ describe("what libpq would read, and Weir does not", () => {
       "sslsni=1&sslcompression=0&target_session_attrs=any&connect_timeout=5&sslcrl=&password=a&user=b&channel_binding=require";
     const env = { WEIR_DATABASE_URL: `${url}?${read}&${harmless}`, PGSSLMODE: "require", PGSSLCRL: "" };
     expect(unknownVariables(env)).toEqual([]);
+    expect(loadConfig(["database"], env).database.url).toBe(env.WEIR_DATABASE_URL);
   });
 });

@@ -71,7 +71,7 @@ function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): Findi
   );
   const detail = drop
     ? `Retention will free ${amounts}.`
-    : `Retention will detach ${amounts}. That frees no space until you drop the tables, because WEIR_RETENTION_DROP is not set.`;
+    : `Retention will detach ${amounts}. That frees no space until you drop the tables, because WEIR_RETENTION_DROP is false.`;
   return [
     {
       code: "RETENTION_SCHEDULED",

@@ -177,6 +177,7 @@ describe("an invalid token", () => {
     ["has another issuer", () => sign({ ...GOOD, iss: "other" }), "TOKEN_INVALID", { issuer: "weir" }],
     ["has no issuer", () => sign(GOOD), "TOKEN_INVALID", { issuer: "weir" }],
     ["has another audience", () => sign({ ...GOOD, aud: "other" }), "TOKEN_INVALID", { audience: "weir" }],
+    ["has an audience, and the server has none", () => sign({ ...GOOD, aud: "other" }), "TOKEN_INVALID"],
     ["has no audience", () => sign(GOOD), "TOKEN_INVALID", { audience: "weir" }],
   ])("that %s is rejected", async (_, token, reason, options) => {
     const authorization = authorizeWith(options)(`Bearer ${await token()}`, "events.write");

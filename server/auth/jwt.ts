@@ -13,9 +13,11 @@ export interface JwtOptions {
   /** The only accepted signature algorithm. */
   readonly algorithm: string;
   readonly keys: TokenKeys;
-  /** The required `iss` and `aud` claims. undefined skips the check. */
+  /** The required `iss` claim. undefined skips the check. */
   readonly issuer: string | undefined;
+  /** The required `aud` claim. If undefined, a token must have none (RFC 7519 section 4.1.3), unless `anyAudience` is set. */
   readonly audience: string | undefined;
+  readonly anyAudience?: boolean;
   readonly scopeClaims: ScopeClaims;
   /** The allowed clock skew, in milliseconds. */
   readonly leewayMs: number;
@@ -78,7 +80,7 @@ function bearerToken(header: string | null | undefined): string | Failure {
 }
 
 function createVerify(options: JwtOptions, now: () => number): (token: string) => Promise<Caller | Failure> {
-  const { algorithm, keys, issuer, audience, scopeClaims, leewayMs } = options;
+  const { algorithm, keys, issuer, audience, anyAudience, scopeClaims, leewayMs } = options;
   const checks = {
     algorithms: [algorithm],
     requiredClaims: ["exp", "sub"],
@@ -89,6 +91,10 @@ function createVerify(options: JwtOptions, now: () => number): (token: string) =
   return async (token) => {
     try {
       const { payload } = await jwtVerify(token, keys.find, { ...checks, currentDate: new Date(now()) });
+      if (audience === undefined && anyAudience !== true && payload.aud !== undefined) {
+        const message = "The token has the claim aud, and this server has no WEIR_JWT_AUDIENCE to match it.";
+        return unauthenticated("TOKEN_INVALID", message, { claim: "aud" });
+      }
       const { sub, exp } = payload as { sub?: unknown; exp: number };
       // 1e400 is valid JSON and parses as Infinity.
       if (!Number.isFinite(exp))

@@ -56,7 +56,7 @@ function remedyFor({ reason, metadata }: Failure, token: string, { algorithm }: 
     const setting = claim === "iss" ? "WEIR_JWT_ISSUER" : "WEIR_JWT_AUDIENCE";
     const value = decodeJwt(token)[claim];
     return value === undefined
-      ? `Have the issuer add that claim, or unset ${setting}.`
+      ? `Have the issuer add that claim, or unset ${setting}${claim === "aud" ? " and set WEIR_JWT_ANY_AUDIENCE=true" : ""}.`
       : `Its ${claim} is ${JSON.stringify(value)}. Request a token that matches ${setting}, or correct that setting.`;
   }
   const signedWith = algorithmOf(token);

@@ -27,7 +27,6 @@ export async function checkTokens(
   }
   return [
     await checkKeys(jwt, keys),
-    ...checkAudience(jwt),
     ...checkHeaderLimit(http),
     ...(isApiKey(token, admin) ? [] : [await checkSampleToken(jwt, keys, token)]),
   ];
@@ -63,13 +62,6 @@ async function checkKeys({ key, algorithm }: Config["jwt"], keys: TokenKeys): Pr
     message: `${message} Without TLS, the key can be replaced in transit.`,
     remedy,
   };
-}
-
-function checkAudience({ key, audience, scopeClaims }: Config["jwt"]): Finding[] {
-  if (key.kind === "secret" || audience !== undefined || scopeClaims.prefix !== "") return [];
-  const message =
-    "It is not checked, so a token for another API of this issuer works if it has a scope of the same name.";
-  return [{ check: "Token audience", status: "note", message, remedy: "Set WEIR_JWT_AUDIENCE." }];
 }
 
 function checkHeaderLimit({ maxHeaderBytes }: Config["http"]): Finding[] {

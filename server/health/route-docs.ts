@@ -129,6 +129,6 @@ export const metricsDoc: RouteDoc = () => ({
   tag: SERVER_TAG,
   summary: "Get the metrics",
   description:
-    "Returns this process's metrics, in the Prometheus text format. A request through a proxy always needs a token with the scope `admin.read`.",
+    "Returns this process's metrics, in the Prometheus text format. A request through a proxy always needs the scope `admin.read`, even if a direct request needs no token.",
   responses: { 200: { description: "The metrics.", content: { "text/plain": { schema: TEXT } } } },
 });

@@ -296,7 +296,11 @@ test(
     await db.query(`
     create table events.event_2020_01 partition of events.event for values from ('2020-01-01Z') to ('2020-02-01Z');
     create view public.january as table events.event_2020_01`);
-    const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "maintain", WEIR_RETENTION: "13mo" });
+    const worker = await fixture.weir.startWorker({
+      WEIR_WORKER_ROLES: "maintain",
+      WEIR_RETENTION: "13mo",
+      WEIR_RETENTION_DROP: "false",
+    });
     await expect.poll(parts, soon).toEqual(["maintain role"]);
     expect((await readStatus(fixture.weir)).problems["maintain role"]).toMatch(
       /retention: .*view january depends on table events.event_2020_01.* Drop what depends on it/,

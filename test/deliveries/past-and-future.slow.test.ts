@@ -30,7 +30,10 @@ const PULL = { case: "pull", value: {} } as const;
 let fixture: DeliveryFixture;
 let weir: WeirClient;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture({ serve: true, env: { WEIR_RETENTION: "7d" } });
+  fixture = await startDeliveryFixture({
+    serve: true,
+    env: { WEIR_RETENTION: "7d", WEIR_RETENTION_DROP: "false" },
+  });
   weir = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());

@@ -95,6 +95,7 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
       WEIR_KAFKA_BROKERS: "kafka-1:9092,kafka-2:9092",
       WEIR_JWT_ALGORITHM: "RS256",
       WEIR_JWKS_URL: "https://issuer.example/jwks.json",
+      WEIR_JWT_AUDIENCE: "weir",
     },
   };
 

@@ -107,6 +107,29 @@ test("after a rollback, it runs on the newer schema unless that excludes its ver
   expect(code).toBe(1);
 });
 
+test("doctor and migrate name every setting that would stop a server, and nothing is migrated", async () => {
+  await using database = await createEmptyDatabase();
+  const env = {
+    WEIR_DATABASE_URL: database.url,
+    WEIR_READ_DATABASE_URL: `${database.url}?sslcrl=revoked.pem`,
+    WEIR_TENANT_ONLY: "true",
+    WEIR_JWT_ALGORITHM: "RS256",
+    WEIR_JWT_ISSUER: "http://127.0.0.1:1",
+    WEIR_RETENTION: "7d",
+  };
+  for (const line of ["doctor", "migrate", "serve"]) {
+    const { code, output } = await run(line, env);
+    for (const name of ["TENANTS_ONLY", "JWT_AUDIENCE", "RETENTION_DROP"])
+      expect(output).toContain(`WEIR_${name} is not set`);
+    expect(output).toContain("WEIR_READ_DATABASE_URL has sslcrl");
+    expect(code).toBe(1);
+  }
+  expect(await queryOnce(database.url, "select from pg_namespace where nspname = 'events'")).toEqual([]);
+  // A job that migrates often has neither the servers' files nor all of their settings.
+  const partial = { WEIR_JWT_SECRET: "s".repeat(32), WEIR_TLS_CERT_FILE: "/missing.pem" };
+  expect((await run("migrate", { WEIR_DATABASE_URL: database.url, ...partial })).code).toBe(0);
+});
+
 test("beyond loopback, /metrics needs admin.read or a port of its own", async () => {
   const env = { WEIR_HOST: "0.0.0.0" };
   await using weir = await startWeir({ serve: true, env });

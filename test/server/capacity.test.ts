@@ -73,7 +73,9 @@ test("without a capacity or a retention, the doctor says that events are kept fo
   expect(await doctor()).toMatchObject([
     { status: "note", message: expect.stringMatching(/^Events are kept forever\..* 1\.0 GiB a day/) },
   ]);
-  expect(await doctor({ WEIR_RETENTION: "7d" })).toMatchObject([{ status: "ok" }]);
+  expect(await doctor({ WEIR_RETENTION: "7d", WEIR_RETENTION_DROP: "false" })).toMatchObject([
+    { status: "ok" },
+  ]);
   expect(await doctor({ WEIR_DATABASE_CAPACITY: "1TB" })).toMatchObject([{ status: "ok" }]);
   expect(await doctor({ WEIR_DATABASE_CAPACITY: "10GB" })).toMatchObject([
     { message: "The database is filling up." },

@@ -52,6 +52,7 @@ async function runDoctor(query: string, more: Readonly<Record<string, string>> =
     WEIR_OUTBOXES: `shop=${databaseUrl}?${query}`,
     WEIR_JWT_ALGORITHM: "RS256",
     WEIR_JWT_ISSUER: issuerUrl,
+    WEIR_JWT_AUDIENCE: "weir",
     WEIR_KAFKA_BROKERS: kafkaBrokers(),
     WEIR_KAFKA_SASL_MECHANISM: "oauthbearer",
     WEIR_KAFKA_OAUTH_TOKEN_URL: issuerUrl,

@@ -106,7 +106,7 @@ test("reports every problem with a remedy, and exits with 1", async () => {
 test.each([
   [{ exp: 1 }, {}, "Use a new token."],
   [{ iss: "other" }, {}, 'Its iss is "other".'],
-  [{ aud: undefined }, {}, "or unset WEIR_JWT_AUDIENCE"],
+  [{ aud: undefined }, {}, "WEIR_JWT_ANY_AUDIENCE=true"],
   [{}, { WEIR_JWT_ALGORITHM: "RS512" }, "It is signed with RS256, and WEIR_JWT_ALGORITHM is RS512."],
   [{ scope: "openid" }, {}, "Have the issuer grant scopes"],
   [{ scope: "api/events.read" }, {}, "WEIR_JWT_SCOPE_CLAIMS=scope and WEIR_JWT_SCOPE_PREFIX=api/"],

@@ -91,7 +91,11 @@ test("webhooks, deliveries, a tail and the CLI keep their times", async () => {
 
 test("retention removes those of the past, whatever the worker's time zone", async () => {
   await webhook.publish({ id: "now", time: new Date().toISOString() });
-  await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "maintain", WEIR_RETENTION: "30d" });
+  await fixture.weir.startWorker({
+    WEIR_WORKER_ROLES: "maintain",
+    WEIR_RETENTION: "30d",
+    WEIR_RETENTION_DROP: "false",
+  });
   const ids = async () => (await json.search.searchEvents({})).events.map(({ cloudEvent }) => cloudEvent!.id);
   await expect.poll(ids, soon).toEqual(["e5", "e4", "now"]);
 }, 90_000);

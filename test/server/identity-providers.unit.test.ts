@@ -38,8 +38,13 @@ test.each([
   ["Okta", {}, { scp: ["openid", "events.read"] }],
   [
     "Cognito",
-    { WEIR_JWT_AUDIENCE: "", WEIR_JWT_SCOPE_PREFIX: "weir/" },
+    { WEIR_JWT_AUDIENCE: "", WEIR_JWT_ANY_AUDIENCE: "true", WEIR_JWT_SCOPE_PREFIX: "weir/" },
     { aud: undefined, scope: "weir/events.read other/admin.write admin.write" },
+  ],
+  [
+    "an issuer that puts the client in aud",
+    { WEIR_JWT_AUDIENCE: "", WEIR_JWT_ANY_AUDIENCE: "true" },
+    { aud: "billing", scope: "events.read" },
   ],
 ])("a token shaped like that of %s grants its scope and no other", async (_, env, claims) => {
   const caller = await configure(issuer, env).authenticate(`Bearer ${await issuer.token(claims)}`);

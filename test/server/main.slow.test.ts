@@ -43,7 +43,12 @@ describe("startup", () => {
   it.each<[name: string, env: Record<string, string>, line: string]>([
     [
       "a key that does not match the algorithm",
-      { WEIR_JWT_SECRET: "", WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWT_PUBLIC_KEY: ed448 },
+      {
+        WEIR_JWT_SECRET: "",
+        WEIR_JWT_ALGORITHM: "EdDSA",
+        WEIR_JWT_PUBLIC_KEY: ed448,
+        WEIR_JWT_AUDIENCE: "weir",
+      },
       "The token key does not match EdDSA, which needs an Ed25519 key",
     ],
     [
@@ -81,6 +86,7 @@ describe("an unreachable token issuer", () => {
     const env = {
       WEIR_JWT_SECRET: "",
       WEIR_JWT_ALGORITHM: "ES256",
+      WEIR_JWT_ANY_AUDIENCE: "true",
       WEIR_JWKS_URL: `http://127.0.0.1:${String(port)}/keys`,
     };
     const weir = await start({ env, until: "listening" });

@@ -22,6 +22,8 @@ settings:
 #  Without a token issuer, callers use API keys (docs/operating/authentication.md).
 #  WEIR_JWT_ALGORITHM: RS256
 #  WEIR_JWKS_URL: https://issuer.example/.well-known/jwks.json
+#  WEIR_JWT_ISSUER: https://issuer.example/
+#  WEIR_JWT_AUDIENCE: https://weir.example.com
 # Events are kept forever unless these are set (docs/operating/retention.md). Set them here, because the migration job needs them too.
 #  WEIR_RETENTION: 30d
 #  WEIR_RETENTION_DROP: true

@@ -9,6 +9,7 @@ export const CONSOLE = defineGroup({
       name: "WEIR_CONSOLE",
       schema: flag,
       default: "true",
+      protects: true,
       unit: "true or false",
       description: "Whether the server serves the web console at /console/.",
     },

@@ -19,6 +19,7 @@ export const DATABASE = defineGroup({
     ca: {
       name: "WEIR_DATABASE_CA",
       schema: certificates,
+      protects: true,
       unit: "PEM",
       description:
         "One or more certificate authorities, as PEM text. It turns on TLS and counts like sslrootcert in every PostgreSQL URL, including the URLs of the replica and the outboxes.",

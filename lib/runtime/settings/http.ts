@@ -24,13 +24,15 @@ export const HTTP = defineGroup({
     metricsPort: {
       name: "WEIR_METRICS_PORT",
       schema: port,
+      protects: true,
       unit: "port",
       description:
-        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT, where `weir serve` asks for the scope admin.read unless it listens on loopback. Several processes use consecutive ports, starting at this port.",
+        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT, where it needs the scope admin.read through a proxy, and always if `weir serve` listens on an address other than loopback. Several processes use consecutive ports, starting at this port.",
     },
     tlsCertificate: {
       name: "WEIR_TLS_CERT_FILE",
       schema: reloadableFile,
+      protects: true,
       unit: "path",
       description:
         "The certificate chain in PEM. Together with WEIR_TLS_KEY_FILE it enables TLS (with ALPN) on WEIR_PORT. Renewed files are reloaded within a minute.",
@@ -38,6 +40,7 @@ export const HTTP = defineGroup({
     tlsKey: {
       name: "WEIR_TLS_KEY_FILE",
       schema: reloadableFile,
+      protects: true,
       unit: "path",
       description: "The private key for WEIR_TLS_CERT_FILE, in PEM.",
     },

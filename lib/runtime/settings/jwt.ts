@@ -1,6 +1,6 @@
 import { DEFAULT_SCOPE_CLAIMS, type ScopeClaims } from "#core/scope-claims.ts";
 
-import { duration, file, listOf, oneOf, pem, text, url } from "./schemas.ts";
+import { duration, file, flag, listOf, oneOf, pem, text, url } from "./schemas.ts";
 import { defineGroup, type Report } from "./setting.ts";
 
 /** The supported signature algorithms. */
@@ -20,6 +20,7 @@ export interface JwtConfig {
   /** The required `iss` claim. Not checked if undefined. */
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
+  readonly anyAudience: boolean;
   readonly scopeClaims: ScopeClaims;
   readonly leewayMs: number;
 }
@@ -75,6 +76,7 @@ export const JWT = defineGroup({
     issuer: {
       name: "WEIR_JWT_ISSUER",
       schema: text,
+      protects: true,
       unit: "text",
       description:
         "The required issuer (iss) of a token. Not checked if unset. If no key or WEIR_JWKS_URL is set, the keys are discovered from this URL.",
@@ -82,13 +84,24 @@ export const JWT = defineGroup({
     audience: {
       name: "WEIR_JWT_AUDIENCE",
       schema: text,
+      protects: true,
       unit: "text",
-      description: "The required audience (aud) of a token. Not checked if unset.",
+      description:
+        "The required audience (aud) of a token. An RS, ES or EdDSA algorithm needs this setting or WEIR_JWT_ANY_AUDIENCE. With a shared secret and neither setting, a token must have no audience.",
+    },
+    anyAudience: {
+      name: "WEIR_JWT_ANY_AUDIENCE",
+      schema: flag,
+      default: "false",
+      unit: "true or false",
+      description:
+        "Whether to accept tokens whatever their audience, as for an issuer that sets no aud. A token for another API of the issuer then works if it has one of Weir's scopes.",
     },
     scopeClaims: {
       name: "WEIR_JWT_SCOPE_CLAIMS",
       schema: listOf(text).refine((names) => names.length > 0, "must name at least one claim"),
       default: DEFAULT_SCOPE_CLAIMS.names.join(","),
+      protects: true,
       unit: "list of claims",
       description:
         "The claims that hold a token's scopes, as text or as an array. Write a nested claim with dots, such as realm_access.roles.",
@@ -96,6 +109,7 @@ export const JWT = defineGroup({
     scopePrefix: {
       name: "WEIR_JWT_SCOPE_PREFIX",
       schema: text,
+      protects: true,
       unit: "text",
       description:
         "The prefix that the issuer puts before Weir's scopes, such as weir/ in weir/events.read. Scopes without it are ignored.",
@@ -110,6 +124,22 @@ export const JWT = defineGroup({
   },
   rules: [
     {
+      keys: ["algorithm", "audience", "anyAudience"],
+      check({ algorithm, audience, anyAudience }, report) {
+        if (audience !== undefined && anyAudience)
+          report(
+            "WEIR_JWT_ANY_AUDIENCE",
+            "must not be true together with WEIR_JWT_AUDIENCE: unset one of them",
+          );
+        // With a shared secret the tokens may be those of `weir token`, which have no audience.
+        if (audience === undefined && !anyAudience && !algorithm.startsWith("HS"))
+          report(
+            "WEIR_JWT_AUDIENCE",
+            "is not set, so tokens for the issuer's other APIs would work. Set it to the aud of Weir's tokens, or set WEIR_JWT_ANY_AUDIENCE=true if they have none.",
+          );
+      },
+    },
+    {
       keys: ["secret", "publicKey", "publicKeyFile", "jwksUrl"],
       check(keys, report) {
         const [first, second] = keySources(keys);
@@ -120,11 +150,20 @@ export const JWT = defineGroup({
     },
   ],
   build(
-    { algorithm, issuer, audience, scopeClaims: names, scopePrefix: prefix = "", leewayMs, ...keys },
+    {
+      algorithm,
+      issuer,
+      audience,
+      anyAudience,
+      scopeClaims: names,
+      scopePrefix: prefix = "",
+      leewayMs,
+      ...keys
+    },
     report,
   ): JwtConfig | undefined {
     const key = keySource(algorithm, keys, issuer, report);
-    return key && { algorithm, key, issuer, audience, scopeClaims: { names, prefix }, leewayMs };
+    return key && { algorithm, key, issuer, audience, anyAudience, scopeClaims: { names, prefix }, leewayMs };
   },
 });
 

@@ -10,15 +10,14 @@ export const MAINTENANCE = defineGroup({
       schema: period({ months: 1, days: 1 }),
       unit: "period",
       description:
-        "How long events are kept, by their time attribute. A table partition is detached once all of it is older than this. Partitions are days up to 31d, weeks below 4mo, and otherwise months. Set it for weir migrate too. If unset, events are kept forever.",
+        "How long events are kept, by their time attribute. A table partition is detached once all of it is older than this. Partitions are days up to 31d, weeks below 4mo, and otherwise months. It needs WEIR_RETENTION_DROP. Set both for weir migrate too. If unset, events are kept forever.",
     },
     retentionDrop: {
       name: "WEIR_RETENTION_DROP",
       schema: flag,
-      default: "false",
       unit: "true or false",
       description:
-        "Whether to permanently drop the table partitions that WEIR_RETENTION detaches. Otherwise they are left for the operator.",
+        "Whether to permanently drop the table partitions that WEIR_RETENTION detaches. If false, they are left for you to archive: they free no space, and erasure skips them.",
     },
     accountingRetention: {
       name: "WEIR_RETENTION_ACCOUNTING",
@@ -42,4 +41,17 @@ export const MAINTENANCE = defineGroup({
         "Workers create no table partition for imported history once this many partitions exist. Further months go to the default partition. A search without a time range locks every partition, so raise PostgreSQL's max_locks_per_transaction with it.",
     },
   },
+  rules: [
+    {
+      keys: ["retention", "retentionDrop"],
+      check({ retention, retentionDrop }, report) {
+        if (retention !== undefined && retentionDrop === undefined)
+          report(
+            "WEIR_RETENTION_DROP",
+            "is not set, and WEIR_RETENTION needs it. Set it to true to delete expired events for good, or to false to keep them for you to archive, where they take space and erasure skips them.",
+          );
+      },
+    },
+  ],
+  build: (values) => ({ ...values, retentionDrop: values.retentionDrop ?? false }),
 });

@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 
-import { hasSeveralHosts, ONE_HOST_RULE } from "#core/database-url.ts";
+import { findIgnored, hasSeveralHosts, ONE_HOST_RULE } from "#core/database-url.ts";
 import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
 
 /** Parses a setting's text into its value. Its error messages never contain a secret. */
@@ -134,11 +134,16 @@ export function url(...protocols: readonly string[]): Schema<string> {
     });
 }
 
-/** A PostgreSQL URL with one host. */
+/** A PostgreSQL URL with one host, and with no security parameter that Weir would ignore. */
 export const databaseUrl: Schema<string> = z
   .string()
   .refine((value) => !hasSeveralHosts(value), ONE_HOST_RULE)
-  .pipe(url("postgres:", "postgresql:"));
+  .pipe(url("postgres:", "postgresql:"))
+  .superRefine((value, context) => {
+    const ignored = findIgnored(Object.fromEntries(URL.parse(value)?.searchParams ?? []));
+    for (const { name, advice } of ignored.filter((each) => each.isProtective))
+      context.addIssue(`has ${name}, which Weir would ignore; ${advice}. Correct or remove it.`);
+  });
 
 /** Why a text is not a URL with one of the protocols, or undefined if it is one. It never quotes the text. */
 export function urlProblem(value: string, protocols: readonly string[]): string | undefined {

@@ -17,6 +17,8 @@ export interface Setting {
   readonly description: string;
   /** The value is never printed. */
   readonly secret?: true;
+  /** It restricts access or protects a connection. While it is unset, a misspelling of it stops the start. */
+  readonly protects?: true;
 }
 
 type Settings = Readonly<Record<string, Setting>>;

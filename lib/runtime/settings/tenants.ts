@@ -28,6 +28,7 @@ export const TENANTS = defineGroup({
       name: "WEIR_TENANTS_ONLY",
       schema: flag,
       default: "false",
+      protects: true,
       unit: "true or false",
       description:
         "Whether the server accepts only tenant and viewer tokens, and serves only the portal and the URLs of webhook sources. Turn it on for a server on the public internet. /metrics then needs WEIR_METRICS_PORT.",
@@ -49,6 +50,7 @@ export const TENANTS = defineGroup({
         ...Object.fromEntries(entries),
       })),
       default: TENANT_LIMITS.map((limit) => `${limitName(limit)}=${DEFAULT_TENANT_LIMITS[limit]}`).join(", "),
+      protects: true,
       unit: "list of NAME=NUMBER",
       description:
         "The default limits for tenants that have no limits of their own. List only the limits that you change. Give servers and workers the same value.",

@@ -43,6 +43,7 @@ export const WEBHOOKS = defineGroup({
       name: "WEIR_WEBHOOK_PROXY",
       schema: url("http:", "https:"),
       secret: true,
+      protects: true,
       unit: "URL",
       description:
         "An egress proxy for webhook requests. It resolves the host names of the operator's webhooks, so it must block private addresses itself.",

@@ -220,7 +220,11 @@ test("an expired event is kept for its delivery, can be erased there, and does n
   await queue.publish({ ...about("carol", "held"), time }, { ...about("dave", "erased"), time }, "new");
   const stored = async () =>
     idsOf((await clients.search.searchEvents({ filter: `source = "${queue.source}"` })).events);
-  const maintainer = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "maintain", WEIR_RETENTION: "7d" });
+  const maintainer = await fixture.weir.startWorker({
+    WEIR_WORKER_ROLES: "maintain",
+    WEIR_RETENTION: "7d",
+    WEIR_RETENTION_DROP: "false",
+  });
   await expect.poll(stored).toEqual(["new"]);
   await expect
     .poll(() => readSizes(suite.cluster))

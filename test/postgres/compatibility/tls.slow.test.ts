@@ -353,14 +353,14 @@ test("the doctor says if the certificate is not verified", async () => {
 });
 
 test("the doctor says why channel binding fails for each database, and what is ignored", async () => {
-  const { stdout } = await run("doctor --json", `${by("md5")}&channel_binding=require&sslcrl=right.pem`);
+  const { stdout } = await run("doctor --json", `${by("md5")}&channel_binding=require&passfile=other`);
   const { findings } = JSON.parse(stdout) as { findings: Finding[] };
   const checksWith = (pattern: RegExp): string[] =>
     findings.filter((finding) => pattern.test(JSON.stringify(finding))).map(({ check }) => check);
   expect(checksWith(UNBOUND)).toEqual(
     expect.arrayContaining(["PostgreSQL connection", "Read replica connection", "Outbox shop"]),
   );
-  expect(checksWith(/"note".*sslcrl .*is ignored/)).toEqual(["Settings", "Settings", "Settings"]);
+  expect(checksWith(/"note".*passfile .*is ignored/)).toEqual(["Settings", "Settings", "Settings"]);
   expect(stdout).not.toContain(PASSWORD);
 });
 

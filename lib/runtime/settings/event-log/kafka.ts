@@ -61,6 +61,7 @@ export const KAFKA = defineGroup({
       name: "WEIR_KAFKA_TLS",
       schema: flag,
       default: "false",
+      protects: true,
       unit: "true or false",
       description: "Whether to connect to the brokers over TLS. Their certificates are verified.",
     },
