@@ -67,10 +67,29 @@ test.each([
   expect(() => fromNewEvent(event as NewEvent)).toThrow(message);
 });
 
+const NUMBERS =
+  '[[-1234567890123456789,1152921504606846976],1e18,1000000000000000000,9007199254740992,9007199254740993.0,0.10000000000000000001,"a 9007199254740993"]';
+
 test.each([
   [{ data: { a: [1] } }, { data: { a: [1] }, dataJson: '{"a":[1]}' }],
   [{ data: null }, { data: null, dataJson: "null" }],
-  [{ data: "[ 9007199254740993 ]" }, { data: [2 ** 53], dataJson: "[ 9007199254740993 ]" }],
+  [{ data: "[ 9007199254740993 ]" }, { data: ["9007199254740993"], dataJson: "[ 9007199254740993 ]" }],
+  [
+    { data: NUMBERS },
+    {
+      data: [
+        ["-1234567890123456789", "1152921504606846976"],
+        1e18,
+        1e18,
+        2 ** 53,
+        2 ** 53,
+        0.1,
+        "a 9007199254740993",
+      ],
+      dataJson: NUMBERS,
+    },
+  ],
+  [{ data: "{9007199254740993:1}" }, { dataText: "{9007199254740993:1}" }],
   [{ data: "[1]" }, { data: [1], dataJson: "[1]" }],
   [{ data: "[1]", datacontenttype: "text/plain" }, { dataText: "[1]" }],
   [{ data: "{", datacontenttype: "application/json" }, { dataText: "{" }],

@@ -1,10 +1,14 @@
 import { isJsonMediaType } from "../../lib/core/cloudevents/media-type.ts";
+import { parseKeepingDigits } from "../schemas/integers.ts";
 
 /** The fields of a plain event that hold its payload. */
 export interface PlainPayload<Data> {
-  /** The parsed payload, if it is JSON. As with `JSON.parse`, numbers are rounded to about 16 digits. */
+  /**
+   * The parsed payload, if it is JSON. An integer whose digits a number would change, such as a 64-bit id, is a string.
+   * A number with a fraction or an exponent is rounded to about 16 digits.
+   */
   readonly data?: Data;
-  /** The exact text that `data` was parsed from. Use it for 64-bit integers and long decimals. */
+  /** The exact text that `data` was parsed from. Use it for long decimals, and to publish the payload again. */
   readonly dataJson?: string;
   /** The payload, if it is text but not JSON. */
   readonly dataText?: string;
@@ -18,7 +22,7 @@ export interface PlainPayload<Data> {
 export function textPayload<Data>(dataText: string, datacontenttype: string | undefined): PlainPayload<Data> {
   if (!isJsonMediaType(datacontenttype ?? "application/json")) return { dataText };
   try {
-    return { data: JSON.parse(dataText) as Data, dataJson: dataText };
+    return { data: parseKeepingDigits(dataText) as Data, dataJson: dataText };
   } catch {
     return { dataText };
   }

@@ -46,6 +46,16 @@ export function keepsDigits(token: string): boolean {
   return decimalOf(String(Number(token)))?.digits === decimalOf(token)?.digits;
 }
 
+/** Like `JSON.parse`, but a plain integer becomes a string if JavaScript would print other digits for it. */
+export function parseKeepingDigits(text: string): unknown {
+  // This comes first, because quotes would make some invalid texts valid.
+  const parsed: unknown = JSON.parse(text);
+  const altered = new Set(
+    findLargeNumbers(text).filter((token) => isPlainInteger(token) && !keepsDigits(token)),
+  );
+  return altered.size === 0 ? parsed : parseWithQuotedNumbers(text, (token) => altered.has(token));
+}
+
 /** Whether a large number is an integer that no double stands for. */
 export function needsBigInt(token: string): boolean {
   return isPlainInteger(token) && !isExact(token) && !keepsDigits(token);

@@ -6,6 +6,7 @@ import { formatEventName } from "../../lib/core/event-name.ts";
 import { type CloudEvent } from "../../lib/core/event.ts";
 import type { PlainEvent } from "../cloudevents/plain-event.ts";
 import { type PlainPayload, textPayload } from "../cloudevents/plain-payload.ts";
+import { parseKeepingDigits } from "../schemas/integers.ts";
 
 /**
  * Reads the event of a verified request. Throws a TypeError if the request has another format than the receiver expects.
@@ -44,7 +45,7 @@ export function plainEventOf<Data>(event: CloudEvent): Omit<PlainEvent<Data>, "r
 /** Parses the body of a verified request in the template format. Throws a TypeError if it is not JSON. */
 export function readTemplateOutput(body: Uint8Array): unknown {
   try {
-    return JSON.parse(decodeUtf8Lossy(body));
+    return parseKeepingDigits(decodeUtf8Lossy(body));
   } catch {
     throw wrongFormat("is not JSON");
   }

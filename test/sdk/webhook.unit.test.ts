@@ -105,10 +105,10 @@ describe.each([
   );
 
   test("the template format gives the parsed body", async () => {
-    const request = sign({ headers: {}, body: Buffer.from('{"text":"Order 1"}') }, [signing]);
+    const request = sign({ headers: {}, body: Buffer.from('{"id":1234567890123456789}') }, [signing]);
     expect(await verifyWebhook(request, { secret: verifying, format: "template" })).toEqual({
       webhookId: "msg_1",
-      data: { text: "Order 1" },
+      data: { id: "1234567890123456789" },
     });
   });
 
