@@ -55,6 +55,12 @@ export interface ConsumeOptions {
    */
   readonly maxLeaseMs?: number | undefined;
   /**
+   * What becomes of an event whose data does not match its type's schema, and so never reaches the handler. With "retry",
+   * the default, the attempt fails, so that a deploy can mend the schema. With "reject", the delivery fails permanently,
+   * so that it does not hold up its key in an ordered subscription.
+   */
+  readonly onInvalid?: "retry" | "reject" | undefined;
+  /**
    * Receives the error when a handler throws or is abandoned, the inbox cannot begin a transaction, or a lease is lost.
    * Default: write to the client's `logger`.
    */
@@ -99,7 +105,7 @@ export interface WithInbox<Tx> {
 /** A consumer's valid options, with their defaults. */
 export interface Settings
   extends
-    Pick<ConsumeOptions, "name" | "version" | "signal" | "onError" | "onOpen" | "onLost">,
+    Pick<ConsumeOptions, "name" | "version" | "signal" | "onInvalid" | "onError" | "onOpen" | "onLost">,
     Pick<SchedulerOptions, "slots" | "prefetch" | "maxSize" | "maxWaitMs" | "maxLeaseMs"> {
   readonly stopTimeoutMs: number;
   readonly inbox: Inbox | undefined;
@@ -116,6 +122,7 @@ const KEYS = [
   "maxLeaseMs",
   "signal",
   "stopTimeoutMs",
+  "onInvalid",
   "onError",
   "onOpen",
   "onLost",
@@ -151,6 +158,7 @@ function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"
     prefetch,
     signal,
     stopTimeoutMs = Infinity,
+    onInvalid,
     onError,
     onOpen,
     onLost,
@@ -162,6 +170,8 @@ function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"
       throw new TypeError(`The option ${key} must be a string of ${CONSUMER_TEXT_RULE}`);
   if (inbox !== undefined && typeof inbox?.run !== "function")
     throw new TypeError('inbox must be the result of createInbox from "@weir/sdk/outbox"');
+  if (![undefined, "retry", "reject"].includes(onInvalid))
+    throw new TypeError('onInvalid must be "retry" or "reject"');
   if (onError !== undefined && typeof onError !== "function")
     throw new TypeError("onError must be a function");
   if (concurrency !== undefined) checkNumber("concurrency", concurrency, { min: 1, isInteger: true });
@@ -177,6 +187,7 @@ function readShared(options: AnyOptions): Omit<Settings, "maxSize" | "maxWaitMs"
     inbox,
     signal,
     stopTimeoutMs,
+    onInvalid,
     onError,
     onOpen,
     onLost,

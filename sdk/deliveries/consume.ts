@@ -168,7 +168,7 @@ export async function consume(
       onLoss: (index, message) => reporter.lostLease(tasks[index]!, message),
       onRefusal: (index, error) => reporter.error(tasks[index]!, error),
     });
-    const tasks = createTasks(response, kept, client);
+    const tasks = createTasks(response, kept, client, settings.onInvalid);
     scheduler.add(tasks, isMoreDue);
   }
 

@@ -1,8 +1,8 @@
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { type PlainEvent, toParsedEvent } from "../cloudevents/plain-event.ts";
 import { type PullDeliveriesResponse, type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
-import { requireFit } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
+import { RejectDelivery } from "./errors.ts";
 import { type Lease } from "./leases/lease.ts";
 import { type AttemptTrace } from "./tracing.ts";
 
@@ -73,13 +73,18 @@ export function createTasks(
   response: PullDeliveriesResponse,
   leases: readonly Lease[],
   options: SchemaOptions,
+  onInvalid?: "retry" | "reject",
 ): Task[] {
   const { deliveries, mayPrefetch } = response;
   const receivedAt = performance.now();
   const tasks: Task[] = [];
   for (const [index, pulled] of deliveries.entries()) {
     const { dataSize, receiveTime } = pulled.event!;
-    const read = (): PlainEvent => requireFit(toParsedEvent(pulled.event!, options));
+    function read(): PlainEvent {
+      const event = toParsedEvent(pulled.event!, options);
+      if (event.dataError === undefined) return event;
+      throw onInvalid === "reject" ? new RejectDelivery(event.dataError) : new TypeError(event.dataError);
+    }
     let unused: PlainEvent | undefined;
     let isReadable: boolean | undefined;
     tasks.push({

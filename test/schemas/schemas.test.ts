@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { z } from "zod";
 
+import { type ConsumeOptions, DeliveryState } from "../../sdk/deliveries.ts";
 import { createWeirClient, type EventSchemas, Stage } from "../../sdk/index.ts";
 import { runInProcess } from "../support/cli/command.ts";
 import { blocksOf } from "../support/markdown.ts";
@@ -64,6 +65,39 @@ test("an event that does not fit fails its attempt with the path, and a correcte
   const { delivery } = await suite.client.deliveries.getDelivery({ name });
   expect(delivery!.attempts.map(({ error }) => error).join()).toContain("data.size: ");
 });
+
+test.each(["consume", "consumeBatch"] as const)(
+  'with onInvalid: "reject", %s fails an event that does not fit at once, and goes on with its key',
+  async (method) => {
+    const id = method.toLowerCase();
+    const weir = await connect({ [id]: z.object({ size: z.number() }) });
+    await weir.ensureSubscription(id, {
+      filter: `type = "${id}"`,
+      ordered: true,
+      retry: { delays: [{ seconds: 3_600n }] },
+    });
+    for (const size of ["17", 18]) await suite.client.publish({ source: "/types", type: id, data: { size } });
+    const stop = new AbortController();
+    const handled: unknown[] = [];
+    const handle = (given: unknown): void => {
+      handled.push(...[given].flat());
+      stop.abort();
+    };
+    let name = "";
+    const options: ConsumeOptions = {
+      onInvalid: "reject",
+      signal: stop.signal,
+      onError: (_, delivery) => ({ name } = delivery),
+    };
+    await (method === "consume" ? weir.consume(id, handle, options) : weir.consumeBatch(id, handle, options));
+    expect(handled).toMatchObject([{ data: { size: 18 } }]);
+    const { delivery } = await suite.client.deliveries.getDelivery({ name });
+    expect(delivery).toMatchObject({
+      state: DeliveryState.FAILED,
+      attempts: [{ error: expect.stringContaining("data.size: ") }],
+    });
+  },
+);
 
 test("no method of a strict client reads a renamed field as 0", async () => {
   await subscribe("items", 'type = "item"');
