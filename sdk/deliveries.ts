@@ -74,9 +74,9 @@ export interface WeirDeliveryClient<Events = unknown> {
   readonly deliveries: Client<typeof DeliveryService>;
   /**
    * Creates a pull subscription if it is missing, and returns the subscription. Any number of processes can call this
-   * method concurrently. If an existing subscription differs in a field that you pass, the method logs a warning. With
-   * `update`, it changes the field instead. It never resumes a paused subscription, and it retries while Weir is
-   * unavailable.
+   * method concurrently. If an existing subscription has another filter, or differs in a field that cannot change, the
+   * method rejects unless you set `update`. Other differences cause a warning. It never resumes a paused subscription, and
+   * it retries while Weir is unavailable.
    *
    * It needs the scope `subscriptions.read`. Creating and updating also need `subscriptions.write` and `events.read`.
    * Rejects with a TypeError for an unknown key, and with a ConnectError if Weir rejects a field or is too old to

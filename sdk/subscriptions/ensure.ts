@@ -14,7 +14,10 @@ import { type Declaration, findDifferences } from "./declaration.ts";
 
 /** Options of `ensureSubscription`. */
 export interface EnsureSubscriptionOptions {
-  /** Updates the given fields of an existing subscription. Default false: a difference only causes a warning. */
+  /**
+   * With true, the call updates the given fields of an existing subscription. With false, a difference only causes a
+   * warning. By default, the call rejects if the filter or a field that cannot change differs, and warns of other differences.
+   */
   readonly update?: boolean | undefined;
   /** How long to retry while Weir is unavailable, in milliseconds. Default two minutes. */
   readonly retryForMs?: number | undefined;
@@ -33,6 +36,8 @@ interface Outcome {
 const CONFLICTS: readonly unknown[] = ["SUBSCRIPTION_EXISTS", "ETAG_MISMATCH"];
 /** Conflicts are retried this often even after `retryForMs`, because they are not an outage. */
 const MIN_CONFLICT_RETRIES = 3;
+/** The fields of a pull subscription that no update can change. */
+const IMMUTABLE = ["ordered", "pull.coalesce"];
 
 /** Implements `ensureSubscription`. Every retry begins by reading, so a write whose response was lost is not repeated. */
 export async function ensureSubscription(
@@ -41,9 +46,10 @@ export async function ensureSubscription(
   declaration: Declaration,
   options: EnsureSubscriptionOptions = {},
 ): Promise<Subscription> {
-  checkKeys(options, ["update", "retryForMs", "signal"], "ensureSubscription");
-  const { update = false, retryForMs = 120_000, signal } = options;
-  if (typeof update !== "boolean") throw new TypeError("update must be true or false");
+  checkKeys(options, ["update", "retryForMs", "signal"]);
+  const { update, retryForMs = 120_000, signal } = options;
+  if (update !== undefined && typeof update !== "boolean")
+    throw new TypeError("update must be true or false");
   checkNumber("retryForMs", retryForMs, { min: 0 });
   const { name } = declaration;
   const hasFreshTokens = typeof client.token === "function";
@@ -75,7 +81,7 @@ export async function ensureSubscription(
 async function reconcile(
   service: Service,
   declaration: Declaration,
-  update: boolean,
+  update: boolean | undefined,
   call: CallOptions,
 ): Promise<Outcome> {
   const { name, request } = declaration;
@@ -89,8 +95,18 @@ async function reconcile(
   const subscription = stored.subscription!;
   const paths = findDifferences(declaration, subscription);
   if (paths.length === 0) return stored;
-  if (!update && paths.includes("pull"))
-    return { subscription, warnings: ["It exists, but is not a pull subscription. Choose another id."] };
+  if (paths.includes("pull"))
+    throw refusal(`${name} exists, but is not a pull subscription. Choose another id.`);
+  const fixed = paths.filter((path) => IMMUTABLE.includes(path)).join(" and ");
+  if (update === undefined && fixed)
+    throw refusal(
+      `${name} differs from the declaration in ${fixed}, which cannot be changed. Choose another id, or pass { update: false } to use it as it is.`,
+    );
+  // It never updates unasked, because an old replica that restarts would restore its old filter.
+  if (update === undefined && paths.includes("filter"))
+    throw refusal(
+      `${name} has another filter than the declaration. Pass { update: true } in your deploy step to change it, or { update: false } to use it as it is.`,
+    );
   if (!update) {
     const warning = `These fields differ from the declaration, and were not changed: ${paths.join(", ")}. To change them, call ensureSubscription with { update: true } in your deploy step.`;
     return { subscription, warnings: [warning, ...stored.warnings] };
@@ -110,9 +126,12 @@ async function createChecked(
   const ignored = findDifferences(declaration, planned);
   if (request.startTime && !planned.health?.catchUp) ignored.push("start_time");
   if (ignored.length > 0)
-    throw new ConnectError(
+    throw refusal(
       `${name} was not created, because this server would ignore ${ignored.join(", ")}. Upgrade Weir first.`,
-      Code.FailedPrecondition,
     );
   return await service.createSubscription(request, call);
+}
+
+function refusal(message: string): ConnectError {
+  return new ConnectError(message, Code.FailedPrecondition);
 }

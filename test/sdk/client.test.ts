@@ -1,6 +1,6 @@
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { randomUUID } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { createServer } from "node:http";
 import { once } from "node:events";
 import { type AddressInfo } from "node:net";
@@ -34,7 +34,13 @@ const soon = { timeout: 30_000, interval: 50 };
 let weir: Weir;
 let client: WeirClient;
 beforeAll(async () => {
-  weir = await startWeir({ serve: true });
+  weir = await startWeir({
+    serve: true,
+    env: {
+      WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+      WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
+    },
+  });
   client = createWeirClient({ baseUrl: weir.baseUrl, token: () => weir.token() });
 });
 afterAll(() => weir[Symbol.asyncDispose]());
@@ -316,7 +322,33 @@ describe("ensureSubscription", () => {
     },
   );
 
-  test("a difference is a warning, and an update changes only the given fields and keeps a pause", async () => {
+  test("another filter, or a field that cannot change, is an error unless update is set", async () => {
+    const { etag } = await client.ensureSubscription(id, { filter });
+    const differences: [SubscriptionSettings, string][] = [
+      [{ filter: "id = none" }, "another filter than the declaration. Pass { update: true }"],
+      [{ ordered: true }, "in ordered, which cannot be changed"],
+      [{ destination: { case: "pull", value: { coalesce: true } } }, "in pull.coalesce, which cannot"],
+    ];
+    for (const [settings, message] of differences) {
+      await expect(client.ensureSubscription(id, settings)).rejects.toThrow(message);
+      expect(await client.ensureSubscription(id, settings, { update: false })).toMatchObject({ etag });
+    }
+    const limited = { filter, destination: { case: "pull", value: { maxPerSecond: 5 } } } as const;
+    expect(await client.ensureSubscription(id, limited)).toMatchObject({ etag });
+    expect(warnings.filter((text) => text.includes("were not changed"))).toHaveLength(4);
+  });
+
+  test("a webhook with the id is an error", async () => {
+    const destination = { case: "webhook", value: { url: `${weir.baseUrl}/unused` } } as const;
+    await client.subscriptions.createSubscription({
+      subscriptionId: id,
+      subscription: { filter, destination },
+    });
+    for (const update of [undefined, false, true])
+      await expect(client.ensureSubscription(id, {}, { update })).rejects.toThrow("not a pull subscription");
+  });
+
+  test("with update: false a difference is a warning, and an update changes only the given fields and keeps a pause", async () => {
     const lease = { seconds: 60n };
     const { name } = await client.ensureSubscription(id, {
       filter,
@@ -328,7 +360,7 @@ describe("ensureSubscription", () => {
       filter: "id = none",
       destination: { case: "pull", value: { maxInFlight: 0 } },
     } as const;
-    expect(await client.ensureSubscription(id, changed)).toMatchObject({ filter });
+    expect(await client.ensureSubscription(id, changed, { update: false })).toMatchObject({ filter });
     expect(warnings).toEqual([expect.stringContaining("were not changed: filter, pull.max_in_flight. ")]);
     expect(await client.ensureSubscription(id, changed, { update: true })).toMatchObject({
       filter: "id = none",

@@ -23,6 +23,23 @@ def test_ten_replicas_create_one_subscription(source: str, caplog: pytest.LogCap
     assert "differ" not in caplog.text
 
 
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"filter": "id = other"}, "another filter than the declaration. Pass update=True"),
+        ({"ordered": True}, "in ordered, which cannot be changed"),
+        ({"pull": {"coalesce": True}}, "in pull.coalesce, which cannot be changed"),
+    ],
+)
+def test_another_filter_or_a_field_that_cannot_change_is_an_error(
+    client: weir.Client, source: str, settings: dict[str, Any], message: str
+) -> None:
+    created = client.ensure_subscription(source[1:], filter="id = none")
+    with pytest.raises(weir.WeirError, match=message):
+        client.ensure_subscription(source[1:], **settings)
+    assert client.ensure_subscription(source[1:], update=False, **settings).etag == created.etag
+
+
 def test_only_an_update_changes_the_given_fields(
     client: weir.Client, source: str, caplog: pytest.LogCaptureFixture
 ) -> None:

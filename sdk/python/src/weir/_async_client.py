@@ -90,7 +90,12 @@ class AsyncClient(BaseClient):
             request.page_token = page.next_page_token
 
     async def ensure_subscription(
-        self, name: str, *, update: bool = False, retry_for: float = 120, **settings: Unpack[SubscriptionSettings]
+        self,
+        name: str,
+        *,
+        update: bool | None = None,
+        retry_for: float = 120,
+        **settings: Unpack[SubscriptionSettings],
     ) -> Subscription:
         """Like `Client.ensure_subscription`."""
         service, declaration = self.service(SubscriptionServiceClient), Declaration(name, settings)

@@ -109,13 +109,19 @@ class Client(BaseClient):
             request.page_token = page.next_page_token
 
     def ensure_subscription(
-        self, name: str, *, update: bool = False, retry_for: float = 120, **settings: Unpack[SubscriptionSettings]
+        self,
+        name: str,
+        *,
+        update: bool | None = None,
+        retry_for: float = 120,
+        **settings: Unpack[SubscriptionSettings],
     ) -> Subscription:
         """Creates a pull subscription if it is missing, and returns it. Many processes can call this concurrently.
 
-        If an existing subscription differs in a field that you pass, the method logs a warning. With `update`, it
-        changes the field instead. It never resumes a paused subscription, and `start_time` applies only to a new
-        subscription. `retry` and `pull` are dictionaries, and a duration is a number of seconds or a timedelta.
+        If an existing subscription has another filter, or differs in a field that cannot change, the method raises a
+        WeirError. Other differences cause a warning. With `update=True` it changes the fields, and with `update=False`
+        it only warns. It never resumes a paused subscription, and `start_time` applies only to a new subscription.
+        `retry` and `pull` are dictionaries, and a duration is a number of seconds or a timedelta.
 
         It needs the scope subscriptions.read. Creating and updating also need subscriptions.write and events.read.
         Transient failures are retried for `retry_for` seconds. Raises a TypeError for an unknown key, and a WeirError

@@ -18,16 +18,18 @@ from .declaration import Declaration
 CONFLICTS = {"SUBSCRIPTION_EXISTS", "ETAG_MISMATCH"}
 # Conflicts are retried this often even after `retry_for`, because they are not an outage.
 MIN_CONFLICT_RETRIES = 3
+# The fields of a pull subscription that no update can change.
+IMMUTABLE = ("ordered", "pull.coalesce")
 
 # The subscription, and warnings about it.
 Outcome = tuple[Subscription | None, list[str]]
 
 
 async def ensure(
-    service: SubscriptionServiceClient, log: Log, declaration: Declaration, *, update: bool, retry_for: float
+    service: SubscriptionServiceClient, log: Log, declaration: Declaration, *, update: bool | None, retry_for: float
 ) -> Subscription:
     """Every retry begins by reading, so a write whose response was lost is not repeated."""
-    if not isinstance(update, bool):
+    if not isinstance(update, bool | None):
         raise TypeError("update must be True or False.")
     deadline, failures = time.monotonic() + retry_for, 0
     while True:
@@ -49,7 +51,7 @@ async def ensure(
     return subscription
 
 
-async def reconcile(service: SubscriptionServiceClient, declaration: Declaration, *, update: bool) -> Outcome:
+async def reconcile(service: SubscriptionServiceClient, declaration: Declaration, *, update: bool | None) -> Outcome:
     try:
         with decoded_errors():
             stored = await service.get_subscription(GetSubscriptionRequest(name=declaration.name))
@@ -61,8 +63,19 @@ async def reconcile(service: SubscriptionServiceClient, declaration: Declaration
     assert current is not None
     if not (paths := declaration.find_differences(current)):
         return current, stored.warnings
-    if not update and "pull" in paths:
-        return current, ["It exists, but is not a pull subscription. Choose another id."]
+    if "pull" in paths:
+        raise refusal(f"{declaration.name} exists, but is not a pull subscription. Choose another id.")
+    if update is None and (fixed := " and ".join(path for path in paths if path in IMMUTABLE)):
+        raise refusal(
+            f"{declaration.name} differs from the declaration in {fixed}, which cannot be changed. "
+            "Choose another id, or pass update=False to use it as it is."
+        )
+    # It never updates unasked, because an old replica that restarts would restore its old filter.
+    if update is None and "filter" in paths:
+        raise refusal(
+            f"{declaration.name} has another filter than the declaration. "
+            "Pass update=True in your deploy step to change it, or update=False to use it as it is."
+        )
     if not update:
         return current, [
             f"These fields differ from the declaration, and were not changed: {', '.join(paths)}. "
@@ -87,7 +100,11 @@ async def create_checked(service: SubscriptionServiceClient, declaration: Declar
         ignored.append("start_time")
     if ignored:
         problem = f"{declaration.name} was not created, because this server would ignore {', '.join(ignored)}."
-        raise WeirError.of(ConnectError(Code.FAILED_PRECONDITION, f"{problem} Upgrade Weir first."))
+        raise refusal(f"{problem} Upgrade Weir first.")
     with decoded_errors():
         created = await service.create_subscription(declaration.create_request(validate_only=False))
     return created.subscription, created.warnings
+
+
+def refusal(message: str) -> WeirError:
+    return WeirError.of(ConnectError(Code.FAILED_PRECONDITION, message))
