@@ -1,16 +1,25 @@
-import { asksForPreview, previewAdvice } from "./rpc/previews.ts";
+/** Throws a TypeError unless the value is an object with only these keys. Plain JavaScript has no compiler to do so. */
+export function checkKeys(value: unknown, keys: readonly string[]): void {
+  if (!isObject(value)) throw new TypeError(expectKeys(keys));
+  const unknown = findUnknownKey(value, keys);
+  if (unknown !== undefined) throw new TypeError(`Unknown key "${unknown}". ${expectKeys(keys)}`);
+}
 
-/**
- * Throws a TypeError unless the value is an object with only these keys. Plain JavaScript has no compiler to do so.
- * If a key asks for a preview of `call`, the error says how to get one.
- */
-export function checkKeys(value: unknown, keys: readonly string[], call?: string): void {
-  const expected = `Expected an object with any of: ${keys.join(", ")}`;
-  if (Object.prototype.toString.call(value) !== "[object Object]") throw new TypeError(expected);
-  const unknown = Object.keys(value as object).find((key) => !keys.includes(key));
-  if (unknown === undefined) return;
-  const isPreview = call && asksForPreview(unknown, (value as Record<string, unknown>)[unknown]);
-  throw new TypeError(`Unknown key "${unknown}". ${isPreview ? previewAdvice(call) : expected}`);
+/** Whether a value is an object with keys of its own, and not an array or a built-in such as a Map or a signal. */
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return Object.prototype.toString.call(value) === "[object Object]";
+}
+
+/** The first key that is not among `keys`, and whose value is neither undefined nor null. */
+export function findUnknownKey(value: Record<string, unknown>, keys: readonly string[]): string | undefined {
+  return Object.keys(value).find(
+    (key) => !keys.includes(key) && value[key] !== undefined && value[key] !== null,
+  );
+}
+
+/** Says which keys an object may have. */
+export function expectKeys(keys: readonly string[]): string {
+  return `Expected an object with any of: ${keys.join(", ")}`;
 }
 
 /** Throws a RangeError that names the option unless its value is a number in this range. */

@@ -7,7 +7,6 @@ import {
   type PlainEvent,
   type PlainReceipt,
   toParsedEvent,
-  toPlainReceipt,
 } from "./cloudevents/plain-event.ts";
 import type { FoundEvent, TypedEvent } from "./cloudevents/typed-event.ts";
 import type { WeirDeliveryClient } from "./deliveries.ts";
@@ -203,13 +202,11 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
     search,
     publisher: (publisherOptions) => publisher(publisherOptions),
     async publish(event, publishOptions = {}) {
-      checkKeys(publishOptions, ["signal"], "publish");
+      checkKeys(publishOptions, ["signal"]);
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS }, true);
       // Only calls from one run of synchronous code are sure to belong to one request.
       if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));
-      return toPlainReceipt(
-        await sharedPublisher.publish(fromPublishedEvent(event, options), publishOptions),
-      );
+      return await sharedPublisher.publish(fromPublishedEvent(event, options), publishOptions);
     },
     async get(name, callOptions = {}) {
       if (typeof name !== "string") throw new TypeError("name must be a string");

@@ -1,9 +1,9 @@
+import { checkKeys } from "./checks.ts";
 import { TailService } from "./gen/weir/v1/tail_pb.ts";
 import { createTail, type Tail, TAIL_KEYS, type TailOptions } from "./tail/follow.ts";
 import { checkOptions } from "./rpc/options.ts";
 import { createService } from "./rpc/service.ts";
 import { type ClientOptions, createBoundTransport } from "./rpc/transport.ts";
-import { reportUnknownKeys } from "./rpc/unknown-keys.ts";
 
 export { type Event } from "./gen/weir/v1/event_pb.ts";
 export { type TailGap } from "./gen/weir/v1/tail_pb.ts";
@@ -18,8 +18,8 @@ export interface WeirTailClient {
    * connection breaks or the server stops, and reads at the pace of the loop. The stream opens when the loop starts and
    * closes when it exits.
    *
-   * Throws a TypeError if both `fromTime` and `last` are given, or `fromTime` is invalid. The loop throws a {@link
-   * TailError} if a retry would not help.
+   * Throws a TypeError for an unknown key, an invalid `fromTime`, or both `fromTime` and `last`. The loop throws a
+   * {@link TailError} if a retry would not help.
    *
    * @example
    * ```ts
@@ -39,7 +39,7 @@ export function createWeirTailClient(options: ClientOptions): WeirTailClient {
   checkOptions(options);
   return {
     tail(tailOptions) {
-      reportUnknownKeys("tail", tailOptions, TAIL_KEYS, options);
+      checkKeys(tailOptions ?? {}, TAIL_KEYS);
       const service = createService(TailService, createBoundTransport(options), options);
       return createTail(service, tailOptions, typeof options.token === "function");
     },

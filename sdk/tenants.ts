@@ -38,19 +38,7 @@ export interface WeirTenantClient {
  * Throws a TypeError for an invalid option.
  */
 export function createWeirTenantClient(options: ClientOptions): WeirTenantClient {
-  const service = createService(TenantService, createTransport(options), options);
-  return {
-    tenants: {
-      ...service,
-      async createTenantToken(request, callOptions) {
-        // A generated client drops unknown keys, and the token would then allow more than the caller meant.
-        if ("filter" in request) throw new TypeError("A tenant token has no filter. Use createViewerToken.");
-        if ("types" in request) throw new TypeError("A tenant token has no types. Use createViewerToken.");
-        if ("read_only" in request) throw new TypeError('Unknown key "read_only". Use readOnly.');
-        return await service.createTenantToken(request, callOptions);
-      },
-    },
-  };
+  return { tenants: createService(TenantService, createTransport(options), options) };
 }
 
 /**

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { cloudEvent, type ParsedEvent, type Receipt } from "../../sdk/index.ts";
+import { cloudEvent, type ParsedEvent, type PlainReceipt } from "../../sdk/index.ts";
 import { createChecker } from "./checker.ts";
 import { openLedger } from "./ledger.ts";
 import { createOutageNotice } from "./outage.ts";
@@ -24,7 +24,7 @@ test.for([
   const files = { state: undefined, refused: join(folder, "refused"), isRefusedExplicit: true, url: "" };
   using ledger = openLedger(files);
   using stop = stopOnSignals();
-  const receipt = Promise.withResolvers<Receipt>();
+  const receipt = Promise.withResolvers<PlainReceipt>();
   const publisher = { ready: () => Promise.resolve(), publish: () => receipt.promise };
   const to = {
     ledger,
@@ -43,6 +43,6 @@ test.for([
   const next = send(parsed).then(() => (isTaken = true));
   await turn();
   expect(isTaken).toBe(false);
-  receipt.resolve({} as Receipt);
+  receipt.resolve({} as PlainReceipt);
   await next;
 });

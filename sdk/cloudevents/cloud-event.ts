@@ -9,7 +9,6 @@ import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/clou
 import { encodeData } from "../schemas/data.ts";
 import { lossOf, rejectLosses, stringifyData } from "../schemas/json.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
-import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { type ReceivedEvent, withCause } from "./received-event.ts";
 import type { TypedEvent } from "./typed-event.ts";
 
@@ -96,7 +95,7 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  *
  * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
  * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named
- * after a standard CloudEvents attribute. It warns of an unknown key. The server validates everything else.
+ * after a standard CloudEvents attribute. An unknown key is a TypeError too. The server validates everything else.
  *
  * @example
  * ```ts
@@ -118,9 +117,8 @@ export function cloudEvent<Events>(
 /** Without `Events`, `type` and `data` are not checked. */
 export function cloudEvent(init: CloudEventInit): CloudEvent;
 export function cloudEvent(init: CloudEventInit, options?: SchemaOptions): CloudEvent {
-  const message = buildMessage(init, options);
-  reportUnknownKeys("cloudEvent", init, EVENT_KEYS, options ?? {}, { path: "event" });
-  return message;
+  checkKeys(init, EVENT_KEYS);
+  return buildMessage(init, options);
 }
 
 /** Like `cloudEvent`, for callers that check the event's keys themselves. */

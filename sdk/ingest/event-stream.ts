@@ -49,7 +49,7 @@ export function createStreamEvents(
           while (credit === 0 && !hasEnded) await new Promise<void>((resolve) => (wake = resolve));
           if (hasEnded) return;
           credit -= 1;
-          yield normalizeRequest(IngestService.method.streamEvents, request, clientOptions);
+          yield normalizeRequest(IngestService.method.streamEvents.input, request);
         }
       } catch (error) {
         failure = { error };

@@ -1,4 +1,5 @@
 import { fromBinary } from "@bufbuild/protobuf";
+import { type PlainReceipt, toPlainReceipt } from "../cloudevents/plain-event.ts";
 import { type WeirError } from "../rpc/error.ts";
 import { type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { BatchCreateEventsRequestSchema } from "../gen/weir/v1/ingest_pb.ts";
@@ -15,7 +16,7 @@ export interface Entry extends Queued {
   readonly request: Uint8Array;
   /** The OpenTelemetry context in which `publish` was called. */
   readonly caller: CallerContext;
-  readonly resolve: (receipt: Receipt) => void;
+  readonly resolve: (receipt: PlainReceipt) => void;
   readonly reject: (error: PublishError) => void;
   /** Cleanup to run when the event settles. */
   readonly release: (() => void) | undefined;
@@ -150,7 +151,7 @@ export function createPendingEvents({
       if (timer === undefined) schedule(timeoutMs);
     },
     accept(entry, receipt) {
-      if (settle(entry)) entry.resolve(receipt);
+      if (settle(entry)) entry.resolve(toPlainReceipt(receipt));
     },
     reject(entry, reason, text) {
       if (!settle(entry)) return;

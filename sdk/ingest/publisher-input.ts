@@ -22,8 +22,6 @@ export const PUBLISHER_KEYS: readonly string[] = [
   "signal",
 ];
 
-const PUBLISH = { localName: "publish", input: CloudEventSchema };
-
 /** Like `fromNewEvent`, and warns if the event's id will not deduplicate it. */
 export function fromPublishedEvent(event: NewEvent, options: SchemaOptions): CloudEvent {
   const message = fromNewEvent(event, options);
@@ -38,7 +36,7 @@ export function toMessage(event: CloudEvent | NewEvent, options: SchemaOptions):
     if (!isMessage) return fromPublishedEvent(event as NewEvent, options);
     const dataError = dataErrorOf(event as CloudEvent, options);
     if (dataError !== undefined) throw new SchemaMismatch(dataError);
-    return normalizeRequest(PUBLISH, event as CloudEvent, options, "event");
+    return normalizeRequest(CloudEventSchema, event as CloudEvent, "event");
   } catch (error) {
     return refusal(
       isMessage

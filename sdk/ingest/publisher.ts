@@ -3,15 +3,14 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { type Client } from "@connectrpc/connect";
 import { onAbort } from "./abort-listeners.ts";
 import { attributeOf, isWellFormed } from "../cloudevents/cloud-event.ts";
-import type { NewEvent } from "../cloudevents/plain-event.ts";
+import type { NewEvent, PlainReceipt } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
-import { type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { BatchCreateEventsRequestSchema, type IngestService } from "../gen/weir/v1/ingest_pb.ts";
 import { warnOnce } from "../logger.ts";
 import type { WeirClientOptions } from "../rpc/transport.ts";
-import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
+import { checkKeys } from "../checks.ts";
 import { createKeyQueues } from "./key-queues.ts";
 import { createBufferSlots } from "./buffer-slots.ts";
 import { PublishError, type PublishReason } from "./publish-error.ts";
@@ -73,7 +72,7 @@ export interface Publisher<Events = any> extends AsyncDisposable {
   publish<Data = unknown>(
     event: TypedEvent<Events, NewEvent<Data>> | CloudEvent,
     options?: { readonly signal?: AbortSignal | undefined },
-  ): Promise<Receipt>;
+  ): Promise<PlainReceipt>;
   /**
    * Applies backpressure: resolves when the buffer has room, and reserves a slot for one second. Callers are served in
    * the order in which they called. If every producer awaits it before publishing, the buffer stays within its limits,
@@ -108,7 +107,7 @@ export function createPublisher(
 ): Publisher {
   const clientOptions = isShared ? {} : client;
   const getToken = isShared && typeof client.token === "function" ? client.token : undefined;
-  reportUnknownKeys("publisher", options, PUBLISHER_KEYS, clientOptions);
+  checkKeys(options, PUBLISHER_KEYS);
   const { batchEvents = 256, batchBytes = 1_000_000, lingerMs = 5, timeoutMs = 120_000 } = options;
   const { bufferEvents = 10_000, bufferBytes = 2 ** 25, onFull = "wait", onRefused, signal: stop } = options;
   const numeric = { batchEvents, batchBytes, timeoutMs, bufferEvents, bufferBytes, lingerMs };
@@ -189,9 +188,9 @@ export function createPublisher(
 
   return {
     publish(event, publishOptions) {
-      reportUnknownKeys("publish", publishOptions, ["signal"], clientOptions);
+      checkKeys(publishOptions ?? {}, ["signal"]);
       const signal = publishOptions?.signal;
-      const receipt = new Promise<Receipt>((resolve, reject) => {
+      const receipt = new Promise<PlainReceipt>((resolve, reject) => {
         const message = toMessage(event, clientOptions);
         const encoded = message instanceof PublishError ? message : encode(message);
         if (encoded instanceof PublishError) {

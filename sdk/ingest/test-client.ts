@@ -22,7 +22,6 @@ import { normalizeRequest } from "../rpc/request.ts";
 import { checkWellFormed } from "../rpc/transport.ts";
 import { parseData } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
-import { reportUnknownKeys } from "../rpc/unknown-keys.ts";
 import { plainEventOf } from "../webhook/content.ts";
 import { PublishError } from "./publish-error.ts";
 import type { Publisher, PublisherOptions } from "./publisher.ts";
@@ -91,14 +90,15 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions, options),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
-      return toPlainReceipt(
-        await createImmediatePublisher(accept).publish(fromPublishedEvent(event, options), publishOptions),
+      return await createImmediatePublisher(accept).publish(
+        fromPublishedEvent(event, options),
+        publishOptions,
       );
     },
     ingest: {
       ...client.ingest,
       async createEvent(request) {
-        const { event, waitFor } = normalizeRequest(IngestService.method.createEvent, request, options);
+        const { event, waitFor } = normalizeRequest(IngestService.method.createEvent.input, request);
         const receipt = {
           ...accept(create(CloudEventSchema, event)),
           stage: waitFor || Stage.ACCEPTED,
@@ -115,7 +115,7 @@ function createImmediatePublisher(
   options: PublisherOptions = {},
   clientOptions: SchemaOptions = {},
 ): Publisher {
-  reportUnknownKeys("publisher", options, PUBLISHER_KEYS, clientOptions);
+  checkKeys(options, PUBLISHER_KEYS);
   const { onRefused, signal: stop } = options;
   let isClosed = false;
   const close = async (): Promise<void> => void (isClosed = true);
@@ -128,7 +128,7 @@ function createImmediatePublisher(
     if (isClosed)
       throw new PublishError(event, { reason: "CLOSED", outcome, text: "the publisher is closed" });
     try {
-      return accept(event);
+      return toPlainReceipt(accept(event));
     } catch (error) {
       const answer = weirErrorOf(error);
       const text = answer?.message ?? String(error);
@@ -142,7 +142,7 @@ function createImmediatePublisher(
   };
   return {
     publish(event, publishOptions) {
-      reportUnknownKeys("publish", publishOptions, ["signal"], clientOptions);
+      checkKeys(publishOptions ?? {}, ["signal"]);
       const receipt = publish(event, publishOptions);
       if (onRefused !== undefined) receipt.catch(onRefused);
       return receipt;

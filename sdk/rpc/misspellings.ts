@@ -4,26 +4,24 @@ import { isTime } from "./times.ts";
 
 type Members = Record<string, unknown> | undefined;
 
-/** An object in an argument: a message, the `{ case, value }` of a oneof, or options with a list of keys. */
-export interface Place<Schema = DescMessage | DescOneof | readonly string[]> {
+/** An object in a request: a message, or the `{ case, value }` of a oneof. */
+export interface Place<Schema = DescMessage | DescOneof> {
   readonly schema: Schema;
   readonly value: unknown;
   readonly path: string;
-  /** The message that contains it. For a call's options, it is the request. */
+  /** The message that contains it. */
   readonly parent?: Place<DescMessage> | undefined;
 }
 
 /** A key that the caller may have meant. */
-export interface Candidate {
+interface Candidate {
   readonly name: string;
   /** Where it goes, such as `request.subscription.filter`. */
   readonly path: string;
-  /** What the caller has put there, if it is a field of a message. */
-  readonly value?: unknown;
 }
 
-/** Finds the known key that an unknown one resembles, in the same object or one level deeper or higher. */
-export function findMeant(place: Place, key: string): Candidate | undefined {
+/** The path of the known key that an unknown one resembles, in the same object or one level deeper or higher. */
+export function findMeant(place: Place, key: string): string | undefined {
   const candidates = [
     ...candidatesIn(place),
     ...candidatesIn(place, true),
@@ -31,7 +29,7 @@ export function findMeant(place: Place, key: string): Candidate | undefined {
   ];
   const names = candidates.map(({ name }) => singular(name));
   const match = nearest(singular(key), names);
-  return match === undefined ? undefined : candidates[names.indexOf(match)];
+  return match === undefined ? undefined : candidates[names.indexOf(match)]!.path;
 }
 
 /** Ignores case, separators and the plural in -ies. Any other plural is near enough to count as a typo. */
@@ -41,7 +39,6 @@ function singular(name: string): string {
 
 /** The keys of a place. With `isDeep`, also those of the messages in it. */
 function candidatesIn({ schema, value, path }: Place, isDeep = false): Candidate[] {
-  if (!("kind" in schema)) return schema.map((name) => ({ name, path: `${path}.${name}` }));
   const members = value as Members;
   const inside = ({ fieldKind, message }: DescField, key: string): Candidate[] =>
     isDeep && fieldKind === "message" && !isTime(message!)
@@ -58,7 +55,7 @@ function candidatesIn({ schema, value, path }: Place, isDeep = false): Candidate
     const name = member.localName;
     const child = { value: members?.[name], path: `${path}.${name}` };
     return [
-      { name, ...child },
+      { name, path: child.path },
       ...(member.kind === "oneof"
         ? candidatesIn({ ...child, schema: member }, isDeep)
         : inside(member, name)),

@@ -1,7 +1,7 @@
 import type { Transport } from "@connectrpc/connect";
+import { checkKeys } from "../checks.ts";
 import { checkLogger, type LoggerOptions } from "../logger.ts";
 import { SCHEMA_KEYS } from "../schemas/schema.ts";
-import { reportUnknownKeys } from "./unknown-keys.ts";
 
 /** Options shared by all Weir clients. */
 export interface WeirClientOptions extends LoggerOptions {
@@ -40,13 +40,10 @@ export type ClientOptions =
 
 const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport", ...SCHEMA_KEYS];
 
-/**
- * Throws a TypeError for an invalid option. An unknown one gets only a warning, once, because a program may pass a larger
- * configuration object.
- */
+/** Throws a TypeError for an unknown or invalid option. */
 export function checkOptions(options: ClientOptions): void {
   checkLogger(options);
-  reportUnknownKeys("the client", options, KEYS, options);
+  checkKeys(options, KEYS);
   const { baseUrl, token, fetch, transport } = options;
   if (transport !== undefined) {
     if (typeof transport?.unary !== "function")
@@ -63,6 +60,10 @@ export function checkOptions(options: ClientOptions): void {
     throw new TypeError(`baseUrl must be an absolute http or https URL, not "${baseUrl}"`);
   }
   if (fetch !== undefined && typeof fetch !== "function") throw new TypeError("fetch must be a function");
-  if (typeof token === "string" && /[^\t -~]/.test(token.trim()))
+  if (typeof token !== "string") return;
+  if (token.includes("\uFEFF"))
+    throw new TypeError("token contains a byte order mark. Save its file as UTF-8 without one.");
+  // A header drops the white space at its end, such as the last line break of a file.
+  if (!/^[\t -~]*[\t\n\r ]*$/.test(token))
     throw new TypeError("token must be one line of ASCII, because it is sent in an HTTP header");
 }

@@ -1,64 +1,70 @@
-import type { DescField, DescMessage, DescMethod, DescOneof } from "@bufbuild/protobuf";
-import type { LoggerOptions } from "../logger.ts";
-import { findUnknownKeys, type Ignored, reportIgnored } from "./unknown-keys.ts";
-import type { Place } from "./misspellings.ts";
+import type { DescField, DescMessage, DescOneof } from "@bufbuild/protobuf";
+import { expectKeys, findUnknownKey, isObject } from "../checks.ts";
+import { findMeant, type Place } from "./misspellings.ts";
 import { isTime, normalizeTime } from "./times.ts";
 
 type Members = Record<string, unknown>;
 
 /**
- * Returns the request with a Timestamp for each Date, at any depth, and leaves the original unchanged. Warns of each key
- * that protobuf-es would drop.
+ * Returns the request with a Timestamp for each Date, at any depth, and leaves the original unchanged.
  *
- * Throws a TypeError that names the field if any other time or duration is not of the form `{ seconds, nanos }`, or if
- * ignoring an unknown key could make the call do more than its author meant.
+ * Throws a TypeError that names the field for a key that protobuf-es would drop, and for any other time or duration that is
+ * not of the form `{ seconds, nanos }`. The error never has a value, which could be a secret.
  */
-export function normalizeRequest<T>(
-  { localName, input }: Pick<DescMethod, "localName" | "input">,
-  request: T,
-  options: LoggerOptions,
-  path = "request",
-): T {
-  const ignored: Ignored[] = [];
-  const result = normalizeMessage({ schema: input, value: request, path }, ignored);
-  reportIgnored(localName, ignored, options);
-  return result as T;
+export function normalizeRequest<T>(schema: DescMessage, request: T, path = "request"): T {
+  return normalizeMessage({ schema, value: request, path }) as T;
 }
 
-/** An erasure's own field `dryRun` says that it only counts, and such an erasure can be cancelled like any other. */
-const ERASURE = "weir.admin.v1.Erasure";
-
-function normalizeMessage(place: Place<DescMessage>, ignored: Ignored[]): unknown {
+function normalizeMessage(place: Place<DescMessage>): unknown {
   const { schema, path } = place;
   const message = place.value as Members | undefined;
   if (isTime(schema)) return normalizeTime(schema, message, path);
   if (message === undefined || message === null || schema.typeName === "google.protobuf.Struct")
     return message;
   const { keys, nested } = layoutOf(schema);
-  // A program may pass a resource, such as a subscription, for the sake of its name. Its other keys are no mistake.
-  const type = (message["$typeName"] ?? schema.typeName) as string;
-  const isResource = type !== schema.typeName && keys.includes("name") && !type.endsWith("Request");
-  if (!isResource) findUnknownKeys(place, keys, ignored);
-  else
-    for (const key of Object.keys(message))
-      if (!keys.includes(key) && !(key === "dryRun" && type === ERASURE))
-        ignored.push({ place, key, isBesideResource: true });
+  const resource = findResource(schema, message["$typeName"]);
+  checkPlace(place, resource ? [...keys, ...layoutOf(resource).keys] : keys);
   let result = message;
   for (const member of nested) {
     const key = member.localName;
     const value = message[key] as Members | undefined;
     if (value === undefined || value === null) continue;
+    const child = { value, path: `${path}.${key}`, parent: place };
     const normalized =
       member.kind === "oneof"
-        ? normalizeOneof({ schema: member, value, path: `${path}.${key}`, parent: place }, ignored)
-        : normalizeField(
-            member,
-            { schema: member.message!, value, path: `${path}.${key}`, parent: place },
-            ignored,
-          );
+        ? normalizeOneof({ ...child, schema: member })
+        : normalizeField(member, { ...child, schema: member.message! });
     if (normalized !== value) result = replace(schema, result, key, normalized);
   }
   return result;
+}
+
+/** The schema of a resource, such as a subscription, that a program passes for the sake of its name. */
+function findResource({ typeName, field, file }: DescMessage, given: unknown): DescMessage | undefined {
+  if (typeof given !== "string" || given === typeName || given.endsWith("Request") || !field["name"])
+    return undefined;
+  return [file, ...file.dependencies]
+    .flatMap(({ messages }) => messages)
+    .find((each) => each.typeName === given);
+}
+
+function checkPlace(place: Place, keys: readonly string[]): void {
+  if (!isObject(place.value)) throw wrongForm(place);
+  const key = findUnknownKey(place.value, keys);
+  if (key === undefined) return;
+  const meant = findMeant(place, key);
+  throw new TypeError(
+    `Unknown key "${key}" in ${place.path}. ${meant ? `Did you mean ${meant}?` : expectationOf(place)}`,
+  );
+}
+
+function wrongForm(place: Place): TypeError {
+  return new TypeError(`${place.path} has the wrong form. ${expectationOf(place)}`);
+}
+
+function expectationOf({ schema }: Place): string {
+  if (schema.kind === "message") return expectKeys(schema.members.map(({ localName }) => localName));
+  return `Expected { case, value }, where case is ${schema.fields.map(({ localName }) => localName).join(" or ")}`;
 }
 
 interface Layout {
@@ -90,27 +96,29 @@ function replace(schema: DescMessage, message: Members, key: string, value: unkn
 
 const ONEOF_KEYS = ["case", "value"];
 
-function normalizeOneof(place: Place<DescOneof>, ignored: Ignored[]): unknown {
+function normalizeOneof(place: Place<DescOneof>): unknown {
   const { case: name, value } = place.value as Members;
-  findUnknownKeys(place, ONEOF_KEYS, ignored);
+  checkPlace(place, ONEOF_KEYS);
   const field = place.schema.fields.find(({ localName }) => localName === name);
-  if (field === undefined && (name ?? value ?? undefined) !== undefined) ignored.push({ place });
+  if (field === undefined && (name ?? value ?? undefined) !== undefined) throw wrongForm(place);
   if (field?.message === undefined) return place.value;
-  const selected = normalizeMessage(
-    { schema: field.message, value, path: `${place.path}.value`, parent: place.parent },
-    ignored,
-  );
+  const selected = normalizeMessage({
+    schema: field.message,
+    value,
+    path: `${place.path}.value`,
+    parent: place.parent,
+  });
   return selected === value ? place.value : { case: name, value: selected };
 }
 
-function normalizeField({ fieldKind }: DescField, place: Place<DescMessage>, ignored: Ignored[]): unknown {
-  if (fieldKind === "message") return normalizeMessage(place, ignored);
+function normalizeField({ fieldKind }: DescField, place: Place<DescMessage>): unknown {
+  if (fieldKind === "message") return normalizeMessage(place);
   const { schema, path, parent } = place;
   const items = place.value as Members;
   if (fieldKind === "list" && !Array.isArray(items)) throw new TypeError(`${path} must be an array`);
   let copy: Members | undefined;
   for (const key of Object.keys(items)) {
-    const item = normalizeMessage({ schema, value: items[key], path: `${path}[${key}]`, parent }, ignored);
+    const item = normalizeMessage({ schema, value: items[key], path: `${path}[${key}]`, parent });
     if (item === items[key]) continue;
     copy ??= Object.assign(Array.isArray(items) ? [] : {}, items);
     copy[key] = item;

@@ -1,7 +1,7 @@
 import type { DescService } from "@bufbuild/protobuf";
 import { type Client, createClient, type Transport } from "@connectrpc/connect";
+import { checkKeys } from "../checks.ts";
 import { log, type LoggerOptions } from "../logger.ts";
-import { reportUnknownKeys } from "./unknown-keys.ts";
 
 /** The keys of Connect's `CallOptions`. */
 export const CALL_KEYS: readonly string[] = [
@@ -14,7 +14,7 @@ export const CALL_KEYS: readonly string[] = [
 ];
 
 /**
- * Like Connect's `createClient`, but each method reports an unknown call option, which never reaches the transport,
+ * Like Connect's `createClient`, but each method refuses an unknown call option, which never reaches the transport,
  * and an update reports the settings that it has cleared.
  */
 export function createService<Service extends DescService>(
@@ -23,12 +23,11 @@ export function createService<Service extends DescService>(
   options: LoggerOptions,
 ): Client<Service> {
   const client = createClient(service, transport) as Record<string, (...args: unknown[]) => unknown>;
-  for (const { localName, input, methodKind } of service.methods) {
+  for (const { localName, methodKind } of service.methods) {
     const call = client[localName]!;
     client[localName] = (request, callOptions) => {
       try {
-        const parent = { schema: input, value: request, path: "request" };
-        reportUnknownKeys(localName, callOptions, CALL_KEYS, options, { parent });
+        checkKeys(callOptions ?? {}, CALL_KEYS);
       } catch (error) {
         if (methodKind !== "unary") throw error;
         return Promise.reject(error as Error);

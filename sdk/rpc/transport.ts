@@ -1,4 +1,4 @@
-import { create, type DescMethod, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { isWellFormed } from "../cloudevents/cloud-event.ts";
 import { MAX_TIMER_MS } from "../timers.ts";
@@ -34,7 +34,7 @@ export function createTransport(
   return {
     async unary(method, signal, callTimeoutMs = defaultTimeoutMs, callHeader, input, values) {
       const timeoutMs = normalizeTimeout(callTimeoutMs);
-      let message = create(method.input, normalizeRequest(method, input, options));
+      let message = create(method.input, normalizeRequest(method.input, input));
       const call = startCall(signal, timeoutMs);
       try {
         const header = await prepareRequest(token, call.signal, callHeader, message);
@@ -50,12 +50,13 @@ export function createTransport(
     },
     async stream(method, signal, callTimeoutMs = defaultTimeoutMs, callHeader, input, values) {
       const timeoutMs = normalizeTimeout(callTimeoutMs);
+      let requests = input;
+      // `streamEvents` checks its own requests, so that it can first yield the results of the earlier ones.
+      if (method.methodKind === "server_streaming")
+        for await (const only of input) requests = streamOf(normalizeRequest(method.input, only));
       const call = startCall(signal, timeoutMs);
       try {
         const header = await prepareRequest(token, call.signal, callHeader);
-        // `streamEvents` checks its own requests, so that it can first yield the results of the earlier ones.
-        const requests =
-          method.methodKind === "server_streaming" ? normalizeAll(method, input, options) : input;
         const response = await transport.stream(method, call.signal, timeoutMs, header, requests, values);
         return { ...response, message: readDuring(call, response.message) };
       } catch (error) {
@@ -76,12 +77,8 @@ export function createBoundTransport(options: ClientOptions): Transport {
   });
 }
 
-async function* normalizeAll<T>(
-  method: DescMethod,
-  requests: AsyncIterable<T>,
-  options: ClientOptions,
-): AsyncIterable<T> {
-  for await (const request of requests) yield normalizeRequest(method, request, options);
+async function* streamOf<T>(request: T): AsyncIterable<T> {
+  yield request;
 }
 
 /** Returns whole milliseconds that are valid for both a timer and the timeout header, or 0 for no timeout. */
@@ -120,8 +117,11 @@ function toHeaders(callHeader: HeadersInit | undefined, token: string | undefine
     if (token !== undefined) header.set("authorization", `Bearer ${token}`);
     return header;
   } catch {
-    // The runtime's own error quotes the value.
-    throw new TypeError("The token or a header has an invalid character, such as a line break.");
+    // The runtime's own error quotes the value. With this code, nothing retries the call.
+    throw new ConnectError(
+      "The token or a header has an invalid character, such as a line break or a byte order mark.",
+      Code.Unauthenticated,
+    );
   }
 }
 

@@ -60,7 +60,7 @@ type FieldPath = readonly DescField[];
 /** Reads the arguments of `ensureSubscription`. Throws a TypeError for an unknown key at any depth. */
 export function readDeclaration(idOrName: string, settings: SubscriptionSettings): Declaration {
   if (typeof idOrName !== "string") throw new TypeError("name must be a string");
-  checkKeys(settings, [...KEYS, "destination", "startTime"], "ensureSubscription");
+  checkKeys(settings, [...KEYS, "destination", "startTime"]);
   const { startTime, destination = { case: "pull", value: {} }, ...fields } = settings;
   checkKeys(destination, ["case", "value"]);
   if (destination.case !== "pull" || !destination.value)
@@ -77,11 +77,11 @@ export function readDeclaration(idOrName: string, settings: SubscriptionSettings
     // normalizeRequest converts a Date.
     startTime: startTime as Timestamp,
   };
-  const method = { localName: "ensureSubscription", input: CreateSubscriptionRequestSchema };
-  const request = create(method.input, normalizeRequest(method, init, {}));
+  const schema = CreateSubscriptionRequestSchema;
+  const request = create(schema, normalizeRequest(schema, init));
   // Encoding throws for a value of the wrong type. Inside a call, that error would look like an outage, and be retried.
-  toJson(method.input, request);
-  toBinary(method.input, request);
+  toJson(schema, request);
+  toBinary(schema, request);
   return { name, paths, request: { ...request, subscription: withoutZeroLimits(request.subscription!) } };
 }
 

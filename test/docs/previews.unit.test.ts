@@ -1,17 +1,29 @@
-import { type DescField } from "@bufbuild/protobuf";
+import type { DescField, DescMessage } from "@bufbuild/protobuf";
 import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
 import { COMMENTS } from "../../sdk/gen/comments.ts";
-import { PREVIEW_METHODS, previewFieldOf } from "../../sdk/rpc/previews.ts";
 import { read, ROOT } from "../support/markdown.ts";
 import { loadMethods } from "../support/sdk/methods.ts";
 
 const PAGE = "docs/reference/api.md";
 const HEAD = "| Method | Preview | Default |\n|---|---|---|\n";
 
+/** What previews the methods that have no field for it. */
+const PREVIEW_METHODS: Readonly<Record<string, string>> = {
+  batchCreateEvents: "validateEvent",
+  createEvent: "validateEvent",
+  retrySelectedDeliveries: "summarizeDeliveries",
+  streamEvents: "validateEvent",
+  testSubscription: "previewWebhook",
+  updateSubscription: "validateSubscriptionUpdate",
+};
+
 const methods = await loadMethods();
+
+const previewFieldOf = ({ field }: DescMessage): DescField | undefined =>
+  field["dryRun"] ?? field["validateOnly"];
 
 /** A field needs `optional` to be true by default. */
 const defaultOf = ({ presence }: DescField): boolean => presence === FeatureSet_FieldPresence.EXPLICIT;

@@ -32,10 +32,8 @@ test("get takes a name, not a request", async () => {
   await expect(weir.get({ name: "events/a:b" } as never)).rejects.toThrow("name must be a string");
 });
 
-test.each([
-  [{ filter: 'ext.user = "u-7"' }, "Use createViewerToken"],
-  [{ types: ["order"] }, "Use createViewerToken"],
-  [{ read_only: true }, "Use readOnly"],
-])("createTenantToken does not ignore the limit %j", async (limit, advice) => {
-  await expect(weir.tenants.createTenantToken({ parent: "tenants/a", ...limit })).rejects.toThrow(advice);
+test("onInvalid has two values", async () => {
+  await expect(weir.consume("invoices", () => {}, { onInvalid: "skip" as never })).rejects.toThrow(
+    'onInvalid must be "retry" or "reject"',
+  );
 });

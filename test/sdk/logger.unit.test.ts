@@ -18,13 +18,12 @@ function createPino() {
   return { lines, logger: pino({}, { write: (line) => void lines.push(JSON.parse(line)) }) };
 }
 
-test("a pino logger fits, and gets a warning once and as it is", () => {
+test("a pino logger fits, and gets a warning once and as it is", async () => {
   const { lines, logger } = createPino();
-  const configuration = { ...client, logger, "%s": 1 };
-  createWeirClient(configuration);
-  createWeirClient(configuration);
+  const options = { logger, schemas: { "%s": z.object({}) } };
+  for (const _ of [1, 2]) await createTestClient(options as object).publish({ ...LOSSY, type: "%s" });
   expect(lines).toMatchObject([
-    { level: 40, msg: expect.stringContaining('Weir: the client ignores the unknown key options."%s".') },
+    { level: 40, msg: expect.stringContaining('Weir: in events of type "%s", ') },
   ]);
 });
 

@@ -74,18 +74,6 @@ test.each([
   expect(() => createWeirClient({ ...options, ...(more as object) })).toThrow(message);
 });
 
-test("an unknown option gets one warning, without its value", async () => {
-  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const configuration = { ...options, apiKey: "secret" };
-  await createWeirClient(configuration).admin();
-  expect(warn.mock.calls).toEqual([
-    [
-      `Weir: the client ignores the unknown key options.apiKey. Expected an object with any of: baseUrl, token, timeoutMs, fetch, transport, schemas, strict, registry, logger.`,
-    ],
-  ]);
-});
-
 function stubGlobal(name: string | symbol, value: unknown): void {
   vi.stubGlobal(name, value);
   onTestFinished(() => void vi.unstubAllGlobals());

@@ -21,7 +21,7 @@ function realClient() {
     rpc(IngestService.method.batchCreateEvents, ({ events }) => ({
       results: events.map((event) => {
         published.push({ id: event.id, time: attributeOf(event, "time"), dataJson: event.data.value });
-        return { outcome: { case: "receipt" as const, value: {} } };
+        return { outcome: { case: "receipt" as const, value: { position: {}, acceptTime: {} } } };
       }),
     })),
   );
@@ -32,6 +32,14 @@ describe.each([
   ["a publisher", realClient],
   ["the test client's publisher", () => createTestClient({ schemas })],
 ])("%s", (_, createClient) => {
+  test("gives a receipt that survives JSON, like that of publish", async () => {
+    const weir = createClient();
+    await using publisher = weir.publisher();
+    const receipt = await publisher.publish(PAID);
+    expect(JSON.parse(JSON.stringify(receipt))).toEqual(receipt);
+    expect(receipt.position.offset).toBe("0");
+  });
+
   test("takes plain events beside messages, and fills in the id and time", async () => {
     const weir = createClient();
     await using publisher = weir.publisher();

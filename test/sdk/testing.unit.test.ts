@@ -30,7 +30,7 @@ describe("the test client", () => {
     expect(vi.getTimerCount()).toBe(0);
     expect(await results).toMatchObject([
       { receipt: { stage: Stage.STORED } },
-      { stage: Stage.ACCEPTED },
+      { position: { offset: "1" } },
       { position: { offset: "2" } },
     ]);
   });

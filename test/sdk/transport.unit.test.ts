@@ -154,6 +154,17 @@ test.each(["a\nb", "a\u0000", "tökén"])(
   },
 );
 
+test("a token with a byte order mark fails at once, also if a function returns it", async () => {
+  const fetch = (): Promise<never> => Promise.reject(new Error("sent"));
+  const options = { baseUrl: "http://127.0.0.1", fetch };
+  expect(() => createWeirClient({ ...options, token: "\uFEFFa" })).toThrow("byte order mark");
+  const weir = createWeirClient({ ...options, token: () => "\uFEFFa" });
+  await expect(weir.publish({ source: "/s", type: "t" })).rejects.toThrow("byte order mark");
+  await expect(weir.publisher().publish(event(1))).rejects.toThrow("byte order mark");
+  await expect(weir.consume("a", () => {})).rejects.toThrow("byte order mark");
+  await expect(weir.tail()[Symbol.asyncIterator]().next()).rejects.toThrow("byte order mark");
+});
+
 test("accepts a token with surrounding whitespace, as read from a file", () => {
   expect(createWeirClient({ baseUrl: "http://127.0.0.1:1", token: "a\n" })).toBeDefined();
 });

@@ -53,6 +53,8 @@ def test_a_call_does_not_drop_the_selection_of_another_methods_request(client: w
         client.service(DeliveryServiceClientSync).retry_waiting_deliveries(request)
     with pytest.raises(TypeError, match="would ignore or misread selection"):
         asyncio.run(client.service(DeliveryServiceClient).retry_waiting_deliveries(request))
+    with pytest.raises(TypeError, match="would ignore or misread"):
+        client.service(DeliveryServiceClientSync).get_delivery(request)
 
 
 def test_a_preview_under_the_wrong_name_is_not_sent(client: weir.Client) -> None:

@@ -118,7 +118,7 @@ def check_request(request: Any, ctx: RequestContext[Any, Any]) -> None:  # noqa:
     expected = ctx.method.input
     # A program may pass a resource, such as a subscription, for the sake of its name.
     is_resource = not type(request).__name__.endswith("Request")
-    if isinstance(request, expected) or is_resource or ctx.method.idempotency_level.name == "NO_SIDE_EFFECTS":
+    if isinstance(request, expected) or is_resource:
         return
     known = {(field.number, field.name) for field in expected.desc().fields}
     if lost := [field.name for field in request if (field.number, field.name) not in known]:
