@@ -94,6 +94,7 @@ test("retention removes those of the past, whatever the worker's time zone", asy
   await fixture.weir.startWorker({
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "30d",
+    WEIR_RETENTION_GRACE: "0s",
     WEIR_RETENTION_DROP: "false",
   });
   const ids = async () => (await json.search.searchEvents({})).events.map(({ cloudEvent }) => cloudEvent!.id);

@@ -10,10 +10,11 @@ import { startReceiver } from "../support/deliveries/receiver.ts";
 import { rejectionOf } from "../support/server/clients.ts";
 import { sql } from "../support/server/poison.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
+import { openTail } from "../support/server/tailing.ts";
 import { createTenantClients } from "../support/tenants.ts";
 
 const soon = { timeout: 90_000, interval: 100 };
-const RETENTION = { WEIR_RETENTION: "1d", WEIR_RETENTION_DROP: "true" };
+const RETENTION = { WEIR_RETENTION: "1d", WEIR_RETENTION_GRACE: "0s", WEIR_RETENTION_DROP: "true" };
 
 test("with a retention of one day, old events expire and stay accounted for, and a failed one can be retried", async () => {
   await using receiver = await startReceiver();
@@ -107,3 +108,29 @@ test("with a retention of one day, old events expire and stay accounted for, and
   expect(retry!.body).toEqual(first!.body);
   expect(receiver.requests).toHaveLength(4);
 }, 180_000);
+
+test("an event that arrives after its retention period expires no recent cursor, and a tail gets it", async () => {
+  await using fixture = await startDeliveryFixture({ env: { WEIR_WORKER_ROLES: "persist" } });
+  const { weir, clients } = fixture;
+  const cursorNow = async (): Promise<string> => {
+    await using tail = await openTail(clients);
+    return tail.cursor;
+  };
+  const publish = (id: string, daysAgo: number) => {
+    const time = new Date(Date.now() - daysAgo * 86_400_000).toISOString();
+    return clients.ingest.createEvent({ event: toMessage(sketch({ id, time })), waitFor: Stage.STORED });
+  };
+  // Periods go oldest first, so the removal of this event shows that retention has passed the late one.
+  await publish("earlier", 45);
+  await sql(weir, "update events.event set receive_time = now() - interval '2 hours'");
+  const start = { case: "cursor", value: await cursorNow() } as const;
+  await publish("late", 80);
+  await weir.startWorker({
+    WEIR_RETENTION: "7d",
+    WEIR_RETENTION_DROP: "true",
+    WEIR_WORKER_ROLES: "maintain",
+  });
+  await expect.poll(() => sql(weir, "select from events.event where id = 'earlier'"), soon).toEqual([]);
+  await using resumed = await openTail(clients, { start });
+  expect((await resumed.events(1))[0]!.cloudEvent!.id).toBe("late");
+});

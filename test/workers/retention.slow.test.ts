@@ -36,6 +36,7 @@ const NOW = new Date("2021-06-15T12:00:00Z");
 const KEEP: Retention = {
   age: { months: 5, days: 0 },
   drop: false,
+  graceMs: 3_600_000,
   logMs: async () => 7 * 24 * 3_600_000,
   logStarts: async () => ({ topic: "events", starts: new Map() }),
 };
@@ -130,6 +131,22 @@ test("detaches each fully expired partition once and keeps its table", async () 
   const kept = await db.pool.query("select from events.event_2020_10");
   expect(kept.rowCount).toBe(1);
   expect((await db.pool.query("select from events.event where occurred_at < '2021-01-01'")).rowCount).toBe(0);
+});
+
+test("a late event keeps its partition for the grace period, so that recent cursors stay valid", async () => {
+  await using stack = new AsyncDisposableStack();
+  const db = await filled(stack);
+  const ago = (minutes: number): Date => new Date(NOW.getTime() - minutes * 60_000);
+  await insert(db, "2020-10-20T00:00:00Z", ago(1));
+  // Late events have been arriving here for more than a day.
+  await insert(db, "2020-11-20T00:00:00Z", ago(25 * 60));
+  await insert(db, "2020-11-21T00:00:00Z", ago(2));
+  await insert(db, "2020-12-20T00:00:00Z", ago(61));
+  let now = NOW;
+  await using _ = maintain(db, KEEP, () => now);
+  await expect.poll(async () => (await months(db)).detached, soon).toEqual(["2020_11", "2020_12"]);
+  now = ago(-60);
+  await expect.poll(async () => (await months(db)).detached, soon).toEqual(["2020_10", "2020_11", "2020_12"]);
 });
 
 test("removes a partition without reading the rows that Kafka no longer has", async () => {

@@ -32,6 +32,7 @@ export function maintainFeature(context: WorkerContext): Role {
     retention: age && {
       age,
       drop,
+      graceMs: config.maintenance.retentionGraceMs,
       logMs: () => admin.longestRetention(events),
       logStarts: async () => ({ topic: events.name, starts: await admin.logRanges(events.name) }),
     },

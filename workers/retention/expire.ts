@@ -19,6 +19,8 @@ export interface Expiry {
   readonly events: Pick<EventWriter<Tx>, "fetch" | "listKeys">;
   /** Periods that end at or before this time are removed. */
   readonly cutoff: Date;
+  /** Says whether an expired period must stay for now. Default: none must. */
+  readonly mustWait?: (period: TimeSpan) => Promise<boolean>;
   /** Also frees their space. */
   readonly drop: boolean;
   /** Earlier offsets cannot be audited or read again, so they are not recorded. */
@@ -65,7 +67,8 @@ export async function expireEvents(expiry: Expiry): Promise<void> {
 // Late events can arrive until the period is removed. The first pass is long, the second catches up with what arrived
 // during it, and so the last one, which stops storing, is short.
 async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
-  const { db, store, drop, signal } = expiry;
+  const { db, store, drop, mustWait, signal } = expiry;
+  if (await mustWait?.(period)) return;
   const step: Pass["step"] = (work) => {
     signal.throwIfAborted();
     return transaction(db, work, { lockTimeoutMs: LOCK_TIMEOUT_MS });
@@ -73,6 +76,7 @@ async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
   let since = await runPass(expiry, { period, step });
   const catchUp = async (): Promise<void> => void (since = await runPass(expiry, { period, step, since }));
   await catchUp();
+  if (await mustWait?.(period)) return;
   let last: StoringProgress | undefined;
   const preserve = async (tx: Tx, isCaughtUp = false): Promise<void> => {
     last = await runPass(expiry, { period, step: (work) => work(tx), since, isCaughtUp });

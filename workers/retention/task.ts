@@ -1,6 +1,7 @@
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { type Task } from "#core/store/maintenance.ts";
-import { periodOfSize, periodSize } from "#core/store/periods.ts";
+import { periodOfSize, periodSize, type TimeSpan } from "#core/store/periods.ts";
+import { type EventReader } from "#core/store/store.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
@@ -9,12 +10,15 @@ import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { expireEvents, type Expiry } from "./expire.ts";
+import { mustWait } from "./late-events.ts";
 
 /** How long events are kept. */
 export interface Retention {
   readonly age: Age;
   /** Free the space of expired events, instead of setting them aside. */
   readonly drop: boolean;
+  /** How long an event stays after it was received, even if it has expired, in milliseconds. */
+  readonly graceMs: number;
   /** Returns the retention of the events topic, in milliseconds or Infinity. Duplicates are kept at least that long. */
   readonly logMs: () => Promise<number>;
   /** Returns where the events topic starts. */
@@ -22,7 +26,8 @@ export interface Retention {
 }
 
 /** Options for {@link retentionTask}. */
-export interface RetentionOptions extends Pick<Expiry, "db" | "store" | "events"> {
+export interface RetentionOptions extends Pick<Expiry, "db" | "store"> {
+  readonly events: Expiry["events"] & Pick<EventReader, "page">;
   readonly telemetry: Telemetry;
   readonly log: Logger;
   /** If omitted, events are kept forever. */
@@ -49,7 +54,7 @@ export function retentionTask(options: RetentionOptions): Task {
       everyMs: DAY_MS,
       run: (_, signal) => pruneKeptEvents(db, signal),
     };
-  const { age, drop } = retention;
+  const { age, drop, graceMs } = retention;
   let doneDay: number | undefined;
 
   /** A short retention is a promise to delete, so it must hold while no events arrive. */
@@ -77,8 +82,16 @@ export function retentionTask(options: RetentionOptions): Task {
       const loggedSince = Math.max(0, time.getTime() - (await retention.logMs()) - SEGMENT_MS);
       const deleted = await deleteDuplicates(db, new Date(Math.min(cutoff.getTime(), loggedSince)), signal);
       telemetry.count("weir.store.retention.duplicates", {}, deleted);
-      await expireEvents({ db, store, events, cutoff, drop, log: await retention.logStarts(), signal });
-      doneDay = day;
+      const times = { now: clock.getTime(), ageMs: time.getTime() - cutoff.getTime(), graceMs };
+      let isDone = true;
+      const wait = async (period: TimeSpan): Promise<boolean> => {
+        const isWaiting = await mustWait(events, period, times);
+        if (isWaiting) isDone = false;
+        return isWaiting;
+      };
+      const starts = await retention.logStarts();
+      await expireEvents({ db, store, events, cutoff, mustWait: wait, drop, log: starts, signal });
+      if (isDone) doneDay = day;
     },
   };
 }

@@ -1,4 +1,4 @@
-import { flag, integer, period } from "./schemas.ts";
+import { duration, flag, integer, period } from "./schemas.ts";
 import { defineGroup } from "./setting.ts";
 
 /** The optional work of the maintain role. */
@@ -18,6 +18,14 @@ export const MAINTENANCE = defineGroup({
       unit: "true or false",
       description:
         "Whether to permanently drop the table partitions that WEIR_RETENTION detaches. If false, they are left for you to archive: they free no space, and erasure skips them.",
+    },
+    retentionGraceMs: {
+      name: "WEIR_RETENTION_GRACE",
+      schema: duration("0s", "12h"),
+      default: "1h",
+      unit: "duration",
+      description:
+        "How long after Weir has received an event it waits before WEIR_RETENTION may remove the event, so that tails can read an event that arrives late.",
     },
     accountingRetention: {
       name: "WEIR_RETENTION_ACCOUNTING",

@@ -144,7 +144,12 @@ test("cleaning deletes nothing while OpenSearch lacks a moved event that has not
     await suite.cluster.request({ method: "DELETE", path: `/${name}/_doc/${documentId(key)}` });
   }
   await expect(store("clean --yes")).rejects.toThrow("only 0 of the 1 events that were moved for 1969-07-20");
-  const env = { ...suite.cluster.env, WEIR_RETENTION: "13mo", WEIR_RETENTION_DROP: "false" };
+  const env = {
+    ...suite.cluster.env,
+    WEIR_RETENTION: "13mo",
+    WEIR_RETENTION_GRACE: "0s",
+    WEIR_RETENTION_DROP: "false",
+  };
   await expect(runStoreCommand(suite.url, { env }, "clean --yes")).rejects.toThrow("were moved for 2");
   await transaction(suite.db, (tx) => beginRemoval(tx, { ...indices[0]!, index: "", drop: false }));
   await expect(store("clean --yes")).rejects.toThrow("were moved for 2");

@@ -59,7 +59,12 @@ test("retention deletes an expired index, and a delivery that waits still gets i
   const queue = await fixture.pull();
   await queue.publish({ id: "old", time: new Date(Date.now() - 80 * 86_400_000).toISOString() }, "new");
   const [oldest] = await listIndices(db.pool);
-  const settings = { WEIR_WORKER_ROLES: "maintain", WEIR_RETENTION: "7d", WEIR_RETENTION_DROP: "true" };
+  const settings = {
+    WEIR_WORKER_ROLES: "maintain",
+    WEIR_RETENTION: "7d",
+    WEIR_RETENTION_GRACE: "0s",
+    WEIR_RETENTION_DROP: "true",
+  };
   const maintainer = await fixture.weir.startWorker(settings);
   await expect
     .poll(async () => (await readSizes(suite.cluster)).map(({ index }) => index).join())

@@ -1,0 +1,38 @@
+import { type Filter } from "#core/filter/tree.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
+import { type EventReader } from "#core/store/store.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+
+/** Late events that keep arriving must not keep a period forever. */
+const MAX_WAIT_MS = 86_400_000;
+
+/**
+ * Whether an expired period must stay for now, because it has an event that was received within the last `graceMs`.
+ * Removing an event expires every tail cursor from before it. The wait ends a day after the first event that was
+ * received when the period had already expired. All times are in milliseconds.
+ */
+export async function mustWait(
+  store: Pick<EventReader, "page">,
+  period: TimeSpan,
+  { now, ageMs, graceMs }: { readonly now: number; readonly ageMs: number; readonly graceMs: number },
+): Promise<boolean> {
+  const hasReceived = async (from: number, before: number): Promise<boolean> => {
+    if (from >= before) return false;
+    const of = [...within("time", period), ...within("receive_time", { from, before })];
+    const query = { now, visibility: ALL_EVENTS, order: "time", after: undefined, size: 1 } as const;
+    return (await store.page({ ...query, filter: { kind: "and", of } })).events.length > 0;
+  };
+  // The server's clock may be ahead of this one.
+  const isRecent = await hasReceived(now - graceMs, now + graceMs);
+  return isRecent && !(await hasReceived(period.before + ageMs, now - MAX_WAIT_MS));
+}
+
+function within(name: "time" | "receive_time", { from, before }: TimeSpan): Filter[] {
+  const compare = (op: ">=" | "<", ms: number): Filter => ({
+    kind: "compare",
+    field: { kind: "time", name },
+    op,
+    value: { kind: "time", micros: BigInt(ms) * 1_000n },
+  });
+  return [compare(">=", from), compare("<", before)];
+}
