@@ -1,6 +1,8 @@
+import { create } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { encodeStructuredJson } from "../../lib/core/cloudevents/structured-json.ts";
+import { EventSchema } from "../gen/weir/v1/event_pb.ts";
 import { attributeOf, cloudEvent, dataOf } from "./cloud-event.ts";
 import { formatCloudEvent, parseCloudEvent } from "./json-event.ts";
 
@@ -39,6 +41,13 @@ test.each([
   const { event } = parseCloudEvent(json);
   expect([event?.attributes["time"]?.attr.case, attributeOf(event, "time")]).toEqual([form, time]);
   expect(formatCloudEvent(event!)).toBe(json);
+});
+
+test("formats a stored event with the time that the producer wrote", () => {
+  const timeText = "2027-01-04T23:30:00.120+05:30";
+  const message = cloudEvent({ id: "1", source: "/", type: "t", time: new Date(timeText) });
+  const line = formatCloudEvent(create(EventSchema, { cloudEvent: message, timeText }));
+  expect(JSON.parse(line)).toMatchObject({ id: "1", time: timeText });
 });
 
 test("parses base64 data, and distinguishes no data from empty data", () => {

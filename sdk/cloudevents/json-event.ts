@@ -13,6 +13,7 @@ import {
   type CloudEvent_CloudEventAttributeValue as AttributeValue,
   CloudEventSchema,
 } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { type Event } from "../gen/weir/v1/event_pb.ts";
 
 /** A parsed event, or every violation that makes it invalid. */
 export type ParsedEvent =
@@ -73,8 +74,8 @@ export function parseCloudEvent(json: string | Uint8Array): ParsedEvent {
 /**
  * Formats an event as one line in the CloudEvents JSON format. `parseCloudEvent` restores it, with the payload byte for
  * byte. The payload goes in `data` if that preserves every byte, otherwise in `data_base64`. A protobuf payload
- * (proto_data) is written as the packed message's bytes; the format cannot carry its type. `time` comes from the
- * message; for a stored event, `timeText` has the producer's original text.
+ * (proto_data) is written as the packed message's bytes; the format cannot carry its type. Pass a stored event
+ * whole, and not its `cloudEvent`, to get `time` exactly as the producer wrote it.
  *
  * Throws a TypeError listing every violation if the message is not a valid CloudEvent. Events returned by Weir are
  * always valid.
@@ -82,18 +83,25 @@ export function parseCloudEvent(json: string | Uint8Array): ParsedEvent {
  * @example
  * ```ts
  * for await (const { events } of weir.search.exportEvents({ filter: 'type = "com.acme.order.*"' })) {
- *   for (const { cloudEvent } of events) if (cloudEvent) console.log(formatCloudEvent(cloudEvent));
+ *   for (const event of events) console.log(formatCloudEvent(event));
  * }
  * ```
  */
-export function formatCloudEvent(event: CloudEvent): string {
-  const decoded = decodeMessage(event);
+export function formatCloudEvent(event: CloudEvent | Event): string {
+  const decoded = decodeMessage("timeText" in event ? withTimeAsWritten(event) : event);
   const { data } = decoded;
   const text = toStructuredJson(decoded);
   // Only a JSON payload can contain raw line breaks. They are part of its bytes, so they cannot be stripped.
   if (data === undefined || !/[\n\r]/.test(text)) return text;
   const head = toStructuredJson({ ...decoded, data: undefined }).slice(0, -1);
   return `${head},"data_base64":"${encodeBase64(data.bytes)}"}`;
+}
+
+function withTimeAsWritten({ cloudEvent = create(CloudEventSchema), timeText }: Event): CloudEvent {
+  const time = cloudEvent.attributes["time"];
+  if (time === undefined || timeText === "") return cloudEvent;
+  const written = { ...time, attr: { case: "ceString" as const, value: timeText } };
+  return { ...cloudEvent, attributes: { ...cloudEvent.attributes, time: written } };
 }
 
 /** Converts a message to the form that the encoders take. Throws a TypeError that lists every violation. */

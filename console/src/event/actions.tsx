@@ -1,7 +1,7 @@
 import { ChevronDown, Copy, ExternalLink } from "lucide-react";
 import { use } from "react";
 
-import { attributeOf, type CloudEvent, formatCloudEvent } from "#sdk/index.ts";
+import { attributeOf, type CloudEvent, type Event, formatCloudEvent } from "#sdk/index.ts";
 import { config } from "../api/config.ts";
 import { API_URL } from "../api/environment.ts";
 import { messageOf } from "../api/errors.ts";
@@ -26,8 +26,8 @@ export function TraceLink({ event }: { readonly event: CloudEvent }) {
 }
 
 /** Copies the event as JSON, or as a command that sends it. */
-export function CopyAsMenu({ event }: { readonly event: CloudEvent }) {
-  const copy = (format: (event: CloudEvent, apiUrl: string) => string) => (): void => {
+export function CopyAsMenu({ event }: { readonly event: Event }) {
+  const copy = (format: (event: Event, apiUrl: string) => string) => (): void => {
     try {
       void copyText(format(event, API_URL));
     } catch (error) {

@@ -54,7 +54,7 @@ export default function EventPage() {
   const actions = (
     <>
       <Suspense>{known?.cloudEvent && <TraceLink event={known.cloudEvent} />}</Suspense>
-      {event?.cloudEvent && <CopyAsMenu event={event.cloudEvent} />}
+      {event?.cloudEvent && <CopyAsMenu event={event} />}
       <SendButton />
     </>
   );

@@ -111,7 +111,7 @@ async function exportEvents(
   const columns = [...new Set(["time", "id", ...view.columns])];
   const toRow = rowMaker(columns, Infinity);
   const line = (event: Event): string => {
-    if (format === "ndjson") return event.cloudEvent ? `${formatCloudEvent(event.cloudEvent)}\n` : "";
+    if (format === "ndjson") return event.cloudEvent ? `${formatCloudEvent(event)}\n` : "";
     const row = toRow(event);
     return csvRecord(columns.map((column) => cellText(row, column)));
   };

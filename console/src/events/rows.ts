@@ -87,6 +87,8 @@ export function cellText({ event, data }: EventRow, column: string): string {
     case "partition":
     case "offset":
       return String(event.position?.[column] ?? "");
+    case "time":
+      return event.timeText;
     case "receive_time":
       return event.receiveTime ? new Date(toMs(event.receiveTime)).toISOString() : "";
     default:
