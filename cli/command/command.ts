@@ -1,7 +1,6 @@
 import { Command, type Help, type Option, type ParseOptionsResult } from "commander";
 
 import { DEFAULT_URL } from "./connection.ts";
-import { warnOfPrecedence } from "./precedence.ts";
 import { rejectSecondValue } from "./repeated-options.ts";
 
 /** The headings of a long help, each with the names of its options, such as "dry-run". */
@@ -67,21 +66,11 @@ export class WeirCommand extends Command {
   /**
    * Sets the function that runs the command. It receives the options and the positional arguments, and resolves with the exit
    * code. It may throw a UsageError (exit code 2), an OutputError (3) or the error of a failed call (see `reportFailure`).
-   * A filter on the command line that mixes AND and OR gets its warning before the function runs.
    */
   handler<Options, Args extends unknown[]>(run: (options: Options, ...args: Args) => Promise<number>): this {
     return this.action(async () => {
-      warnOfPrecedence(...this.#typedFilters());
       rootOf(this).exitCode = await run(this.optsWithGlobals() as Options, ...(this.processedArgs as Args));
     });
-  }
-
-  /** The values of the argument `[filter]`, and of the options that take a `<filter>`. */
-  #typedFilters(): string[] {
-    const options = this.options.filter(({ flags }) => flags.endsWith("<filter>"));
-    const values: unknown[] = options.map((option) => this.getOptionValue(option.attributeName()));
-    if (this.registeredArguments[0]?.name() === "filter") values.push(this.processedArgs[0]);
-    return values.filter((value) => typeof value === "string");
   }
 
   override parseOptions(args: string[]): ParseOptionsResult {

@@ -1,6 +1,5 @@
 import { InvalidArgumentError, Option } from "commander";
 
-import { withoutPrecedenceWarnings } from "../../lib/frontend/search/precedence.ts";
 import { type Recovery, RecoveryMode } from "../../sdk/deliveries.ts";
 import { countOf, isEmpty, UNDO_SKIPS } from "../../lib/frontend/deliveries/backlog.ts";
 import { timestamp } from "../command/arguments.ts";
@@ -93,9 +92,9 @@ export async function printRecovery({ print }: Context, response: RecoveryRespon
     );
 }
 
-/** Prints what the server warns of. The CLI warns about AND and OR by itself. */
+/** Prints what the server warns of. */
 export function printWarnings({ recovery }: Pick<RecoveryResponse, "recovery">): void {
-  for (const warning of withoutPrecedenceWarnings(recovery!.warnings)) process.stderr.write(`${warning}\n`);
+  for (const warning of recovery!.warnings) process.stderr.write(`${warning}\n`);
 }
 
 /** Prints the warnings of a plan that the recovery did not repeat when it started. */

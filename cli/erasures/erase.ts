@@ -4,7 +4,6 @@ import { ErasureState } from "../../sdk/admin.ts";
 import { type Context, handle } from "../command/admin.ts";
 import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { warnOfPrecedence } from "../command/precedence.ts";
 import { decodeText } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { ERASE_SCOPE, follow } from "./follow.ts";
@@ -36,7 +35,7 @@ export function define(command: WeirCommand): void {
     )
     .argument(
       "[filter]",
-      "a filter as for search, or - to read it from standard input and keep it out of the shell's history",
+      "a filter on fields, or - to read it from standard input and keep it out of the shell's history",
     )
     .option(
       "--containing <text>",
@@ -96,7 +95,6 @@ async function readSelection(argument = "", containing: string | undefined) {
     throw new UsageError("Only one of the filter and the text can come from standard input.");
   const read = async (value: string): Promise<string> => (value === "-" ? readStandardInput() : value);
   const filter = await read(argument);
-  if (argument === "-") warnOfPrecedence(filter);
   // With `--containing Anna Smith`, it would erase every Anna who has "Smith" anywhere.
   if (containing !== undefined && /^[^\s"=<>:]+$/.test(filter))
     throw new UsageError(

@@ -1,6 +1,7 @@
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError, Option } from "commander";
 
+import { and } from "../../lib/frontend/search/filter-text.ts";
 import { describeAbsentFields, describeGaps, filterErrors } from "../../lib/frontend/search/stats.ts";
 import { createWeirClient, type Stats, StatsError, type StatsProgress } from "../../sdk/index.ts";
 import { createCalendar } from "../../sdk/stats/days.ts";
@@ -114,12 +115,9 @@ function withRange(filter: string, { since, until }: Options): string {
     throw new UsageError("--since must be before --until.");
   const errors = filterErrors(filter);
   if (errors.length > 0) throw new UsageError(withoutControls(`The filter is invalid. ${errors.join(" ")}`));
-  // No parentheses are needed, because OR binds tighter than AND.
-  return [
+  return and(
     filter.trim(),
-    since && `time >= "${formatTimestamp(since)}"`,
-    until && `time < "${formatTimestamp(until)}"`,
-  ]
-    .filter(Boolean)
-    .join(" AND ");
+    since ? `time >= "${formatTimestamp(since)}"` : "",
+    until ? `time < "${formatTimestamp(until)}"` : "",
+  );
 }

@@ -1,4 +1,3 @@
-import { withoutPrecedenceWarnings } from "../../lib/frontend/search/precedence.ts";
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
 import { type SubscriptionHealth } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import {
@@ -242,7 +241,7 @@ function delaysOf({ retry }: Subscription): string {
   return runs.map(({ delay, count }) => (count > 1 ? `${delay} × ${count}` : delay)).join(", ");
 }
 
-/** The server's warnings about the creation or update of a subscription. The CLI warns about AND and OR by itself. */
+/** The server's warnings about the creation or update of a subscription. */
 export function describeWarnings(name: string, warnings: readonly string[]): string {
-  return toText(withoutPrecedenceWarnings(warnings).map((warning) => `Warning: ${name}: ${warning}`));
+  return toText(warnings.map((warning) => `Warning: ${name}: ${warning}`));
 }

@@ -2,6 +2,7 @@ import { survivesErasure } from "../../lib/core/erasures/erased.ts";
 import { joinFilters } from "../../lib/core/filter/conjuncts.ts";
 import { parseFilter } from "../../lib/core/filter/parse.ts";
 import { printedField, printFilter } from "../../lib/core/filter/print.ts";
+import { and } from "../../lib/core/filter/text.ts";
 import { timeBounds } from "../../lib/core/filter/time-bounds.ts";
 import { type Filter } from "../../lib/core/filter/tree.ts";
 import { timeOf } from "./fields.ts";
@@ -32,7 +33,7 @@ export function erasedFilterOf(text: string, elapsedMs: number): string | undefi
   const [lacksField = ""] = dropped.flatMap((each) =>
     "field" in each ? `NOT ${printedField(each.field)}:*` : [],
   );
-  const narrowed = [kept, ERASED_CONDITIONS, lacksField].filter((each) => each !== "").join(" AND ");
+  const narrowed = and(kept, ERASED_CONDITIONS, lacksField);
   // The added conditions can exceed the limits of a filter.
   return parseFilter(narrowed).ok ? narrowed : ERASED_CONDITIONS;
 }

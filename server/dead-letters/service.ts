@@ -1,6 +1,5 @@
-import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
-import { precedenceWarnings } from "#core/filter/parse.ts";
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
@@ -75,20 +74,10 @@ export function createDeadLetterAdmin(
       });
     },
 
-    replayDeadLetters: withFilterWarnings(createReplay(options)),
-    resolveDeadLetters: withFilterWarnings(createResolve(options)),
+    replayDeadLetters: createReplay(options),
+    resolveDeadLetters: createResolve(options),
     ...redrives,
-    startRedrive: withFilterWarnings(redrives.startRedrive),
   };
-}
-
-function withFilterWarnings<Request extends { readonly filter: string }, Response>(
-  method: (request: Request, context: HandlerContext) => Response,
-) {
-  return async (request: Request, context: HandlerContext) => ({
-    ...(await method(request, context)),
-    warnings: precedenceWarnings(request.filter),
-  });
 }
 
 async function depth({ db, admin, owner, letters }: DeadLetterOptions, topic: string) {

@@ -1,6 +1,6 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
-import { precedenceWarnings } from "#core/filter/parse.ts";
+import { conditionsOf } from "#core/filter/tree.ts";
 import { type ErasedItem, type ErasureCounts, MAX_UNCONFIRMED } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
@@ -91,7 +91,7 @@ export function createErasureService(
         phase: "EVENTS",
         scan: { isDryRun, ...expected, isCounting: true, counted, examples: [] },
       } as const;
-      return { erasure: await start(erasure, [], context), warnings: precedenceWarnings(containing.filter) };
+      return { erasure: await start(erasure, [], context) };
     });
   }
 
@@ -113,7 +113,6 @@ export function createErasureService(
     startErasure(request, context) {
       if (request.containing !== undefined) return startByText(request, context);
       const filter = readStart(request);
-      const warnings = precedenceWarnings(request.filter);
       return withPermit(context, async (signal) => {
         const now = Date.now();
         const ranges = await admin.logRanges(topic);
@@ -123,7 +122,7 @@ export function createErasureService(
           confirmCount(events, request.expectedCount);
           const planned = await plan(request.reason, now, {}, context);
           const erasure = { ...planned, filter: request.filter, endOffsets: toEndOffsets(ranges) };
-          return { erasure: await start(erasure, [], context), examples, warnings };
+          return { erasure: await start(erasure, [], context), examples };
         }
         const counts = {
           events,
@@ -131,7 +130,7 @@ export function createErasureService(
           ...(await countUnreachable(ranges, signal)),
         };
         const planned = await plan(request.reason, now, counts, context);
-        return { erasure: toDryRunMessage(planned), examples, warnings };
+        return { erasure: toDryRunMessage(planned), examples };
       });
     },
 
@@ -202,6 +201,14 @@ function readStart({ filter: text, reason }: StartErasureRequest) {
       "filter",
       "INVALID_FILTER",
       "An erasure needs a filter. An empty one would match every event.",
+    );
+  else if (conditionsOf(filter).some(({ kind }) => kind === "text"))
+    fields.add(
+      "filter",
+      "INVALID_FILTER",
+      "A word or phrase without a field cannot select events for erasure, because it also finds other people's data: " +
+        'ann@example.com finds jo.ann@example.com. Name the field, as in data.email = "ann@example.com", or erase by text ' +
+        "with --containing (Containing in the console, containing.text in the API).",
     );
   fields.throwIfInvalid();
   return filter!;

@@ -1,6 +1,5 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { precedenceWarnings } from "#core/filter/parse.ts";
 import { describeStall } from "#core/stalled-job.ts";
 import { formatChildName, formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { type EventStore } from "#core/store/store.ts";
@@ -157,12 +156,11 @@ export function createRecoveryMethods(
     const { ref, range } = read(request, context);
     const planOrStart = async (of: RecoveryRange) =>
       request.dryRun === false ? { recovery: await start(ref, of, context) } : dryRun(ref, of, context);
-    const ofFilter = precedenceWarnings(range.filter ?? "");
     return withPermit(context, async () => {
       if (range.mode !== "CANCEL") {
         const warnings = await adviseRetryNow(ref, range);
         const response = await planOrStart(range);
-        response.recovery.warnings.push(...ofFilter, ...warnings);
+        response.recovery.warnings.push(...warnings);
         return response;
       }
       const cancellation = { ...range, logEnds: await readLogEnds() };
@@ -171,7 +169,6 @@ export function createRecoveryMethods(
       const response = await planOrStart(cancellation);
       const warnings = [
         ...response.recovery.warnings,
-        ...ofFilter,
         ...warnOfCancellation(cancellation, unstored, ref.restriction.tenant === undefined),
       ];
       return { ...response, recovery: { ...response.recovery, warnings, hasUnstoredEvents: unstored > 0n } };

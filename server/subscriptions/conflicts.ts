@@ -1,4 +1,3 @@
-import { precedenceWarnings } from "#core/filter/parse.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { orm } from "#postgres/db/orm.ts";
@@ -36,7 +35,7 @@ export async function checkCreation(
   since: bigint | undefined,
 ): Promise<string[]> {
   await checkWithin(db, spec);
-  const warnings = [...warnOfFilters(spec), ...(await warnOfThinDelay(db, spec))];
+  const warnings = await warnOfThinDelay(db, spec);
   if (spec.failureEvents) warnings.push(...(await warnOfUnfiltered(db, spec)));
   if (since === undefined) return warnings;
   if (spec.retry.maxAgeMs !== undefined) warnings.push(EXPIRES_BEHIND_CATCH_UP);
@@ -54,7 +53,7 @@ export async function checkUpdate(
 ): Promise<string[]> {
   const { key } = current;
   if (spec.delayMs !== current.delayMs) await checkWithin(db, spec);
-  const warnings = warnOfFilters(spec);
+  const warnings: string[] = [];
   if (thinDelayOf(spec) > thinDelayOf(current)) warnings.push(...(await warnOfThinDelay(db, spec)));
   if (spec.failureEvents && !current.failureEvents)
     warnings.push(...(await warnOfUnfiltered(db, spec, current.id)));
@@ -76,10 +75,6 @@ export async function checkUpdate(
       warnings.push(EXPIRES_BEHIND_DELAY);
   }
   return warnings;
-}
-
-function warnOfFilters({ filter, destination }: SubscriptionSpec): string[] {
-  return precedenceWarnings(filter, destination.kind === "follow-up" ? destination.filter : "");
 }
 
 /** Warns of the subscriptions that will get a subscription's failure events without having asked for them. */

@@ -1,7 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
-import { precedenceWarnings } from "#core/filter/parse.ts";
 import { formatSubscriptionName, ID_RULE, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
 import { type PushDestination } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -110,13 +109,13 @@ export function createSubscriptionService(
     readonly warnings: string[];
     readonly clearedFields: string[];
   }> {
-    const { id, filter } = current;
+    const { id } = current;
     const fields = createRequestFields();
     const stored = toSpecMessage(id, current);
     const merged = applyUpdateMask(stored, changes, mask ?? [], fields);
     const before = setup.open(current);
     const read = metered(context, () =>
-      readSubscription(merged, outboundFor(id), fields, { filter, plain: before }),
+      readSubscription(merged, outboundFor(id), fields, { stored, plain: before }),
     );
     fields.throwIfInvalid();
     const { spec } = read;
@@ -188,9 +187,7 @@ export function createSubscriptionService(
     },
 
     async getSubscription({ name }, context) {
-      const subscription = await show(refOf(name, context), context);
-      const warnings = precedenceWarnings(subscription.filter, subscription.expect?.filter ?? "");
-      return { subscription, warnings };
+      return { subscription: await show(refOf(name, context), context) };
     },
 
     async updateSubscription({ subscription: changes = create(SubscriptionSchema), updateMask }, context) {

@@ -29,21 +29,22 @@ export interface ReadSubscription {
 /**
  * Checks a subscription message and fills in the defaults. The result is meaningful only if no violation was added.
  *
- * @param before the subscription before an update. Its filter stays valid, even if it would be rejected as a new one.
+ * @param before the subscription before an update. Its filters stay valid, even if they would be rejected as new ones.
  */
 export function readSubscription(
   message: Subscription,
   outbound: Outbound,
   fields: RequestFields,
-  before?: { readonly filter: string; readonly plain: Plain | undefined },
+  before?: { readonly stored: Subscription; readonly plain: Plain | undefined },
 ): ReadSubscription {
   const checks = fields.within("subscription");
   const { check, duration } = checks;
   const { description, filter, ordered, failureEvents, destination } = message;
   check("description", checkNote(description));
-  if (filter !== before?.filter) checkFilter(filter, "filter", outbound.tenant, fields);
+  if (filter !== before?.stored.filter) checkFilter(filter, "filter", outbound.tenant, fields);
   const expectEveryMs = duration("expect_every", message.expectEvery, EXPECT_EVERY_RANGE) ?? null;
-  if (hasExpect(message)) checkFilter(message.expect!.filter, "expect.filter", undefined, fields);
+  if (hasExpect(message) && message.expect!.filter !== before?.stored.expect?.filter)
+    checkFilter(message.expect!.filter, "expect.filter", undefined, fields);
   if (destination.case === undefined && !hasExpect(message) && expectEveryMs === null)
     check(
       "destination",
@@ -72,7 +73,7 @@ export function readSubscription(
       failureEvents,
       ...chosen,
     };
-    if (outbound.tenant !== undefined) checkTenantLimits(spec, check, before?.filter);
+    if (outbound.tenant !== undefined) checkTenantLimits(spec, check, before?.stored.filter);
     return spec;
   };
   if (destination.case === undefined && (hasExpect(message) || expectEveryMs !== null))

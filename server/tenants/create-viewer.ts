@@ -1,5 +1,4 @@
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { precedenceWarnings } from "#core/filter/parse.ts";
 import { parseTenantName } from "#core/tenants/name.ts";
 import { type CreateViewerTokenRequest, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type KeyOwner } from "#postgres/tenants/viewer-keys.ts";
@@ -33,7 +32,6 @@ export function viewerTokenCreator(
     return {
       secret: signViewerSecret(key, { filter: filter!, types: request.types, expiresAt }),
       expireTime: fromMillis(expiresAt),
-      warnings: precedenceWarnings(request.filter),
     };
   };
 }

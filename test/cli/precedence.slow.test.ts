@@ -1,21 +1,23 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Readable } from "node:stream";
 import { inspect } from "node:util";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { ErasureState, type WeirAdminClient } from "../../sdk/admin.ts";
+import { type WeirAdminClient } from "../../sdk/admin.ts";
 import { RecoveryMode } from "../../sdk/deliveries.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
 import { createWeirTenantClient } from "../../sdk/tenants.ts";
 import { type Run, runWithEnv } from "../support/cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
+import { rejectionOf } from "../support/server/clients.ts";
+import { sql } from "../support/server/poison.ts";
 
-// Where the warning about AND and OR appears. lib/core/filter/parse.test.ts says which filters get it.
+// Where a filter that mixes AND and OR is rejected, and where it stays. lib/core/filter/parse.test.ts has the rule.
 
 const MIXED = "id = ann AND type = b OR type = c";
 const READ_AS = 'id = "ann" AND (type = "b" OR type = "c")';
+const READINGS = `either \`(id = "ann" AND type = "b") OR type = "c"\` or \`${READ_AS}\``;
 
 let fixture: DeliveryFixture;
 let token: string;
@@ -32,103 +34,101 @@ afterAll(() => fixture[Symbol.asyncDispose]());
 
 const cli = (args: readonly string[], env = {}): Promise<Run> =>
   runWithEnv({ WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token, ...env }, args);
-const countIn = (text: string): number => text.split("OR binds tighter").length - 1;
 
-test("the API warns wherever a filter is saved, or selects what to erase, resend or cancel", async () => {
-  const { subscriptions, deliveries } = client;
+function fileWith(text: string): string {
+  const folder = mkdtempSync(join(tmpdir(), "weir-precedence-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, "subscriptions.yaml"), text);
+  return join(folder, "subscriptions.yaml");
+}
+
+test("every method that takes a filter rejects it with both readings, and accepts a reading", async () => {
+  const { subscriptions, deliveries, search } = client;
   const { tenants } = createWeirTenantClient({ baseUrl: fixture.weir.baseUrl, token });
   const subscription = "subscriptions/orders";
   const since = { seconds: 0n };
-  const warningsFor = async (filter: string) => {
-    const followUp = { expect: { filter, within: { seconds: 60n } } };
-    const update = { subscription: { name: subscription, filter } };
-    return [
-      await subscriptions.createSubscription({
+  const calls: ((filter: string) => Promise<unknown>)[] = [
+    (filter) => search.searchEvents({ filter }),
+    (filter) => Array.fromAsync(search.exportEvents({ filter })),
+    (filter) => client.ensureSubscription("ensured", { filter }),
+    (filter) =>
+      subscriptions.createSubscription({
         subscriptionId: "a",
-        subscription: followUp,
+        subscription: { expect: { filter, within: { seconds: 60n } } },
         validateOnly: true,
       }),
-      await subscriptions.validateSubscriptionUpdate(update),
-      await subscriptions.updateSubscription(update),
-      await subscriptions.getSubscription({ name: subscription }),
-      (await deliveries.recoverDeliveries({ subscription, filter, since, mode: RecoveryMode.FAILED }))
-        .recovery!,
-      (await deliveries.cancelDeliveries({ subscription, filter })).recovery!,
-      await tenants.createViewerToken({ types: ["b"], filter }),
-      await admin.erasures.startErasure({ filter }),
-      await admin.erasures.startErasure({ containing: { text: "some text", filter } }),
-      await admin.deadLetters.replayDeadLetters({ filter }),
-      await admin.deadLetters.resolveDeadLetters({ filter }),
-      await admin.deadLetters.startRedrive({ filter }),
-    ].map(({ warnings }) => warnings.filter((each) => each.endsWith(READ_AS)).length);
-  };
-  expect(await warningsFor(MIXED)).toEqual(Array.from({ length: 12 }, () => 1));
-  expect(await warningsFor(READ_AS)).toEqual(Array.from({ length: 12 }, () => 0));
-});
-
-test("an erasure's warning is in the response, and is neither stored nor logged", async () => {
-  const filter = MIXED.replace("ann", "private-person");
-  const { erasure, warnings } = await admin.erasures.startErasure({ filter, dryRun: false });
-  expect(warnings).toEqual([expect.stringContaining("private-person")]);
-  const read = () => admin.erasures.getErasure({ name: erasure!.name });
-  await expect
-    .poll(async () => (await read()).erasure!.state, { timeout: 30_000 })
-    .toBe(ErasureState.COMPLETED);
-  const audit = () => admin.audit.listAuditEntries({}).then((page) => inspect(page, { depth: null }));
-  await expect.poll(audit).toContain(erasure!.name);
-  const kept = inspect([await read(), await audit(), fixture.weir.log()], {
-    depth: null,
-    maxArrayLength: null,
-    maxStringLength: null,
-  });
-  expect(kept).not.toContain("private-person");
-});
-
-test.each([
-  "search",
-  "export",
-  "stats --json --since now-1h",
-  "erase --json",
-  "subscriptions create new --pull --dry-run --json --filter",
-  "subscriptions create new --within 1h --dry-run --json --expect",
-  "subscriptions update orders --json --filter",
-  "deliveries recover orders --since now-1h --json --filter",
-  "deliveries cancel orders --dry-run --json --filter",
-  "dead-letters redrive --dry-run --json --filter",
-  "viewers token --type b --json --filter",
-])("weir %s warns once on standard error, with the same exit code", async (command) => {
-  const [plain, mixed] = [
-    await cli([...command.split(" "), READ_AS]),
-    await cli([...command.split(" "), MIXED]),
+    (filter) => subscriptions.updateSubscription({ subscription: { name: subscription, filter } }),
+    (filter) => deliveries.recoverDeliveries({ subscription, filter, since, mode: RecoveryMode.FAILED }),
+    (filter) => deliveries.cancelDeliveries({ subscription, filter }),
+    (filter) => tenants.createViewerToken({ types: ["b"], filter }),
+    (filter) => admin.erasures.startErasure({ filter }),
+    (filter) => admin.erasures.startErasure({ containing: { text: "some text", filter } }),
+    (filter) => admin.deadLetters.replayDeadLetters({ filter }),
+    (filter) => admin.deadLetters.resolveDeadLetters({ filter }),
+    (filter) => admin.deadLetters.startRedrive({ filter }),
   ];
-  expect(mixed.stderr).toContain(`read as: ${READ_AS}\n`);
-  expect([countIn(plain.stderr), countIn(mixed.stderr), mixed.code]).toEqual([0, 1, plain.code]);
-  expect(plain.code).toBeLessThan(2);
-  for (const line of mixed.stdout.split("\n").filter(Boolean)) expect(JSON.parse(line)).toBeTypeOf("object");
-});
-
-test("weir erase warns about a filter from standard input", async () => {
-  using _ = vi.spyOn(process, "stdin", "get").mockReturnValue(Readable.from([MIXED]) as never);
-  expect(await cli(["erase", "-"])).toMatchObject({ code: 0, stderr: expect.stringContaining(READ_AS) });
-});
-
-test("a subscription file warns also if nothing changes, and does not print a filter from a variable", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "weir-precedence-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const path = join(folder, "subscriptions.yaml");
-  writeFileSync(
-    path,
-    `subscriptions:
-  plain: { filter: '${MIXED}', pull: {} }
-  hidden: { filter: { env: FILTER }, pull: {} }
-  expecting: { expect: { filter: '${MIXED}', within: 1h } }
-`,
-  );
-  for (const _ of ["creates", "changes nothing"]) {
-    const FILTER = MIXED.replace("ann", "confidential");
-    const { code, stdout, stderr } = await cli(["subscriptions", "apply", path, "--yes"], { FILTER });
-    expect([code, countIn(stderr)]).toEqual([0, 3]);
-    expect(stderr).toContain(`read as: ${READ_AS}`);
-    expect(stdout + stderr).not.toContain("confidential");
+  for (const call of calls) {
+    await expect(call(MIXED)).rejects.toThrow(READINGS);
+    await call(READ_AS);
   }
+});
+
+test("the readings of an erasure's filter are neither stored nor logged", async () => {
+  const filter = MIXED.replace("ann", "private-person");
+  const audit = async () => (await admin.audit.listAuditEntries({})).auditEntries;
+  const before = (await audit())[0];
+  const { message } = await rejectionOf(admin.erasures.startErasure({ filter, dryRun: false }));
+  expect(message).toContain("private-person");
+  await expect.poll(async () => (await audit())[0]).not.toEqual(before);
+  const options = { depth: null, maxArrayLength: null, maxStringLength: null };
+  expect(inspect([await audit(), fixture.weir.log()], options)).not.toContain("private-person");
+});
+
+test.each(["search", "tail", "stats --since now-1h", "erase", "subscriptions create new --pull --filter"])(
+  "weir %s prints both readings",
+  async (command) => {
+    const { code, stderr } = await cli([...command.split(" "), MIXED]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(READINGS)]);
+  },
+);
+
+test("weir stats adds its conditions to a filter with OR", async () => {
+  const filter = "(type = b OR type = c) data.x = 1";
+  for (const each of ["type = b OR type = c", filter])
+    expect(await cli(["stats", each, "--since", "now-1h", "--json"])).toMatchObject({ code: 0 });
+});
+
+test("a stored filter keeps its text and meaning while it is unchanged", async () => {
+  const pull = await fixture.pull();
+  const id = pull.name.split("/")[1]!;
+  const stored = `source = "${pull.source}" AND id = a OR id = b`;
+  const path = fileWith(`subscriptions:
+  ${id}: { filter: '${stored}', description: edited, pull: {} }
+  expecting: { description: edited, expect: { filter: '${MIXED}', within: 1h } }
+`);
+  await cli(["subscriptions", "create", "expecting", "--expect", "id = none", "--within", "1h"]);
+  await sql(fixture.weir, `update delivery.subscription set filter = '${stored}' where id = '${id}'`);
+  await sql(
+    fixture.weir,
+    `update delivery.subscription set destination = destination || '{"filter": "${MIXED}"}' where id = 'expecting'`,
+  );
+  for (const _ of ["updates", "changes nothing"])
+    expect(await cli(["subscriptions", "apply", path, "--yes"])).toMatchObject({ code: 0 });
+  const ensured = await client.ensureSubscription(
+    id,
+    { filter: stored, description: "again" },
+    { update: true },
+  );
+  expect(ensured).toMatchObject({ filter: stored, description: "again" });
+  await (await fixture.pull()).publish("b");
+  await pull.publish("a", "b", "c");
+  expect(await pull.deliveries()).toHaveLength(2);
+});
+
+test("a subscription file does not print the readings of a filter from a variable", async () => {
+  const path = fileWith("subscriptions:\n  hidden: { filter: { env: FILTER }, pull: {} }\n");
+  const FILTER = MIXED.replace("ann", "confidential");
+  const { code, stdout, stderr } = await cli(["subscriptions", "apply", path, "--yes"], { FILTER });
+  expect([code, stderr]).toEqual([2, expect.stringContaining("mixes AND and OR")]);
+  expect(stdout + stderr).not.toContain("confidential");
 });

@@ -13,12 +13,11 @@ it("erases an event after showing the plan, and then shows it as erased", async 
   const page = await suite.open("erasures");
   await expectText(page, "No erasures yet");
   await button(page, "Erase events…").click();
-  await page.getByLabel("Filter").fill('id:* data.email = "ann@example.com" OR id = none');
+  await page.getByLabel("Filter").fill('data.email = "ann@example.com"');
   await page.getByLabel("Reason").fill("TICKET-42");
   await button(page, "Review plan").click();
   await expect.poll(() => rows(page, "The first events").count()).toBe(1);
   await expectText(page, "A filter is exact");
-  await expectText(page, 'read as: id:* AND (data.email = "ann@example.com" OR id = "none")');
   expect(page.url()).not.toContain("ann");
   await review(page, "erasure-plan");
   await confirm(page, "erase", "Erase");

@@ -3,7 +3,7 @@ import { text } from "node:stream/consumers";
 import { type Page } from "playwright-core";
 import { beforeEach, describe, expect, test } from "vitest";
 
-import { parseCloudEvent } from "../../sdk/index.ts";
+import { parseCloudEvent, Stage } from "../../sdk/index.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { createClients } from "../support/server/clients.ts";
 import { button } from "../support/console/admin.ts";
@@ -37,14 +37,26 @@ test("an empty installation explains how to send an event, and the form sends on
   await panel(page, "Journey").getByText("Stored", { exact: true }).waitFor();
 });
 
-test("a search that mixes AND and OR shows how it is read, until it has parentheses", async () => {
+test("a search that mixes AND and OR shows both readings, until it has parentheses", async () => {
   const page = await openEvents({ filter: "id = a id = b OR id = c" });
-  const warning = page.getByText('The filter is read as: id = "a" AND (id = "b" OR id = "c")');
-  await warning.waitFor();
+  const error = page.getByRole("status").getByText('or `id = "a" AND (id = "b" OR id = "c")`');
+  await error.waitFor();
   await screenshot(page, "events-precedence");
   await expectAccessible(page);
   await page.getByRole("textbox", { name: "Filter" }).fill("id = a (id = b OR id = c)");
-  await warning.waitFor({ state: "detached" });
+  await error.waitFor({ state: "detached" });
+});
+
+test("both formats of an export have the time as the producer wrote it", async () => {
+  const time = new Date().toISOString().replace(/\.\d+Z/, ".120+05:30");
+  const { event } = parseCloudEvent(
+    JSON.stringify({ specversion: "1.0", id: "1", source: "/zoned", type: "t", time }),
+  );
+  const { ingest } = createClients(suite.weir.baseUrl, await suite.weir.token());
+  await ingest.createEvent({ event, waitFor: Stage.STORED });
+  const page = await openEvents({ filter: 'source = "/zoned"', from: "all" });
+  await untilTotal(page, 1);
+  for (const format of ["CSV", "NDJSON"]) expect(await exported(page, format)).toContain(`"${time}"`);
 });
 
 describe("the Events page", () => {

@@ -65,7 +65,8 @@ export function createFilterText(random: Random): string {
 
 function expression(random: Random, depth: number): string {
   const parts = Array.from({ length: 1 + random.below(4) }, () => term(random, depth));
-  return parts.reduce((all, part) => all + random.pick([" ", " AND ", " OR "]) + part);
+  const joiners = random.pick([[" ", " AND "], [" OR "], [" ", " AND ", " OR "]]);
+  return parts.reduce((all, part) => all + random.pick(joiners) + part);
 }
 
 function term(random: Random, depth: number): string {

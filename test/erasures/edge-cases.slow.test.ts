@@ -43,6 +43,14 @@ const getEvent = async (source: string, id: string) =>
 const weir = async (...args: readonly string[]) =>
   runInProcess([...args, "--url", fixture.weir.baseUrl, "--token", await fixture.weir.token()]);
 
+/** Erases by a filter with a full-text term, which only an erasure that an earlier release started can have. */
+async function eraseByStored(filter: string) {
+  await db.pool.query(`create function replace_filter() returns trigger language plpgsql as $$ begin
+    new.filter := $filter$${filter}$filter$; return new; end $$;
+    create trigger replaces before insert on admin.erasure for each row execute function replace_filter()`);
+  return erase(clients, "id = none").finally(() => db.pool.query("drop function replace_filter cascade"));
+}
+
 test("it waits for storing, survives a crash, and spares later events", async () => {
   const send = (id: string) =>
     clients.ingest.createEvent({ event: toMessage(sketch({ source: "/late", id, subject: "dave" })) });
@@ -85,13 +93,26 @@ test("it waits for storing, survives a crash, and spares later events", async ()
   expect((await db.pool.query("select from admin.erasure where filter is not null")).rows).toEqual([]);
 });
 
-test("a word erases no event that only has a word with the same hash", async () => {
+test("a full-text term selects nothing for erasure, and may narrow an erasure by text", async () => {
+  const pull = await fixture.pull();
+  await pull.publish({ id: "ann", subject: "ann@example.com" }, { id: "jo", subject: "jo.ann@example.com" });
+  for (const filter of ["ann@example.com", 'id:* "ann@example.com"', "id = none OR NOT ann"])
+    for (const flags of [[], ["--yes"]]) {
+      const { code, stderr } = await weir("erase", filter, ...flags);
+      expect([code, stderr]).toEqual([2, expect.stringMatching(/Name the field.*--containing/)]);
+    }
+  expect((await weir("erase", '"example"', "--containing", "ann@example.com", "--yes")).code).toBe(0);
+  expect((await getEvent(pull.source, "ann")).eraseTime).toBeDefined();
+  expect(textOf(await getEvent(pull.source, "jo"))).toContain("jo.ann@example.com");
+});
+
+test("a running erasure by a word erases no event that only has a word with the same hash", async () => {
   const pull = await fixture.pull();
   const [word, other] = ["javfyis", "jcglixa"];
   for (const text of [word, other])
     await pull.publish({ id: String(text === word), ...JSON_TYPE, data: JSON.stringify({ text }) });
   expect((await clients.search.searchEvents({ filter: word })).events).toHaveLength(2);
-  expect((await erase(clients, word)).counts).toMatchObject({ events: 1n });
+  expect((await eraseByStored(word)).counts).toMatchObject({ events: 1n });
   expect(textOf(await getEvent(pull.source, "false"))).toContain(other);
 });
 
@@ -119,7 +140,7 @@ test("subscriptions and erasures read payloads as people send them", async () =>
   await sql(fixture.weir, "update events.event set data_form = null, readable_data = null where id = 'nul'");
   expect((await erase(clients, "id = nul NOT data.note:*")).counts).toMatchObject({ events: 0n });
 
-  await erase(clients, 'data.customer.email = "kim@example.com" OR data.email = "kim@example.com" OR 90210');
+  await eraseByStored('data.customer.email = "kim@example.com" OR data.email = "kim@example.com" OR 90210');
   const { events: left } = await clients.search.searchEvents({ filter: 'source = "/crm" datacontenttype:*' });
   expect(left.map(({ name }) => name).toSorted()).toEqual(
     ["binary", "latin1", "lines", "nan", "nul", "other-numbers", "xml"].map((id) =>

@@ -35,6 +35,7 @@ import { erase, rewind, textOf, until } from "../support/erasures/fixture.ts";
 const pgDump = findPgDump();
 const MARKER = `marker${randomUUID().replaceAll("-", "")}`;
 const TIME = new Date().toISOString();
+const OF_MARKER = `subject = ${MARKER} OR data.email = ${MARKER}`;
 const JSON_TYPE = { datacontenttype: "application/json" };
 /** An event with the marker in its payload, its subject and its extensions. */
 const PERSONAL = {
@@ -141,9 +142,9 @@ describe("a marker that is erased", () => {
     while (!textOf(await next()).includes("nacked"));
     expect(textOf(await webhook.delivery("failed"))).toContain(MARKER);
 
-    plan = (await clients.erasures.startErasure({ filter: MARKER })).erasure!;
+    plan = (await clients.erasures.startErasure({ filter: OF_MARKER })).erasure!;
     expect(textOf(await getEvent(webhook.source, "delivered"))).toContain(MARKER);
-    erasure = await erase(clients, MARKER);
+    erasure = await erase(clients, OF_MARKER);
     mayRespond.resolve();
     await until(async () => (await webhook.delivery("in-flight")).attempts.length);
     await webhook.publish({ ...PERSONAL, id: "delivered" });

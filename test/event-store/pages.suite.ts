@@ -206,7 +206,7 @@ export function testPages(subject: StoreUnderTest): void {
       "every call advances among events that share one time: %s",
       async (order) => {
         // No index serves a text without words, so every store must check each event.
-        const filter = filterOf(`time = "${TIE}" id = "*99" OR "?"`);
+        const filter = filterOf(`time = "${TIE}" (id = "*99" OR "?")`);
         const size = subject.minEvents - 1;
         const { events, calls } = await follow({ ...ALL, filter, now: NOW, order, size, budgetMs: 0 });
         expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { decodeBatchJson } from "#core/cloudevents/batch-json.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { type ExaminedEvent, examine } from "#core/filter/examine.ts";
-import { parseFilter, precedenceWarnings } from "#core/filter/parse.ts";
+import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 
 // Runs the examples in docs/reference/filter.md, so that the page stays correct.
@@ -70,11 +70,6 @@ describe("docs/reference/filter.md", () => {
     const evaluator = createEvaluator(filter);
     const found = events.filter((event) => evaluator(event, NOON)).map(({ stored }) => stored.event.id);
     expect(found.join(", ") || "none").toBe(matches);
-  });
-
-  it("shows the real warning about AND and OR, which none of its examples gets", () => {
-    expect(page).toContain(precedenceWarnings('type = "a" AND data.x = 1 OR type = "b"')[0]);
-    expect(precedenceWarnings(...examples.map(([text]) => text!))).toEqual([]);
   });
 
   it.each(rejections)("%s is rejected", (text, because) => {

@@ -373,21 +373,6 @@ describe("ensureSubscription", () => {
     );
   });
 
-  test("a filter that mixes AND and OR gets one warning in every call, until it has parentheses", async () => {
-    const mixed = { filter: "id = a id = b OR id = c" };
-    const count = async (settings: SubscriptionSettings, update: boolean): Promise<number> => {
-      await client.ensureSubscription(id, settings, { update });
-      return warnings.splice(0).filter((text) => text.endsWith('id = "a" AND (id = "b" OR id = "c")')).length;
-    };
-    expect([
-      await count(mixed, false),
-      await count(mixed, false),
-      await count({ ...mixed, description: "new" }, false),
-      await count({ ...mixed, description: "new" }, true),
-      await count({ filter: "id = a (id = b OR id = c)" }, true),
-    ]).toEqual([1, 1, 1, 1, 0]);
-  });
-
   test("a duration of zero turns a time limit off", async () => {
     const limits = (seconds: bigint) => ({
       filter,

@@ -85,7 +85,7 @@ test.concurrent("replays only dead letters with the given reason", async ({ expe
   expect(await replayedIds(fixture)).toEqual([0, 2, 4, 6, 8]);
 });
 
-test.concurrent("replays only dead letters that match its filter, with `now` as its start time", async ({
+test.concurrent("replays only dead letters that match its stored filter, with `now` as its start time", async ({
   expect,
 }) => {
   await using fixture = await openWorkerFixture();
@@ -93,7 +93,7 @@ test.concurrent("replays only dead letters that match its filter, with `now` as 
   await fixture.db.pool.query(
     `update consumer.dead_letter set time = now() - interval '2 hours' where "offset" % 2 = 0`,
   );
-  const redrive = await start(fixture, { filter: "offset >= 4 AND time < now-1h" });
+  const redrive = await start(fixture, { filter: "offset >= 4 AND time < now-1h OR offset = 0" });
   // Simulate a redrive that waited 90 minutes for a worker.
   await fixture.db.pool.query(
     "update admin.redrive set snapshot_time = snapshot_time - interval '90 minutes'",

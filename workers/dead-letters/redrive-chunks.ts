@@ -1,6 +1,6 @@
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { inReplayOrder, planByIndex } from "#core/dead-letters/replay.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
 import {
@@ -59,7 +59,7 @@ export async function* chunksOf(options: ReplayOptions, redrive: Redrive): Async
     return { letter, ...prepared };
   }
 
-  const filter = parseFilter(redrive.filter);
+  const filter = parseStoredFilter(redrive.filter);
   if (!filter.ok) throw new Error(`The redrive's filter is invalid: ${filter.violations[0].description}`);
   const select = (after: DeadLetterCursor | undefined): Promise<SelectedDeadLetters> =>
     selectForReplay(options, {

@@ -1,4 +1,4 @@
-import { PRECEDENCE_ADVICE, precedenceWarnings } from "../../../lib/frontend/search/precedence.ts";
+import { withoutReadings } from "../../../lib/frontend/search/filter-text.ts";
 import { type WeirCommand } from "../../command/command.ts";
 import { type ConnectionOptions, isTenant } from "../../command/connection.ts";
 import { toText } from "../../command/layout.ts";
@@ -70,7 +70,8 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
   const problems = plan.problems.map(({ parent, id, path: at, description }): Remark => {
     const entry = entries.find((each) => each.parent === parent && each.id === id)!;
     const cause = includesPath(entry.unavailable, at) ? `${describeUnset(entry, at)}. ` : "";
-    return [[...pathOfOwner(parent), id, ...at], cause + description];
+    const shown = includesPath(entry.hidden, at) ? withoutReadings(description) : description;
+    return [[...pathOfOwner(parent), id, ...at], cause + shown];
   });
   if (problems.length > 0) throw rejectedFile(path, locate(problems));
 
@@ -82,7 +83,6 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
         `${describeUnset(entry, at)}, so the stored value stays.`,
       ]),
   );
-  warnings.push(...entries.flatMap(remarkOnFilters));
   process.stderr.write(toText(locate(warnings).map((warning) => `Warning: ${path}: ${warning}`)));
   for (const change of plan.changes) {
     if (change.action === "delete") continue;
@@ -93,19 +93,6 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
     await warnOfUnorderedSources(options, change.after);
   }
   return applyPlan(context, plan, "apply");
-}
-
-/** Warns about AND and OR, also if the subscription is unchanged. A filter from a variable is not printed. */
-function remarkOnFilters({ parent, id, subscription, hidden }: Entry): Remark[] {
-  const check = (at: Path, filter = ""): Remark[] =>
-    precedenceWarnings(filter).map((warning) => [
-      [...pathOfOwner(parent), id, ...at],
-      includesPath(hidden, at) ? PRECEDENCE_ADVICE : warning,
-    ]);
-  return [
-    ...check(["filter"], subscription.filter),
-    ...check(["expect", "filter"], subscription.expect?.filter),
-  ];
 }
 
 /** Only a name in upper case is repeated, because any other may be a secret that was written in its place. */

@@ -7,7 +7,6 @@ import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { useSelection } from "../admin/selection.tsx";
 import { Dash, humanize, Text } from "../admin/values.tsx";
-import { PrecedenceWarning } from "../filter/precedence-warning.tsx";
 import { formatBytes, formatCount, plural } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
@@ -136,7 +135,6 @@ export function DeadLetterList() {
           Replay {count > 0 && formatCount(count)} selected…
         </Button>
       </div>
-      <PrecedenceWarning filter={filter} />
       <Panel flush query={query}>
         {({ deadLetters, nextPageToken, truncated, scanned }) => (
           <>

@@ -4,7 +4,6 @@ import { type ResolveDeadLettersResponse } from "#gen/weir/admin/v1/dead_letter_
 import { api } from "../admin/clients.ts";
 import { PlanTable } from "../admin/plan.tsx";
 import { Dash, humanize, Text } from "../admin/values.tsx";
-import { PrecedenceWarning } from "../filter/precedence-warning.tsx";
 import { plural } from "../lib/format.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
@@ -53,7 +52,6 @@ export function ResolveDialog({ selection, onResolved, onClose }: ResolveDialogP
           <Notice>{NOTHING}</Notice>
         ) : (
           <>
-            {"filter" in selection && <PrecedenceWarning filter={selection.filter} />}
             <Plan plan={plan} />
             <TextField label="Note (optional)" value={note} onChange={setNote} />
           </>

@@ -2,7 +2,6 @@ import { useState } from "react";
 
 import { api } from "../admin/clients.ts";
 import { OptionsDialog } from "../admin/plan.tsx";
-import { PrecedenceWarning } from "../filter/precedence-warning.tsx";
 import { setParams, useUrlState } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
@@ -32,7 +31,6 @@ export function StartRedriveDialog({ onClose }: { readonly onClose: () => void }
         onClose={onClose}
       >
         <Details items={[["Covers", scopeOf(request)]]} />
-        <PrecedenceWarning filter={filter} />
         <TextField
           label="Records per second, at most"
           inputMode="numeric"

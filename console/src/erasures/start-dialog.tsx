@@ -5,7 +5,6 @@ import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { api } from "../admin/clients.ts";
 import { OptionsDialog, PlanTable } from "../admin/plan.tsx";
 import { EventName } from "../admin/values.tsx";
-import { PrecedenceWarning } from "../filter/precedence-warning.tsx";
 import { setParams } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
@@ -109,7 +108,6 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
     >
       {({ erasure, examples }) => (
         <>
-          <PrecedenceWarning filter={filter} />
           <ErasureSummary erasure={erasure!} />
           {!isByText && (
             <Notice>

@@ -2,6 +2,7 @@ import { Bookmark, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { Link } from "wouter";
 
+import { forRequest } from "#core/filter/text.ts";
 import { createPersistentStore, useStore } from "../lib/store.ts";
 import { Button } from "../ui/button.tsx";
 import { TextField } from "../ui/fields.tsx";
@@ -17,6 +18,12 @@ const saved = createPersistentStore<readonly SavedSearch[]>("weir.searches", (st
       Array.isArray(item) && typeof item[0] === "string" && typeof item[1] === "string",
   ),
 );
+
+function hrefOf(queryString: string): string {
+  const params = new URLSearchParams(queryString);
+  if (params.has("filter")) params.set("filter", forRequest(params.get("filter")!));
+  return `/events?${params}`;
+}
 
 /** Saves the current view under a name in this browser, and lists the saved views. */
 export function SavedSearches() {
@@ -42,7 +49,7 @@ export function SavedSearches() {
             <ul>
               {searches.map(([title, queryString]) => (
                 <li key={title} className="row">
-                  <Link href={`/events?${queryString}`} className="menu-item grow" onClick={close}>
+                  <Link href={hrefOf(queryString)} className="menu-item grow" onClick={close}>
                     <span className="truncate">
                       {title}
                       <small className="truncate mono">

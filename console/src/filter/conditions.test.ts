@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 
 import {
-  and,
   equals,
   not,
   problemsOf,
@@ -23,15 +22,9 @@ test("adding a condition keeps the user's text and replaces the opposite conditi
   expect(withCondition("type=a tags:eu", not(condition))).toBe('tags:"eu" AND type != "a"');
 });
 
-test("joining filters neither causes the warning about AND and OR nor hides it", () => {
-  expect(and("a OR b", "(c OR d)", "data.e:1", "")).toBe("(a OR b) AND (c OR d) AND data.e:1");
-  expect(and("a OR b", "")).toBe("a OR b");
-  expect(and("a b OR c", "d")).toBe("a b OR c AND d");
-});
-
 test("only a condition that every match needs can be removed", () => {
   expect(requires("type=a OR type=b", equals("type", "a"))).toBe(false);
-  expect(withoutCondition("type=a OR type=b severity=warn", equals("severity", "WARN"))).toBe(
+  expect(withoutCondition("(type=a OR type=b) severity=warn", equals("severity", "WARN"))).toBe(
     '(type = "a" OR type = "b")',
   );
 });

@@ -1,7 +1,10 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { allowedFieldsOf } from "#core/filter/field.ts";
-import { parseFilter, precedenceWarnings } from "#core/filter/parse.ts";
+import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
+import { and } from "#core/filter/text.ts";
+
+export { and };
 
 /** Quotes a string for a filter, so that it matches only itself. */
 export function quote(text: string): string {
@@ -17,17 +20,6 @@ export function equals(field: string, value: string): string {
 /** The opposite of a condition. */
 export function not(condition: string): string {
   return canonicalConjuncts(`NOT ${condition}`)?.[0] ?? `NOT ${condition}`;
-}
-
-/** Joins filters with AND. The result gets a warning about AND and OR only if one of the filters does. */
-export function and(...filters: readonly string[]): string {
-  const parts = filters.filter((filter) => filter.trim() !== "");
-  return parts.map((part) => (parts.length > 1 && isBareOr(part) ? `(${part})` : part)).join(" AND ");
-}
-
-/** Whether a filter is an OR without parentheses around it. */
-function isBareOr(filter: string): boolean {
-  return canonicalConjuncts(filter)?.length === 1 && precedenceWarnings(`${filter} AND id:*`).length > 0;
 }
 
 /** Whether the filter requires the condition. */

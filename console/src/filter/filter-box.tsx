@@ -4,7 +4,6 @@ import type { EditorView } from "@codemirror/view";
 import { Search } from "lucide-react";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
 
-import { precedenceWarnings } from "#core/filter/parse.ts";
 import { type Facet } from "#sdk/index.ts";
 import { useKeys } from "../lib/keys.ts";
 import { Highlighted } from "../ui/highlighted.tsx";
@@ -125,8 +124,8 @@ export function FilterBox({ label, value, facets = [], onChange, onSubmit }: Fil
         </div>
         <kbd aria-hidden>/</kbd>
       </div>
-      <p className={problem === undefined ? "text-warning" : "text-danger"} role="status">
-        {problem ?? precedenceWarnings(text)[0]}
+      <p className="text-danger" role="status">
+        {problem}
       </p>
     </div>
   );

@@ -8,7 +8,6 @@ import { formatIn } from "#frontend/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { problemsOf } from "../filter/conditions.ts";
-import { PrecedenceWarning } from "../filter/precedence-warning.tsx";
 import { href } from "../lib/url-state.ts";
 import { TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
@@ -99,7 +98,6 @@ export function ForwardDialog({
         value={filter}
         onChange={setFilter}
       />
-      <PrecedenceWarning filter={filter} />
     </FormDialog>
   );
 }

@@ -1,5 +1,6 @@
 import { Link } from "wouter";
 
+import { forRequest } from "#core/filter/text.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { tenantIdIn } from "#sdk/index.ts";
@@ -23,7 +24,9 @@ export function Settings({ subscription }: { readonly subscription: Subscription
       <Panel
         title="Subscription"
         actions={
-          <Link href={href("/events", { filter: ownEvents(filter, tenantIdIn(subscription.name)) })}>
+          <Link
+            href={href("/events", { filter: ownEvents(forRequest(filter), tenantIdIn(subscription.name)) })}
+          >
             View matching events
           </Link>
         }

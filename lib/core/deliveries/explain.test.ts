@@ -79,11 +79,13 @@ describe("a failed condition", () => {
   });
 
   it("is the type if that fails too, and lists at most three alternatives", () => {
-    expect(explain("data.zip = 1 AND type = a OR type = b OR type = c OR type = d", stored(ORDER))).toEqual({
-      reason: "OTHER_TYPE",
-      message:
-        'The filter requires type = "a" or type = "b" or type = "c" or 1 more, but type is "com.acme.order.paid".',
-    });
+    expect(explain("data.zip = 1 AND (type = a OR type = b OR type = c OR type = d)", stored(ORDER))).toEqual(
+      {
+        reason: "OTHER_TYPE",
+        message:
+          'The filter requires type = "a" or type = "b" or type = "c" or 1 more, but type is "com.acme.order.paid".',
+      },
+    );
   });
 
   it("is never one that the event meets", () => {

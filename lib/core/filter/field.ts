@@ -1,5 +1,6 @@
 import { quote } from "../violations.ts";
 import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
+import { printedSegment } from "./print.ts";
 import { type Scanner, take, takeQuoted } from "./scanner.ts";
 import { nearest } from "./suggest.ts";
 import { type Field, type FieldName, type Segment } from "./tree.ts";
@@ -56,7 +57,7 @@ export function isFieldName(word: string): boolean {
 export function takeField(scanner: Scanner): Field | undefined {
   const position = scanner.at;
   const name = take(scanner, NAME) ?? "";
-  const path = takePath(scanner);
+  const path = takePath(scanner, position);
   return path && fieldOf(scanner, position, name, path);
 }
 
@@ -64,14 +65,14 @@ export function takeField(scanner: Scanner): Field | undefined {
 const NAME = /(?:[^\s()"'=<>!:,[\]\\&|~.]|&(?!&)|\|(?!\|))+/y;
 
 /** Reads all path segments. Returns undefined if any of them is invalid. */
-function takePath(scanner: Scanner): Segment[] | undefined {
+function takePath(scanner: Scanner, start: number): Segment[] | undefined {
   const path: Segment[] = [];
   // The rest is read to report its errors too, but a text of nothing but errors would take long.
   for (let errors = 0; errors <= MAX_PATH;) {
     const position = scanner.at;
     const sign = take(scanner, /[.[]/y);
     if (sign === undefined) return errors === 0 ? path : undefined;
-    const segment = sign === "." ? takeMember(scanner, position) : takeIndex(scanner, position);
+    const segment = sign === "." ? takeMember(scanner, position) : takeIndex(scanner, position, start);
     if (segment === undefined) errors += 1;
     else path.push(segment);
   }
@@ -102,17 +103,19 @@ function takeMember(scanner: Scanner, position: number): string | undefined {
   return undefined;
 }
 
-function takeIndex(scanner: Scanner, position: number): Segment | undefined {
+/** @param start the position of the field's name. */
+function takeIndex(scanner: Scanner, position: number, start: number): Segment | undefined {
   const index = take(scanner, /\s*(?:\d{1,9}|\*)\s*\]/y)
     ?.slice(0, -1)
     .trim();
   if (index !== undefined) return index === "*" ? ANY_ELEMENT : Number(index);
-  const inside = take(scanner, /(?:"[^"]*"|'[^']*'|[^\s()"'=<>!:,[\]&|]*)\]?/y) ?? "";
-  const name = /^["']?([^"'\]]+)["']?\]$/.exec(inside)?.[1];
+  const isQuoted = /["']/.test(scanner.text[scanner.at] ?? "");
+  const name = isQuoted ? takeQuoted(scanner).runs.join("*") : take(scanner, /[^\s()"'=<>!:,[\]&|]+/y);
+  const isName =
+    take(scanner, /]/y) !== undefined && name !== undefined && (isQuoted || !/^-?\d+$/.test(name));
   scanner.report(position, "Invalid array index.", {
     expected: "an index of up to 9 digits, such as [0], or [*] for any element",
-    ...(name !== undefined &&
-      !/^-?\d+$/.test(name) && { suggestion: /\s/.test(name) ? `."${name}"` : `.${name}` }),
+    ...(isName && { suggestion: scanner.text.slice(start, position) + printedSegment(name) }),
   });
   return undefined;
 }

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { ANY_ELEMENT } from "../search/terms.ts";
-import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter, precedenceWarnings } from "./parse.ts";
+import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter, parseStoredFilter } from "./parse.ts";
 
 /** The errors in a filter, each as "position: description". */
 function errorsOf(text: string): string[] {
@@ -52,7 +52,6 @@ describe("a valid filter", () => {
   });
 
   test.each([
-    ["OR binds tighter than AND", "a b OR c AND d", "a AND (b OR c) AND d"],
     ["AND is optional", "a b c", "a AND b AND c"],
     ["- means NOT, and two negations cancel", "-a NOT b --c NOT -d", "NOT a AND NOT b AND c AND d"],
     ["NOT applies to the next term only", "NOT a OR b", "(NOT a) OR b"],
@@ -62,7 +61,7 @@ describe("a valid filter", () => {
       "type=x source  :  y\noffset>\t3",
       "type = x source : y offset > 3",
     ],
-    ["parentheses need no spaces", "(a)OR(b)-(c)NOT(d)", "(a OR b) AND NOT c AND NOT d"],
+    ["parentheses need no spaces", "((a)OR(b))-(c)NOT(d)", "(a OR b) AND NOT c AND NOT d"],
     ["both kinds of quotes work", `type = "x" 'a "b"'`, String.raw`type = x "a \"b\""`],
     [
       "an unquoted value may have colons, slashes and hyphens",
@@ -121,8 +120,11 @@ describe("an invalid filter is reported with the error's position", () => {
       '0: The tags field is a list, so it only supports the ":" operator. Did you mean NOT tags:"x y"?',
     ],
     ["tags > x", '0: The tags field is a list, so it only supports the ":" operator.'],
-    ['data["a b"] = 1', '4: Invalid array index. Did you mean ."a b"?'],
-    ["data.a[b].c = 1", "6: Invalid array index. Did you mean .b?"],
+    ['data["a b"] = 1', '4: Invalid array index. Did you mean data."a b"?'],
+    ['data["http.status"] = 1', '4: Invalid array index. Did you mean data."http.status"?'],
+    ["id:* data.a[0]['0'] = 1", '14: Invalid array index. Did you mean data.a[0]."0"?'],
+    [String.raw`data["a\"]*"] = 1`, String.raw`4: Invalid array index. Did you mean data."a\"]\*"?`],
+    ["data.a[b].c = 1", "6: Invalid array index. Did you mean data.a.b?"],
     ["data.a[-1] = 1", "6: Invalid array index."],
     ["data.a[ = 1", "6: Invalid array index."],
     ["data.a. = 1", '6: Missing field name after ".".'],
@@ -366,30 +368,39 @@ describe("fuzzed input", () => {
   );
 });
 
-describe("the warning about AND and OR", () => {
+describe("AND beside OR", () => {
   test.each([
-    ['type = "a" AND data.x = 1 OR type = "b"', 'type = "a" AND (data.x = 1 OR type = "b")'],
-    ["id = a OR id = b AND id = c", '(id = "a" OR id = "b") AND id = "c"'],
-    ["id = a OR id = b -tags:c", '(id = "a" OR id = "b") AND NOT tags:"c"'],
-    ["(id = a) (id = b) OR (id = c)", 'id = "a" AND (id = "b" OR id = "c")'],
-    ["NOT (id = a id = b OR id = c)", 'NOT (id = "a" AND (id = "b" OR id = "c"))'],
-  ])("shows that %s is read as %s, which gets no warning itself", (typed, read) => {
-    expect(precedenceWarnings(typed)).toEqual([
-      `OR binds tighter than AND, so add parentheses to say what you mean. The filter is read as: ${read}`,
+    [
+      'type = "a" AND data.x = 1 OR type = "b"',
+      '(type = "a" AND data.x = 1) OR type = "b"',
+      'type = "a" AND (data.x = 1 OR type = "b")',
+    ],
+    ["a OR b -c", '"a" OR ("b" AND NOT "c")', '("a" OR "b") AND NOT "c"'],
+    ["(a) (b) OR (c)", '("a" AND "b") OR "c"', '"a" AND ("b" OR "c")'],
+    ["a b OR c AND d", '("a" AND "b") OR ("c" AND "d")', '"a" AND ("b" OR "c") AND "d"'],
+    ["NOT (a b OR c)", 'NOT (("a" AND "b") OR "c")', 'NOT ("a" AND ("b" OR "c"))'],
+  ])("is rejected in %s with both readings, and a stored filter has the second", (typed, first, second) => {
+    expect(errorsOf(typed)).toEqual([
+      `${typed.indexOf("OR")}: The filter mixes AND and OR without parentheses. Write either \`${first}\` or \`${second}\`.`,
     ]);
-    expect(precedenceWarnings(read)).toEqual([]);
+    expect(errorsOf(first)).toEqual([]);
+    expect(parseStoredFilter(typed)).toEqual({ ok: true, value: treeOf(second) });
+  });
+
+  test("is rejected without quoting a long filter", () => {
+    expect(errorsOf(`a b OR ${"c".repeat(3_000)}`)).toEqual([
+      expect.stringMatching(/either `\(a AND b\) OR c` or `a AND \(b OR c\)`\.$/),
+    ]);
   });
 
   test.each([
-    "",
     "id = a OR id = b OR NOT id = c",
     "id = a AND id = b id = c",
     "(id = a AND id = b) OR id = c",
     "id = a (id = b OR id = c)",
     'id = a AND "b OR c"',
     "id = a AND data.codes:9",
-    "id = a AND id = b OR typ = c",
-  ])("is not given for %j", (typed) => {
-    expect(precedenceWarnings(typed)).toEqual([]);
+  ])("is not found in %j", (typed) => {
+    expect(errorsOf(typed)).toEqual([]);
   });
 });

@@ -25,6 +25,9 @@ export const MAX_FILTER_BYTES = 4_096;
 export const MAX_DEPTH = 16;
 /** The limit on conditions in a filter. `data.PATH:VALUE` counts as two. */
 export const MAX_CONDITIONS = 64;
+/** An error travels in gRPC's headers, so it cannot quote a long filter twice. */
+const MAX_READING_BYTES = 500;
+const READINGS = " Write either ";
 
 /**
  * Parses a filter (see docs/reference/filter.md). The value is undefined if the text is blank. Never throws, and takes linear
@@ -36,31 +39,32 @@ export const MAX_CONDITIONS = 64;
  * @param allowedFields restricts the filter to these fields. Full-text search needs "data".
  */
 export function parseFilter(text: string, allowedFields?: readonly string[]): Result<Filter | undefined> {
-  return parse(createScanner(text, allowedFields));
+  const scanner = createScanner(text, allowedFields);
+  const parsed = parse(scanner);
+  if (!parsed.ok || scanner.ambiguousAt === undefined) return parsed;
+  const andFirst = takeExpression({ ...createScanner(text), isAndFirst: true }, 0);
+  const readings = [printFilter(andFirst), printFilter(parsed.value)];
+  const [first, second] = readings.some((each) => utf8Length(each) > MAX_READING_BYTES)
+    ? ["(a AND b) OR c", "a AND (b OR c)"]
+    : readings;
+  scanner.report(
+    scanner.ambiguousAt,
+    `The filter mixes AND and OR without parentheses.${READINGS}\`${first}\` or \`${second}\`.`,
+  );
+  return scanner.result(() => undefined);
 }
 
 /**
- * Parses a filter that `parseFilter` accepted when it was stored. It skips the checks for other query languages, so
- * that adding such a check never invalidates a stored filter.
+ * Parses a filter that `parseFilter` accepted when it was stored. It skips the checks for other query languages, and OR
+ * binds tighter than AND, so that a stored filter stays valid and keeps its meaning.
  */
 export function parseStoredFilter(text: string): Result<Filter | undefined> {
   return parse(createScanner(text, undefined, true));
 }
 
-/** How every warning of {@link precedenceWarnings} begins. Clients recognise the warning by it, so it must not change. */
-export const PRECEDENCE_ADVICE = "OR binds tighter than AND, so add parentheses to say what you mean.";
-
-/**
- * Returns a warning for each valid filter that mixes OR with AND, or with the space that means AND, without parentheses.
- * Pass the text as its author typed it. The warning quotes the filter, so it is as confidential as the filter.
- */
-export function precedenceWarnings(...texts: readonly string[]): string[] {
-  return texts.flatMap((text) => {
-    const scanner = createScanner(text);
-    const parsed = parse(scanner);
-    if (!parsed.ok || !scanner.mixesAndWithOr) return [];
-    return `${PRECEDENCE_ADVICE} The filter is read as: ${printFilter(parsed.value)}`;
-  });
+/** Removes the readings of an ambiguous filter from the description of its error, because they quote the whole filter. */
+export function withoutReadings(description: string): string {
+  return description.split(READINGS)[0]!;
 }
 
 function parse(scanner: Scanner): Result<Filter | undefined> {
@@ -128,7 +132,9 @@ function depthOf(filter: Filter): number {
 
 /** Reads up to the closing parenthesis or the end of the text. Returns undefined if no condition is valid. */
 function takeExpression(scanner: Scanner, depth: number): Filter | undefined {
+  const [outer, inner] = scanner.isAndFirst ? (["or", "and"] as const) : (["and", "or"] as const);
   const all: Filter[][] = [];
+  let firstOr: number | undefined;
   let open: { readonly word: string; readonly position: number } | undefined;
   let hasLeft = false;
   for (skipSpace(scanner); scanner.at < scanner.text.length; skipSpace(scanner)) {
@@ -144,10 +150,12 @@ function takeExpression(scanner: Scanner, depth: number): Filter | undefined {
       if (!hasLeft || open !== undefined)
         scanner.report(position, `Missing condition before ${word}.`, { expected: "a condition" });
       open = { word, position };
+      if (word === "OR") firstOr ??= position;
       continue;
     }
     const filter = takeTerm(scanner, depth);
-    if (filter !== undefined && open?.word === "OR" && all.length > 0) all.at(-1)?.push(filter);
+    const joiner = open?.word === "OR" ? "or" : "and";
+    if (filter !== undefined && joiner === inner && all.length > 0) all.at(-1)?.push(filter);
     else if (filter !== undefined) all.push([filter]);
     open = undefined;
     hasLeft = true;
@@ -155,10 +163,10 @@ function takeExpression(scanner: Scanner, depth: number): Filter | undefined {
   }
   if (open !== undefined)
     scanner.report(open.position, `Missing condition after ${open.word}.`, { expected: "a condition" });
-  if (all.length > 1 && all.some((each) => each.length > 1)) scanner.mixesAndWithOr = true;
+  if (all.length > 1 && all.some((each) => each.length > 1)) scanner.ambiguousAt ??= firstOr;
   return joinFilters(
-    "and",
-    all.map((each) => joinFilters("or", each)).filter((each) => each !== undefined),
+    outer,
+    all.map((each) => joinFilters(inner, each)).filter((each) => each !== undefined),
   );
 }
 

@@ -183,7 +183,7 @@ test("filters at the size limits survive a round trip", () => {
 test.each([
   ["", ""],
   ["  type=a   source : b ", 'type = "a" AND source = "b"'],
-  ["a OR b c", '("a" OR "b") AND "c"'],
+  ["(a OR b) c", '("a" OR "b") AND "c"'],
   ["(a b) (c d)", '"a" AND "b" AND "c" AND "d"'],
   ["a OR (b OR (c OR d))", '"a" OR "b" OR "c" OR "d"'],
   ["-(a b) OR c", 'NOT ("a" AND "b") OR "c"'],

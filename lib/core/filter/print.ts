@@ -35,7 +35,7 @@ function printed(filter: Filter): string {
   }
 }
 
-/** OR binds tighter than AND, which surprises people, so nested groups always get parentheses. */
+/** AND and OR cannot be mixed without parentheses. */
 function printedInside(filter: Filter): string {
   switch (filter.kind) {
     case "and":
@@ -87,7 +87,8 @@ export function printedField(field: Field): string {
   }
 }
 
-function printedSegment(segment: Segment): string {
+/** Prints one step of a path, such as `.sku`, `."http.status"` or `[0]`. */
+export function printedSegment(segment: Segment): string {
   if (segment === ANY_ELEMENT) return "[*]";
   if (typeof segment === "number") return `[${segment}]`;
   return `.${/^[A-Za-z_][A-Za-z0-9_-]*$/.test(segment) ? segment : quoted([segment])}`;

@@ -11,8 +11,10 @@ export interface Scanner {
   /** If true, text that resembles another query language is taken literally instead of being rejected. */
   readonly isStored: boolean;
   at: number;
-  /** Whether AND and OR have been read side by side, without parentheses around either. */
-  mixesAndWithOr: boolean;
+  /** If true, AND binds tighter than OR. This gives the other reading of an ambiguous filter. */
+  readonly isAndFirst?: boolean;
+  /** The position of an OR that stands beside an AND, without parentheses around either. */
+  ambiguousAt?: number | undefined;
   /** Records an error at a position. Parsing continues. */
   report(position: number, description: string, hints?: Hints): void;
   result<T>(value: () => T): Result<T>;
@@ -37,7 +39,6 @@ export function createScanner(text: string, allowedFields?: readonly string[], i
     allowedFields,
     isStored,
     at: 0,
-    mixesAndWithOr: false,
     report(position, description, hints) {
       const suggestion = hints?.suggestion === undefined ? "" : ` Did you mean ${hints.suggestion}?`;
       const metadata = { position: String(position), ...hints };

@@ -1,3 +1,4 @@
+import { forRequest } from "#core/filter/text.ts";
 import { type WeirDeliveryClient } from "#sdk/deliveries.ts";
 import {
   type Recovery,
@@ -69,7 +70,7 @@ export function cancelUnmatchedCommand(name: string, filter: string): string {
  * "now": a relative time would select other events by now, so the undo then has no filter.
  */
 export function undoFilterOf({ filter }: { readonly filter: string }): string {
-  return /\bnow\b/i.test(filter) ? "" : filter;
+  return /\bnow\b/i.test(filter) ? "" : forRequest(filter);
 }
 
 /** How many deliveries a recovery has queued or cancelled or, for a dry run, would. */

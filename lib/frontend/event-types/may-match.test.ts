@@ -5,6 +5,7 @@ test.each([
   ["", true],
   ['type = "order.*" data.total > 1', true],
   ['type = "mail" data.total > 1', false],
+  ['type = "mail" AND source = "/a" OR source = "/b"', false],
   ['type = "mail" OR source = "/shop"', true],
   ['type != "order.placed"', false],
   ['NOT (type = "order.*" AND source = "/shop")', true],

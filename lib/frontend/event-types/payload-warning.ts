@@ -2,9 +2,10 @@ import { type Client } from "@connectrpc/connect";
 
 import { costOf } from "#core/filter/cost.ts";
 import { type JsonNode } from "#core/filter/examine.ts";
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { quoteFilterValue } from "#core/filter/quote.ts";
+import { and } from "#core/filter/text.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { readPayload } from "#core/payload/read.ts";
 import { describePayloadMismatch } from "#core/subscriptions/payload-warning.ts";
@@ -21,10 +22,10 @@ export async function findPayloadWarning(
   text: string,
   { tenant, signal }: { readonly tenant: string | undefined; readonly signal: AbortSignal },
 ): Promise<string | undefined> {
-  const parsed = parseFilter(text);
+  const parsed = parseStoredFilter(text);
   if (!parsed.ok || parsed.value === undefined || costOf(parsed.value) === 0) return undefined;
   const ofTenant = tenant === undefined ? "" : `ext.tenant = ${quoteFilterValue(tenant)}`;
-  const filter = `${printFilter(withoutPayload(parsed.value, false))} ${ofTenant} time >= now-7d`;
+  const filter = and(printFilter(withoutPayload(parsed.value, false)), ofTenant, "time >= now-7d");
   const done = new AbortController();
   try {
     // The first batch is the sample, so the server limits its size.

@@ -1,4 +1,4 @@
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Field, type Filter, type Segment } from "#core/filter/tree.ts";
 import { parsePlaceholder } from "#core/subscriptions/placeholders.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
@@ -22,7 +22,7 @@ export function pathsInFilters({ filter, expect }: Subscription, type: string): 
     mayMatchType(each, type) ? [each, fields ? `${fields[index]}:*` : ""] : [],
   );
   const paths: Paths[] = [];
-  for (const parsed of used.map((each) => parseFilter(each))) {
+  for (const parsed of used.map((each) => parseStoredFilter(each))) {
     if (!parsed.ok) return undefined;
     if (parsed.value !== undefined) paths.push(fieldsIn(parsed.value).flatMap(pathOf));
   }

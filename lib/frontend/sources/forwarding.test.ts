@@ -2,7 +2,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseFilter, parseStoredFilter } from "#core/filter/parse.ts";
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source, SourceSchema } from "#gen/weir/v1/source_pb.ts";
 import { forwardingOf, restrictToSource, sourceRequiredBy } from "./forwarding.ts";
@@ -36,7 +36,7 @@ describe("restrictToSource", () => {
         const filter = words.join(" ");
         const restricted = restrictToSource(filter, NAME);
         expect(parseFilter(restricted).ok).toBe(parseFilter(filter).ok);
-        expect(sourceRequiredBy(restricted)).toBe(parseFilter(filter).ok ? NAME : undefined);
+        expect(sourceRequiredBy(restricted)).toBe(parseStoredFilter(filter).ok ? NAME : undefined);
       }),
       { numRuns: 2_000, seed: 1, examples: [[["type = a", ")", "OR", "(", "id:*"]]] },
     );

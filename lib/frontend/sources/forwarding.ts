@@ -75,7 +75,7 @@ export function restrictToSource(filter: string, sourceName: string): string {
   if (sourceRequiredBy(filter) === sourceName) return filter;
   const condition = `principal = ${printFilter({ kind: "text", text: sourceName })}`;
   if (filter.trim() === "") return condition;
-  // AND binds least tightly, so no text after it can escape the condition. The parentheses are only for the reader.
+  // Parentheses around an invalid filter, such as `a) OR (b`, could make it valid and let it escape the condition.
   return `${condition} AND ${treeOf(filter)?.kind === "or" ? `(${filter})` : filter}`;
 }
 

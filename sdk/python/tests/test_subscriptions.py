@@ -54,13 +54,9 @@ def test_only_an_update_changes_the_given_fields(
     assert (updated.filter, pull.lease.seconds, pull.max_in_flight) == ("id = none", 60, 0)
 
 
-def test_every_call_warns_of_a_filter_that_mixes_and_with_or(
-    client: weir.Client, source: str, caplog: pytest.LogCaptureFixture
-) -> None:
-    for description in ("", "", "differs"):
-        client.ensure_subscription(source[1:], filter="id = a id = b OR id = c", description=description)
-    client.ensure_subscription(source[1:], filter="id = a (id = b OR id = c)", update=True)
-    assert caplog.text.count('is read as: id = "a" AND (id = "b" OR id = "c")') == 3
+def test_a_filter_that_mixes_and_with_or_is_rejected(client: weir.Client, source: str) -> None:
+    with pytest.raises(weir.WeirError, match="mixes AND and OR"):
+        client.ensure_subscription(source[1:], filter="id = a id = b OR id = c")
 
 
 def test_zero_turns_a_time_limit_off(client: weir.Client, source: str) -> None:

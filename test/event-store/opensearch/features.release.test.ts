@@ -18,7 +18,7 @@ import { computeStats } from "../../../sdk/stats/stats.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { untilCompleted } from "../../support/deliveries/recovery.ts";
 import { startReceiver } from "../../support/deliveries/receiver.ts";
-import { expectSpellingsErased } from "../../support/erasures/containing-cases.ts";
+import { eraseContaining, expectSpellingsErased } from "../../support/erasures/containing-cases.ts";
 import { erase, rewind, textOf } from "../../support/erasures/fixture.ts";
 import { type Clients, rejectionOf } from "../../support/server/clients.ts";
 import {
@@ -179,7 +179,7 @@ test("an erased text is in no document, response, tail or dead letter, even afte
   await expect.poll(deadLetters).toHaveLength(1);
   expect(textOf(await read(live, 2))).toContain(marker);
 
-  const { counts } = await erase(clients, marker);
+  const { counts } = await eraseContaining(clients, { text: marker });
   expect(counts).toMatchObject({ events: 1n, deadLetters: 1n, cancelledDeliveries: 1n });
   await rewind(clients);
   using resumed = await openTail(clients, { ...ofQueue, start: { case: "cursor", value: live.cursor } });
@@ -224,6 +224,7 @@ test("an expired event is kept for its delivery, can be erased there, and does n
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "7d",
     WEIR_RETENTION_DROP: "false",
+    WEIR_RETENTION_GRACE: "0s",
   });
   await expect.poll(stored).toEqual(["new"]);
   await expect

@@ -192,7 +192,7 @@ describe("search summaries", () => {
 
   test("include a histogram by severity without gaps", async () => {
     const { histogram } = await clients.search.searchEvents({
-      filter: "data.amount >= 10 data.amount <= 20 -tags:eu OR severity = ERROR data.amount < 30",
+      filter: "data.amount >= 10 data.amount <= 20 (-tags:eu OR severity = ERROR) data.amount < 30",
       pageSize: 1,
     });
     expect(histogram?.interval).toMatchObject({ seconds: 1n, nanos: 0 });

@@ -7,7 +7,6 @@ import { type EventType } from "#sdk/event-types.ts";
 import { typesNamedIn } from "#frontend/event-types/unknown-types.ts";
 import { Choices } from "../../admin/plan.tsx";
 import { problemsOf } from "../../filter/conditions.ts";
-import { PrecedenceWarning } from "../../filter/precedence-warning.tsx";
 import { useParams } from "../../lib/url-state.ts";
 import { RateField } from "../../subscriptions/destinations/limits.tsx";
 import { isFifo, QueueFields } from "../../subscriptions/destinations/sqs.tsx";
@@ -192,7 +191,6 @@ function Form({ types, type, back, ...props }: FormProps) {
                 onChange={(next) => setSelection({ patterns, condition: next })}
                 error={errorAt("filter")}
               />
-              <PrecedenceWarning filter={condition} />
               <RateField {...fields} />
             </Panel>
             {!isQueue && <CredentialFields {...fields} />}

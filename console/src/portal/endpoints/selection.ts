@@ -1,5 +1,5 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { and } from "../../filter/conditions.ts";
@@ -78,7 +78,7 @@ export function labelOf({ text, isGroup }: Pattern): string {
 
 /** Splits a filter into its choice of types and the rest. */
 export function selectionOf(filter: string): Selection {
-  const parsed = parseFilter(filter);
+  const parsed = parseStoredFilter(filter);
   if (!parsed.ok || parsed.value === undefined) return { patterns: [EVERY_TYPE], condition: filter };
   const conjuncts = conjunctsOf(parsed.value);
   const choice = conjuncts.find((each) => patternsOf(each) !== undefined);

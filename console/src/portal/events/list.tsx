@@ -12,7 +12,6 @@ import { Results } from "../../events/results.tsx";
 import { TimePicker } from "../../events/time-picker.tsx";
 import { lastSearch, type View, viewOf } from "../../events/view.ts";
 import { and, equals, problemsOf, quote } from "../../filter/conditions.ts";
-import { PrecedenceWarning } from "../../filter/precedence-warning.tsx";
 import { href, setParams, useParams, useUrlState } from "../../lib/url-state.ts";
 import { Button } from "../../ui/button.tsx";
 import { EmptyState, Notice } from "../../ui/feedback.tsx";
@@ -76,7 +75,6 @@ export default function EventsPage() {
           <Link href={href("/deliveries", { "webhook-id": text })}>Find its delivery</Link>
         </Notice>
       )}
-      <PrecedenceWarning filter={typed} />
       {problem !== undefined ? (
         <Notice tone="danger">{problem.message} To search for the text itself, put it in quotes.</Notice>
       ) : view.isLive ? (

@@ -1,7 +1,6 @@
 import { useMutation } from "@tanstack/react-query";
 import { type SyntheticEvent, useState } from "react";
 
-import { withoutPrecedenceWarnings } from "#frontend/search/precedence.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { tenantIdIn, weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
@@ -51,9 +50,7 @@ export function useSubscriptionForm(options: FormOptions) {
   const problems = new Map([...unreadable, ...(options.problems ?? [])]);
   const [warnings, setWarnings] = useState<readonly string[]>([]);
   /** Shows the server's warnings, and returns whether the user has yet to see any of them. */
-  function showWarnings(all: readonly string[]): boolean {
-    // The filter's field already shows this warning.
-    const found = withoutPrecedenceWarnings(all);
+  function showWarnings(found: readonly string[]): boolean {
     setWarnings(found);
     return found.some((warning) => !warnings.includes(warning));
   }

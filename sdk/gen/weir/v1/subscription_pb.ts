@@ -1203,8 +1203,8 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
   secret: string;
 
   /**
-   * Warnings about settings that can prevent events from reaching the receiver, such as a filter that mixes AND and OR
-   * without parentheses. The wording may change. Also set with validate_only.
+   * Warnings about settings that can prevent events from reaching the receiver. The wording may change.
+   * Also set with validate_only.
    *
    * @generated from field: repeated string warnings = 3;
    */
@@ -1253,7 +1253,7 @@ export type GetSubscriptionResponse = Message<"weir.v1.GetSubscriptionResponse">
   subscription?: Subscription | undefined;
 
   /**
-   * Warnings about its filters, such as that one mixes AND and OR without parentheses. The wording may change.
+   * Warnings about its filters. This version gives none.
    *
    * @generated from field: repeated string warnings = 2;
    */

@@ -356,7 +356,7 @@ export type CreateViewerTokenResponse = Message<"weir.v1.CreateViewerTokenRespon
   expireTime?: Timestamp | undefined;
 
   /**
-   * Warnings about the filter, such as that it mixes AND and OR without parentheses. The wording may change.
+   * Warnings about the filter. This version gives none.
    *
    * @generated from field: repeated string warnings = 3;
    */

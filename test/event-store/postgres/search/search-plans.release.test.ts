@@ -292,7 +292,7 @@ test("a term lookup with time bounds reads only the events within them", async (
   // Use a full month: one that has just begun has too few events to show a difference.
   const month = monthsOf()[1]!.replace("_", "-");
   const days = `time >= "${month}-10T12:00:00Z" time < "${month}-16T12:00:00Z"`;
-  const nodes = await nodesOf(page(`ext.tenant = "t7" OR ext.tenant = "t8" ${days}`));
+  const nodes = await nodesOf(page(`(ext.tenant = "t7" OR ext.tenant = "t8") ${days}`));
   expect(await indexesOf(nodes)).toContain("event_terms_idx");
   // 68 of the two tenants' 1,020 events are in the range.
   expect(rowsRead(nodes)).toBeLessThan(100);

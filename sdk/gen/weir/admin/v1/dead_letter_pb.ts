@@ -782,7 +782,7 @@ export type ReplayDeadLettersResponse = Message<"weir.admin.v1.ReplayDeadLetters
   refused: number;
 
   /**
-   * Warnings about the filter, such as that it mixes AND and OR without parentheses. The wording may change.
+   * Warnings about the filter. This version gives none.
    *
    * @generated from field: repeated string warnings = 11;
    */
@@ -965,7 +965,7 @@ export type ResolveDeadLettersResponse = Message<"weir.admin.v1.ResolveDeadLette
   dryRun: boolean;
 
   /**
-   * Warnings about the filter, such as that it mixes AND and OR without parentheses. The wording may change.
+   * Warnings about the filter. This version gives none.
    *
    * @generated from field: repeated string warnings = 6;
    */
@@ -1212,7 +1212,7 @@ export type StartRedriveResponse = Message<"weir.admin.v1.StartRedriveResponse">
   truncated: boolean;
 
   /**
-   * Warnings about the filter, such as that it mixes AND and OR without parentheses. The wording may change.
+   * Warnings about the filter. This version gives none.
    *
    * @generated from field: repeated string warnings = 3;
    */

@@ -318,8 +318,8 @@ export const ErasedItemSchema: GenMessage<ErasedItem> = /*@__PURE__*/
  */
 export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> & {
   /**
-   * What to erase, in the language of SearchEvents. It must be empty if `containing` is set, and only then. It is left
-   * out of the audit entry.
+   * What to erase, in the language of SearchEvents. It must be empty if `containing` is set, and only then. Every
+   * condition must name a field, so a full-text term is INVALID_FILTER. It is left out of the audit entry.
    *
    * @generated from field: string filter = 1;
    */
@@ -413,8 +413,7 @@ export type StartErasureResponse = Message<"weir.admin.v1.StartErasureResponse">
   examples: string[];
 
   /**
-   * Warnings about the filter, such as that it mixes AND and OR without parentheses. The wording may change.
-   * A warning can quote the filter, and so hold personal data. Weir neither stores nor logs it, and neither should you.
+   * Warnings about the filter. This version gives none.
    *
    * @generated from field: repeated string warnings = 3;
    */

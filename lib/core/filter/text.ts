@@ -1,0 +1,18 @@
+import { parseFilter, parseStoredFilter } from "./parse.ts";
+import { printFilter } from "./print.ts";
+
+/** Joins the texts of filters with AND, and leaves out empty ones. The result is ambiguous only if one of them is. */
+export function and(...filters: readonly string[]): string {
+  const parts = filters.filter((filter) => filter.trim() !== "");
+  return parts.map((part) => (parts.length > 1 && isBareOr(part) ? `(${part})` : part)).join(" AND ");
+}
+
+function isBareOr(filter: string): boolean {
+  return parseFilter(filter).ok && !parseFilter(`${filter} AND id:*`).ok;
+}
+
+/** Returns a text that means the same as a stored filter, and that a request accepts. It is the same text if possible. */
+export function forRequest(stored: string): string {
+  const parsed = parseStoredFilter(stored);
+  return !parsed.ok || parseFilter(stored).ok ? stored : printFilter(parsed.value);
+}
