@@ -125,8 +125,8 @@ function runInLibrary(
     if (!members.some((member) => member in tx)) throw unknownTransaction(caller);
   };
   if (Object(tx) !== tx) throw unknownTransaction(caller);
-  for (const [member, advice] of Object.entries(NEEDS_ADAPTING))
-    if (member in tx) throw new TypeError(`${caller} cannot use ${advice}`);
+  const advice = adviceForUnadapted(tx);
+  if (advice) throw new TypeError(`${caller} cannot use ${advice}`);
   if (isPrisma8(tx)) {
     rejectPool(!("invalidated" in tx), "the argument of db.transaction()");
     return runInPrisma8(tx, { text, values });
@@ -178,6 +178,11 @@ const NEEDS_ADAPTING: Readonly<Record<string, string>> = {
   getQueryInterface: SEQUELIZE,
   afterCommit: SEQUELIZE,
 };
+
+/** For an object of MikroORM or Sequelize, returns its name and what to pass instead. */
+export function adviceForUnadapted(value: object): string | undefined {
+  return Object.entries(NEEDS_ADAPTING).find(([member]) => member in value)?.[1];
+}
 
 /** Drizzle's drivers that cannot work, by the kinds of their sessions. */
 const UNUSABLE_DRIZZLE: Readonly<Record<string, string>> = {

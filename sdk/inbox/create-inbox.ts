@@ -96,6 +96,6 @@ export function createInbox(database: unknown, options: InboxOptions): Inbox {
   return {
     name,
     run: createTransactionRunner(driver, name, replaces, limits),
-    join: (consumer) => connectionLimitOf(driver).join(consumer),
+    join: (consumer) => connectionLimitOf(driver).permits.join(consumer),
   };
 }

@@ -1,5 +1,6 @@
 import type { Statement, Transaction } from "../outbox-transaction.ts";
-import type { Guard, GuardRules } from "./guard.ts";
+import type { GuardRules } from "./guard-rules.ts";
+import type { Guard } from "./guard.ts";
 
 // What the inbox needs from a database library. Each file in adapters/ provides it for one library.
 
@@ -12,8 +13,10 @@ export interface Driver {
   readonly pool: object;
   /** Undefined if the library does not reveal it. */
   readonly poolSize?: number | undefined;
-  /** What is unsafe about the client's settings. */
-  readonly warnings?: readonly string[];
+  /** Whether it is a pg pool that waits for ever for a new connection. */
+  readonly lacksConnectionTimeout?: boolean | undefined;
+  /** How many callers hold or await a connection, if the pool reveals that. */
+  countUsers?(): number;
   /** Set if the application's code may keep statements out of the transaction. It is the error for that case. */
   readonly noTransactionError?: string;
   /** Set if the pool can exceed its size. */
@@ -53,6 +56,10 @@ export interface Connection {
   readonly rules: GuardRules;
   /** Set if the driver runs the `mark` of `transact` itself. It returns that statement's value. */
   readonly mark?: (() => Promise<string>) | undefined;
+  /** Set if the connection itself reports whether the transaction has rolled back. */
+  readonly hasRolledBack?: (() => boolean) | undefined;
+  /** Rejects if the library cannot keep the inbox's guarantees. An inbox calls it until it has resolved once. */
+  verify?(): Promise<void>;
   /** Calls `handle` with the handler's `tx`, all of whose queries pass the guard. */
   callHandler(guard: Guard, handle: Run<unknown>): Promise<void>;
   /** The error with which the connection was closed, if the library reveals it. */

@@ -15,8 +15,6 @@ export class FairSemaphore {
   readonly #limit: () => number;
   readonly #waiting = new Map<Requester, () => void>();
   readonly #holders = new Set<Requester>();
-  /** How many permits each consumer holds. A consumer without any has no entry. */
-  readonly #counts = new Map<object | undefined, number>();
   readonly #running = new Set<object>();
 
   /** `limit` returns the number of permits. Call `grant` after it has risen. */
@@ -56,28 +54,23 @@ export class FairSemaphore {
   /** Frees the requester's permit, or ends its wait. */
   release(requester: Requester): void {
     this.#waiting.delete(requester);
-    if (this.#holders.delete(requester)) this.#count(requester, -1);
+    this.#holders.delete(requester);
     this.grant();
   }
 
   /** Gives the free permits to those who wait. */
   grant(): void {
     const limit = this.#limit();
-    const heldBy = ({ consumer }: Requester): number => this.#counts.get(consumer) ?? 0;
     while (this.#waiting.size > 0 && this.#holders.size < limit) {
+      const held = new Map<object | undefined, number>();
+      for (const { consumer } of this.#holders) held.set(consumer, (held.get(consumer) ?? 0) + 1);
+      const heldBy = ({ consumer }: Requester): number => held.get(consumer) ?? 0;
       const next = [...this.#waiting.keys()].reduce((a, b) => (heldBy(b) < heldBy(a) ? b : a));
       const isLast = limit >= MIN_PERMITS_TO_RESERVE && this.#holders.size === limit - 1;
-      if (isLast && heldBy(next) > 0 && [...this.#running].some((other) => !this.#counts.has(other))) return;
+      if (isLast && heldBy(next) > 0 && [...this.#running].some((other) => !held.has(other))) return;
       this.#holders.add(next);
-      this.#count(next, 1);
       this.#waiting.get(next)!();
       this.#waiting.delete(next);
     }
-  }
-
-  #count({ consumer }: Requester, change: number): void {
-    const count = (this.#counts.get(consumer) ?? 0) + change;
-    if (count === 0) this.#counts.delete(consumer);
-    else this.#counts.set(consumer, count);
   }
 }

@@ -8,7 +8,6 @@ import type { Connection } from "./driver.ts";
 import { createGuard, type Guard } from "./guard.ts";
 import { type InboxCall, InboxError, type OpenTransaction } from "./inbox.ts";
 import {
-  AWAITED_BUILDER,
   CAUGHT_ERROR,
   CONNECTION_LOST,
   describeLateQuery,
@@ -16,7 +15,7 @@ import {
   LATE_QUERY,
   OWN_COMMIT,
   OWN_ROLLBACK,
-  UNUSED_BUILDER,
+  UNUSED_WRITE,
 } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { statusStatement } from "./statements.ts";
@@ -25,7 +24,6 @@ import { statusStatement } from "./statements.ts";
 
 /** One call of a handler, with its transaction's progress. */
 export interface Attempt {
-  readonly inboxName: string;
   readonly limits: OutboxOptions["limits"];
   readonly call: InboxCall;
   readonly work: (transaction: OpenTransaction<unknown>) => Promise<void>;
@@ -37,10 +35,11 @@ export async function handleAndCheck(connection: Connection, attempt: Attempt): 
   const { call, progress } = attempt;
   // The phase alone cannot tell, because a transaction function that retries returns to "handling" with another call.
   let hasEnded = false;
-  function check(hasRolledBack: boolean): void {
+  let hasRolledBack = connection.hasRolledBack;
+  function check(): void {
     const isLate = hasEnded || progress.failure !== undefined;
     // After the handler's own ROLLBACK, a statement would commit on its own.
-    if (!isLate && !hasRolledBack) return;
+    if (!isLate && !hasRolledBack?.()) return;
     const error = isLate
       ? new InboxError("TRANSACTION_ENDED", LATE_QUERY)
       : new InboxError("NOT_COMMITTED", OWN_ROLLBACK);
@@ -50,10 +49,14 @@ export async function handleAndCheck(connection: Connection, attempt: Attempt): 
     else progress.fail(error);
     throw error;
   }
-  const guard = createGuard(check, connection.rules);
+  async function askIfRolledBack(): Promise<void> {
+    if (hasEnded || progress.failure) return;
+    if ((await queryStatus(connection, progress).catch(() => {})) === "aborted") hasRolledBack = () => true;
+  }
+  const guard = createGuard(connection.rules, check, hasRolledBack ? undefined : askIfRolledBack);
 
   progress.enter("handling");
-  const handling = callHandler(connection, attempt, guard).catch((error: unknown) => {
+  const handling = callHandler(connection, attempt, guard, check).catch((error: unknown) => {
     // A query on a closed connection does not say why it was closed.
     const cause = isDeliveryOutcome(error) ? undefined : connection.closeReason?.();
     progress.fail(cause ? new InboxError("CONNECTION_LOST", CONNECTION_LOST, { cause }) : error);
@@ -70,14 +73,15 @@ export async function handleAndCheck(connection: Connection, attempt: Attempt): 
 
 async function callHandler(
   connection: Connection,
-  { inboxName, limits, call, work, progress }: Attempt,
+  { limits, call, work, progress }: Attempt,
   guard: Guard,
+  check: () => void,
 ): Promise<void> {
   const records: Promise<string>[] = [];
   const record: OpenTransaction<unknown>["record"] = (event) => {
     const { schemas, strict, registry, logger } = call.options;
     const recording = (async () => {
-      guard.check();
+      check();
       return await createOutbox({ schemas, strict, registry, logger, limits })
         .record(connection.own, event)
         .catch(explainFailedRecord);
@@ -93,18 +97,17 @@ async function callHandler(
     await work({ positions: progress.begun!.positions, tx, record });
     await Promise.all(records);
   });
-  const unused = guard.unusedWrites();
-  if (unused.includes("awaited")) throw new TypeError(AWAITED_BUILDER);
-  // This is no error, because a handler may build a query and then decide not to run it.
-  if (unused.length > 0)
-    warnOnce(call.options, `a handler with the inbox ${JSON.stringify(inboxName)} ${UNUSED_BUILDER}`);
+  if (guard.hasUnusedWrite()) throw new TypeError(UNUSED_WRITE);
+}
+
+function queryStatus({ own }: Connection, { begun }: Progress): Promise<string> {
+  return queryText(own, statusStatement(begun!.transactionId), "The inbox");
 }
 
 /** After an SQL error, even one that the handler has caught, COMMIT would roll back and report success. */
 async function checkStatus(connection: Connection, { call, progress }: Attempt): Promise<void> {
   try {
-    const statement = statusStatement(progress.begun!.transactionId);
-    progress.status = await queryText(connection.own, statement, "The inbox");
+    progress.status = await queryStatus(connection, progress);
   } catch (cause) {
     if (hasSqlState(cause, "25P02")) progress.status = "error";
     return progress.fail(

@@ -15,10 +15,12 @@ export const SERVER_CHANGED =
   "The database went down, became read-only or moved to another server during the transaction. The event will be delivered again, which uses no attempt.";
 export const CONNECTION_LOST =
   "The database connection failed before the inbox could commit. The cause or PostgreSQL's log says why.";
-export const AWAITED_BUILDER =
-  "The handler awaited a query builder, which does not run the query. Call .execute() on it.";
-export const UNUSED_BUILDER =
-  "built a query, but never ran it. Unless that is intended, await the query. With Kysely or TypeORM, call .execute() on it first.";
+export const UNUSED_WRITE: string =
+  "The handler built a query that may write, but never ran it. Await the query. With Kysely or TypeORM, call .execute() on it first. " +
+  "If it should run only under a condition, build it inside the if.";
+export const NO_CONNECTION_TIMEOUT: string =
+  "the inbox's pg pool has no connection timeout, so a connection attempt that hangs takes its place in the pool for ever. " +
+  "Add connectionTimeoutMillis: 10_000 to the pool's options.";
 export const CAUGHT_ERROR =
   "The transaction was rolled back, because one of its statements failed and the handler went on. Await every query, and catch an SQL error only around a savepoint.";
 export const OWN_ROLLBACK =

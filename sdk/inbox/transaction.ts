@@ -4,13 +4,20 @@ import { warnOnce } from "../logger.ts";
 import { queryText, type Statement } from "../outbox-transaction.ts";
 import type { OutboxOptions } from "../outbox/checker.ts";
 import { within } from "../timers.ts";
-import { connectionLimitOf, type Holder } from "./connection-limit.ts";
+import { connectionLimitOf } from "./connection-limit.ts";
+import type { Holder } from "./deadlock-breaker.ts";
 import type { Connection, Driver } from "./driver.ts";
 import { explainFailure } from "./explain-failure.ts";
 import { type Attempt, handleAndCheck } from "./handling.ts";
 import { skipIdleTimeouts } from "./idle-timeouts.ts";
 import { type Inbox, type InboxCall, InboxError } from "./inbox.ts";
-import { explainFailedBegin, NAME_THE_POOL, NO_SPARE_CONNECTION, RAISE_THE_LIMIT } from "./messages.ts";
+import {
+  explainFailedBegin,
+  NAME_THE_POOL,
+  NO_CONNECTION_TIMEOUT,
+  NO_SPARE_CONNECTION,
+  RAISE_THE_LIMIT,
+} from "./messages.ts";
 import { CONNECTION_WAIT_MS, Progress } from "./progress.ts";
 import {
   type Begun,
@@ -35,8 +42,8 @@ export function createTransactionRunner(
   replaces: readonly string[],
   limits: OutboxOptions["limits"],
 ): Inbox["run"] {
-  const connectionLimit = connectionLimitOf(driver);
-  let isTrusted = driver.noTransactionError === undefined;
+  const { permits, breaker, noteConcurrency } = connectionLimitOf(driver);
+  let isVerified = false;
   /** The open transactions, by which a function that shares one connection is found out. */
   const open = new Set<string>();
   const keyOf = ({ server, transactionId }: Begun): string => `${server}/${transactionId}`;
@@ -52,9 +59,13 @@ export function createTransactionRunner(
   async function mark(connection: Connection, call: InboxCall): Promise<Begun> {
     const query = (statement: Statement): Promise<string> =>
       queryText(connection.own, statement, "The inbox");
-    // Without a transaction, a mark would commit on its own, and the retry of a failed handler would skip its work.
-    isTrusted ||= (await query(TRANSACTION_ID)) === (await query(TRANSACTION_ID));
-    if (!isTrusted) throw new TypeError(driver.noTransactionError);
+    if (!isVerified) {
+      await connection.verify?.();
+      // Without a transaction, a mark would commit on its own, and the retry of a failed handler would skip its work.
+      if (driver.noTransactionError && (await query(TRANSACTION_ID)) !== (await query(TRANSACTION_ID)))
+        throw new TypeError(driver.noTransactionError);
+      isVerified = true;
+    }
     const begun = JSON.parse(await (connection.mark?.() ?? query(markOf(call)))) as Begun;
     if (open.has(keyOf(begun)))
       throw new TypeError(
@@ -67,7 +78,7 @@ export function createTransactionRunner(
   async function inTransaction(connection: Connection, attempt: Attempt, holder: Holder): Promise<void> {
     const { call, progress } = attempt;
     progress.enter("marking");
-    connectionLimit.noteConnected(holder);
+    breaker.noteConnected(holder);
     progress.throwIfFailed();
     const begun = (progress.begun = await mark(connection, call));
     open.add(keyOf(begun));
@@ -87,7 +98,7 @@ export function createTransactionRunner(
   ): Promise<"committed" | "failed"> {
     const { call, progress } = attempt;
     try {
-      await Promise.race([connectionLimit.acquire(holder, call.concurrency ?? 1), progress.failed]);
+      await Promise.race([permits.acquire(holder), progress.failed]);
       if (progress.failure) return "failed";
       call.onPermit?.();
       progress.enter("connecting");
@@ -146,12 +157,14 @@ export function createTransactionRunner(
   }
 
   return async (call, work) => {
-    for (const warning of driver.warnings ?? []) warnOnce(call.options, warning);
+    if (driver.lacksConnectionTimeout) warnOnce(call.options, NO_CONNECTION_TIMEOUT);
+    noteConcurrency(call.concurrency ?? 1);
     const progress = new Progress(call.onRollback);
-    const attempt: Attempt = { inboxName, limits, call, work, progress };
+    const attempt: Attempt = { limits, call, work, progress };
     const holder = holderOf(attempt);
     const hasCommitted = await transactOrAbandon(attempt, holder);
-    await connectionLimit.release(holder);
+    permits.release(holder);
+    await breaker.noteEnded(holder);
     if (hasCommitted) return;
     if (!progress.begun && hasSqlState(progress.failure!.error, READ_ONLY))
       await within(ROLLBACK_WAIT_MS, driver.runElsewhere(END_READ_ONLY_SESSION)).catch(() => {});

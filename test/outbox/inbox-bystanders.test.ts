@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { createPgDriver } from "../../sdk/inbox/adapters/pg.ts";
 import { createInbox, createOutbox, markHandled } from "../../sdk/outbox.ts";
 import { type Application, begin, createApplication } from "../support/outbox/application.ts";
-import { connectLibrary, INSTALLED_LIBRARIES } from "../support/outbox/inbox-libraries.ts";
+import { connectLibrary, LIBRARY_NAMES } from "../support/outbox/inbox-libraries.ts";
 import { runInbox } from "../support/outbox/run-inbox.ts";
 
 // The inbox and the outbox share the application's pool, and must not harm its other users.
@@ -27,7 +27,7 @@ function createPool(max: number): pg.Pool {
   return pool;
 }
 
-it.each(INSTALLED_LIBRARIES)(
+it.each(LIBRARY_NAMES)(
   "with %s, the next user of a connection finds its session and the library's client as they were",
   async (kind) => {
     const library = await connectLibrary(kind, shop.ownerUrl, { max: 1, namesPool: true });

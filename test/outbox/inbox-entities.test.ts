@@ -66,12 +66,16 @@ it("with TypeORM, an entity class and its metadata keep their identity", async (
   });
 });
 
+function bind<T>(taken: T, query: (taken: T) => Promise<unknown>): () => Promise<unknown> {
+  return () => query(taken);
+}
+
 it.each<[string, (tx: EntityManager) => () => Promise<unknown>]>([
-  ["a repository", (tx) => tx.getRepository(Invoice).find.bind(undefined)],
-  ["a repository's manager", (tx) => tx.getRepository(Invoice).manager.query.bind(undefined, "select 1")],
+  ["a repository", (tx) => bind(tx.getRepository(Invoice), (invoices) => invoices.find())],
+  ["a repository's manager", (tx) => bind(tx.getRepository(Invoice).manager, (it) => it.query("select 1"))],
   [
     "a custom repository",
-    (tx) => tx.withRepository(db.getRepository(Invoice).extend({})).find.bind(undefined),
+    (tx) => bind(tx.withRepository(db.getRepository(Invoice).extend({})), (invoices) => invoices.find()),
   ],
   ["a query builder", (tx) => tx.createQueryBuilder(Invoice, "i").where("true").getMany.bind(undefined)],
   ["a query runner", (tx) => tx.queryRunner!.query.bind(undefined, "select 1")],

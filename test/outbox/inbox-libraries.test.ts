@@ -11,11 +11,12 @@ import { type Application, createApplication } from "../support/outbox/applicati
 import {
   connectLibrary,
   type InboxLibrary,
-  INSTALLED_LIBRARIES,
+  LIBRARY_NAMES,
   type LibraryName,
   type PrismaTx,
   type Row,
 } from "../support/outbox/inbox-libraries.ts";
+import { type Untyped } from "./differential/service.ts";
 import { LIBRARIES } from "./libraries.ts";
 import { type generatePrismaClient } from "../support/outbox/prisma-client.ts";
 
@@ -49,7 +50,7 @@ function run<Tx>(inbox: Inbox<Tx>, handle: (tx: Tx) => unknown, options = {}): P
 
 const rowsOf = async (table: string): Promise<unknown[]> => (await shop.owner.query(`table ${table}`)).rows;
 
-it.each(INSTALLED_LIBRARIES)(
+it.each(LIBRARY_NAMES)(
   "with %s, an error's SQLSTATE is its code, and not a part of its text",
   async (kind) => {
     const inbox = (await connect(kind, 2, shop.otherUrl)).createInbox(name);
@@ -58,7 +59,7 @@ it.each(INSTALLED_LIBRARIES)(
   },
 );
 
-it.each(INSTALLED_LIBRARIES)(
+it.each(LIBRARY_NAMES)(
   "with %s, a query after the commit is logged, and rejects instead of throwing",
   async (kind) => {
     const [library, logger] = [await connect(kind), { warn() {}, error: vi.fn<() => void>() }];
@@ -154,31 +155,49 @@ it("fails a handler that awaits a write without running it, unless it runs the w
   const build = async (tx: Kysely<{ work: Row }>) =>
     tx.insertInto("work").$if(true, (builder) => builder.values(ROW));
   await expect(run(inbox, async (tx) => void (await build(tx)))).rejects.toThrow(".execute()");
-  const logger = { warn: vi.fn<() => void>(), error() {} };
-  await run(inbox, async (tx) => (await build(tx)).execute(), { logger });
-  expect([await rowsOf("work"), logger.warn.mock.calls]).toEqual([[ROW], []]);
+  await run(inbox, async (tx) => (await build(tx)).execute());
+  expect(await rowsOf("work")).toEqual([ROW]);
 });
 
-it.each(["Drizzle on pg", "Drizzle on postgres.js", "Prisma"] as const)(
-  "with %s, warns of a write that is built and then ignored",
-  async (kind) => {
-    const [library, logger] = [await connect(kind), { warn: vi.fn<() => void>(), error() {} }];
-    await run(library.createInbox("careful"), (tx) => library.prepareInsert(tx)(ROW), { logger });
-    expect(logger.warn.mock.calls).toEqual([]);
-    await run(library.createInbox(name), (tx) => ({ saved: library.prepareInsert(tx)(ROW) }), { logger });
-    expect(logger.warn.mock.calls).toEqual([[expect.stringContaining("never ran it")]]);
-  },
-);
+const INSERT = "insert into work values ('/shop', 'a')";
+const NEVER_RAN = /never ran it.*inside the if/;
 
-it.each<[string, (tx: PrismaTx) => unknown, number, number]>([
-  ["an ignored create", (tx) => void tx.work.create({ data: ROW }), 0, 1],
-  ["ignored SQL", (tx) => void tx.$executeRawUnsafe("insert into work values ('/shop', 'a')"), 0, 1],
-  ["Promise.all", (tx) => Promise.all([ROW, ROW].map((data) => tx.work.create({ data }))), 2, 0],
-  ["a create with catch", (tx) => tx.work.create({ data: ROW }).catch(() => {}), 1, 0],
-])("with Prisma, warns only if a query never runs: %s", async (_, handle, rows, warnings) => {
-  const logger = { warn: vi.fn<() => void>(), error() {} };
-  await run((await connect("Prisma")).createInbox(name) as Inbox<PrismaTx>, handle, { logger });
-  expect([(await rowsOf("work")).length, logger.warn.mock.calls.length]).toEqual([rows, warnings]);
+it.each<[LibraryName, string, (tx: Untyped) => unknown]>([
+  ["Drizzle on pg", "an insert", (tx) => tx.insert(work).values(ROW)],
+  ["Drizzle on pg", "SQL", (tx) => tx.execute(INSERT)],
+  ["Drizzle on postgres.js", "an update", (tx) => tx.update(work).set(ROW).where(eq(work.id, "b"))],
+  ["a function of Drizzle", "a delete", (tx) => tx.delete(work).returning()],
+  ["Kysely on pg", "an insert", (tx) => tx.insertInto("work").values(ROW)],
+  ["TypeORM", "an insert", (tx) => tx.createQueryBuilder().insert().into("work").values(ROW)],
+  ["Prisma", "a create", (tx) => tx.work.create({ data: ROW })],
+  ["Prisma", "SQL", (tx) => tx.$executeRawUnsafe(INSERT)],
+])("with %s, %s that is built and never run fails the attempt", async (kind, _, build) => {
+  const inbox = (await connect(kind)).createInbox(name);
+  await expect(run(inbox, (tx) => void build(tx))).rejects.toThrow(NEVER_RAN);
+  expect(await rowsOf("weir.handled")).toEqual([]);
+});
+
+it.each<[LibraryName, string, (tx: Untyped) => unknown, number]>([
+  ["Drizzle on pg", "an unused read", (tx) => void tx.select().from(work), 0],
+  ["Drizzle on pg", "an insert with catch", (tx) => tx.insert(work).values(ROW).catch(String), 1],
+  ["Kysely on pg", "an unused read", (tx) => void tx.selectFrom("work").selectAll(), 0],
+  ["Kysely on pg", "a builder that never gets values", (tx) => void tx.insertInto("work"), 0],
+  ["TypeORM", "an unused read", (tx) => void tx.createQueryBuilder().select().from("work", "w"), 0],
+  ["Prisma", "unused reads", (tx) => void [tx.work.findMany(), tx.work.findFirst(), tx.work.count()], 0],
+  ["Prisma", "Promise.all", (tx) => Promise.all([ROW, ROW].map((data) => tx.work.create({ data }))), 2],
+  ["Prisma", "a create with catch", (tx) => tx.work.create({ data: ROW }).catch(() => {}), 1],
+])("with %s, a handler with %s commits", async (kind, _, handle, rows) => {
+  await run((await connect(kind)).createInbox(name), handle);
+  expect([(await rowsOf("work")).length, (await rowsOf("weir.handled")).length]).toEqual([rows, 1]);
+});
+
+it("with Knex, a write that is never run fails the attempt, and a read does not", async () => {
+  const library = await LIBRARIES["Knex"]!(shop.appUrl);
+  onTestFinished(() => library.close());
+  const inbox: Inbox<Untyped> = createInbox<Transaction>((each) => library.transaction(each), { name });
+  await expect(run(inbox, (tx) => void tx("work").insert(ROW))).rejects.toThrow(NEVER_RAN);
+  await run(inbox, (tx) => (tx("work").select(), tx("work").insert(ROW)));
+  expect(await rowsOf("work")).toEqual([ROW]);
 });
 
 it("with Prisma, commits after the handler has rolled back to a savepoint", async () => {
@@ -215,12 +234,13 @@ it.each(["Knex", "TypeORM"])("takes a function of %s", async (kind) => {
   expect(await shop.count("outbox")).toBe(1);
 });
 
-it("rejects a Prisma extension that moves all queries to other transactions, and warns if it moves the models' queries", async () => {
+it("rejects a Prisma extension that moves all queries, or a model's writes, to other transactions", async () => {
   const prisma = (await connect("Prisma")).client as InstanceType<ReturnType<typeof generatePrismaClient>>;
+  const inOwnTransaction = (queries: never[]): Promise<unknown[]> => prisma.$transaction(queries);
   const hooks = {
     async $allOperations({ args, query }: { args: unknown; query: (args: unknown) => unknown }) {
       const setTenant = prisma.$executeRawUnsafe("select set_config('app.tenant', 'acme', true)");
-      return (await prisma.$transaction([setTenant, query(args)]))[1];
+      return (await inOwnTransaction([setTenant, query(args)] as never[]))[1];
     },
   };
   const inboxWith = (query: object): Inbox =>
@@ -228,10 +248,12 @@ it("rejects a Prisma extension that moves all queries to other transactions, and
   await expect(run(inboxWith(hooks), () => {})).rejects.toMatchObject({
     cause: { message: expect.stringContaining("A Prisma extension") },
   });
-  expect(await rowsOf("weir.handled")).toEqual([]);
-  const logger = { warn: vi.fn<() => void>(), error() {} };
-  await run(inboxWith({ $allModels: hooks }), () => {}, { logger });
-  expect(logger.warn.mock.calls).toEqual([[expect.stringContaining("set_config on tx")]]);
+  for (const query of [{ $allModels: hooks }, { work: hooks }]) {
+    const writing = run(inboxWith(query), (tx) => (tx as PrismaTx).work.create({ data: ROW }));
+    await expect(writing).rejects.toThrow("set_config on tx");
+  }
+  expect([await rowsOf("weir.handled"), await rowsOf("work")]).toEqual([[], []]);
+  await run(inboxWith({ work: hooks }), (tx: Untyped) => tx.work.findMany());
 });
 
 it("after postgres.js has lost a connection, gives the pool time to notice other closed connections", async () => {

@@ -15,7 +15,7 @@ import {
   startLocalPostgres,
 } from "../support/local-services.ts";
 import { type Application, begin, createApplication } from "../support/outbox/application.ts";
-import { connectLibrary, INSTALLED_LIBRARIES } from "../support/outbox/inbox-libraries.ts";
+import { connectLibrary, LIBRARY_NAMES } from "../support/outbox/inbox-libraries.ts";
 import { runInbox } from "../support/outbox/run-inbox.ts";
 import { startLossyLink } from "../support/postgres/lossy-link.ts";
 import { queryOnce } from "../support/postgres/owned-database.ts";
@@ -61,7 +61,7 @@ async function rowsAfterCrash(id: string): Promise<unknown[]> {
 }
 
 describe("a crash loses no work that could be acknowledged", () => {
-  test.each(INSTALLED_LIBRARIES)("with %s", async (id) => {
+  test.each(LIBRARY_NAMES)("with %s", async (id) => {
     const library = await connectLibrary(id, shop.ownerUrl);
     await runInbox(library.createInbox(name), (tx) => library.prepareInsert(tx)({ source: "/shop", id }));
     await library.close();
@@ -98,7 +98,7 @@ test("a crash from which PostgreSQL recovers by itself is not the handler's faul
 });
 
 describe("after idle_session_timeout has closed connections that the pool still offers", () => {
-  test.each(INSTALLED_LIBRARIES)("%s uses another connection", async (id) => {
+  test.each(LIBRARY_NAMES)("%s uses another connection", async (id) => {
     const library = await connectLibrary(id, shop.ownerUrl);
     const inbox = library.createInbox(name);
     const setTimeoutIn = (tx: object) => library.query(tx, "set idle_session_timeout = '100ms'");

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 
 
 import { createInbox, type Inbox, markHandled } from "../../sdk/outbox.ts";
 import { type Application, begin, createApplication } from "../support/outbox/application.ts";
+import { runInbox } from "../support/outbox/run-inbox.ts";
 
 // The rules of the inbox's transaction. test/sdk/scenarios/ has the conformance suite for all libraries.
 
@@ -73,6 +74,11 @@ it.each<[string, Work<pg.PoolClient>, object]>([
   [
     "its own rollback and a record",
     ({ tx, record }) => tx.query("rollback").then(() => record({ source: "/billing", type: "billed" })),
+    { reason: "NOT_COMMITTED" },
+  ],
+  [
+    "its own rollback with a callback, and an insert",
+    ({ tx }) => new Promise((resolve) => tx.query("select 1; abort", resolve)).then(() => tx.query(BILL)),
     { reason: "NOT_COMMITTED" },
   ],
 ])("fails a handler that returns after %s", async (_, work, error) => {
@@ -152,8 +158,23 @@ it("takes four round trips besides the handler's", async () => {
   const client = await pool.connect();
   const query = vi.spyOn(client, "query");
   client.release();
-  await run(createInbox(pool, { name }), () => {});
-  expect(query).toHaveBeenCalledTimes(4);
+  await run(createInbox(pool, { name }), ({ tx }) => tx.query("savepoint s; rollback to s"));
+  expect(query).toHaveBeenCalledTimes(5);
+});
+
+it("does not probe a pg pool that only slow handlers use", async () => {
+  const pool = createPool(3);
+  const [inbox, connect] = [createInbox(pool, { name }), vi.spyOn(pool, "connect")];
+  const resumed = Promise.withResolvers<void>();
+  const handle = vi.fn<() => unknown>(() => resumed.promise);
+  vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const calls = [runInbox(inbox, handle), runInbox(inbox, handle)];
+  await vi.waitUntil(() => handle.mock.calls.length === 2, { timeout: 30_000 });
+  await vi.advanceTimersByTimeAsync(3_000);
+  resumed.resolve();
+  await Promise.all(calls);
+  expect(connect).toHaveBeenCalledTimes(2);
 });
 
 it("names a wait for a connection that does not end, and calls nothing once it does", async () => {
@@ -217,6 +238,14 @@ it.each([
     { name },
     "drizzle-orm/pg-proxy",
   ],
+  ["MikroORM's em", () => ({ getTransactionContext() {} }), { name }, /MikroORM.*transaction function/],
+  [
+    "Sequelize",
+    () => ({ getQueryInterface() {}, transaction() {} }),
+    { name },
+    /Sequelize.*transaction function/,
+  ],
+  ["Sequelize's transaction", () => ({ afterCommit() {}, rollback() {} }), { name }, "Sequelize"],
   ["a URL", () => "postgres://", { name }, "takes a pg pool"],
   ["an object that is not a pool", () => () => {}, { name, pool: {} }, "must be the pg pool"],
   ["another client's pool", () => drizzle(new pg.Pool()), { name, pool: new pg.Pool() }, "is not the pool"],

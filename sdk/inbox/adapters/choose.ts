@@ -1,12 +1,12 @@
+import { adviceForUnadapted } from "../../outbox-transaction.ts";
 import { type Connection, type Driver, guardedConnection, type Run } from "../driver.ts";
-import { DEFAULT_RULES } from "../guard.ts";
+import { DEFAULT_RULES } from "../guard-rules.ts";
 import { createCallbackDriver } from "./callback.ts";
-import { drizzleConnection, drizzleOnPgDriver } from "./drizzle.ts";
+import { drizzleOnPgDriver } from "./drizzle.ts";
 import { kyselyConnection, kyselyDriver } from "./kysely.ts";
-import { createPgDriver, isPgClient, isPgPool, pgConnection } from "./pg.ts";
-import { postgresJsConnection } from "./postgres-js.ts";
+import { createPgDriver, isPgClient, isPgPool, watchForRollback } from "./pg.ts";
 import { prismaConnection, prismaDriver } from "./prisma.ts";
-import { poolOfTypeOrm, typeOrmConnection } from "./typeorm.ts";
+import { poolOfTypeOrm, rejectTransactionalAddOn, typeOrmConnection } from "./typeorm.ts";
 
 // Chooses the adapter for what the application has passed. Libraries are recognised by their members, so that none has to
 // be installed.
@@ -33,13 +33,17 @@ export function driverFor(database: unknown, namedPool: unknown): Driver {
   const pool = namedPool ?? ownPool;
   if (pool === undefined || driver.extraConnection) return driver;
   // The library runs the transactions, and the inbox does everything else on the pool.
-  const direct = createPgDriver(pool);
-  const warnings = [...(driver.warnings ?? []), ...direct.warnings!];
-  return { ...driver, ...direct, transact: driver.transact, warnings };
+  return { ...driver, ...createPgDriver(pool), transact: driver.transact };
 }
 
 function createLibraryDriver(db: AnyDatabase): Driver {
   if (isPgPool(db)) return createPgDriver(db);
+  const advice = adviceForUnadapted(db);
+  if (advice)
+    throw new TypeError(
+      `createInbox cannot use ${advice} Give createInbox a transaction function that passes this value to run.`,
+    );
+  rejectTransactionalAddOn(db as object);
   const client = db.$client ?? db;
   if (isPgClient(client) || db.isTransaction === true || "rollback" in db)
     throw new TypeError(
@@ -68,13 +72,12 @@ function createLibraryDriver(db: AnyDatabase): Driver {
 function connectionOf(tx: object): Connection {
   // The inbox's first statement says what is wrong with a value that is no transaction.
   const given = Object(tx) as object;
+  if ("$queryRawUnsafe" in given) return prismaConnection(given);
+  if ("executeQuery" in given) return kyselyConnection(given);
   return (
-    prismaConnection(given) ??
-    kyselyConnection(given) ??
-    typeOrmConnection(given) ??
-    drizzleConnection(given) ??
-    postgresJsConnection(given) ??
-    pgConnection(given) ??
-    guardedConnection(given, DEFAULT_RULES)
+    typeOrmConnection(given) ?? {
+      ...guardedConnection(given, DEFAULT_RULES),
+      hasRolledBack: watchForRollback(given),
+    }
   );
 }

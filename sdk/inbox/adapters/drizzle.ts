@@ -1,6 +1,5 @@
 import { rejectUnusableDrizzle } from "../../outbox-transaction.ts";
-import { type Connection, type Driver, guardedConnection } from "../driver.ts";
-import { DEFAULT_RULES, type GuardRules } from "../guard.ts";
+import type { Driver } from "../driver.ts";
 import { createPgDriver, isPgPool, type PgClient } from "./pg.ts";
 
 // The adapter for Drizzle. Tested with 0.44 and 0.45, on pg and on postgres.js.
@@ -12,19 +11,6 @@ interface Session {
   transaction<T>(run: (tx: { readonly session?: unknown }) => T): Promise<Awaited<T>>;
 }
 
-/** A query of the template `sql`. */
-interface Sql {
-  readonly queryChunks?: readonly ({ readonly value?: unknown } | undefined)[];
-}
-
-const RULES: GuardRules = {
-  ...DEFAULT_RULES,
-  sqlOf(name, [query]) {
-    const chunks = (query as Sql | undefined)?.queryChunks;
-    return name === "execute" && (chunks?.length === 1 ? chunks[0]?.value?.toString() : query);
-  },
-};
-
 /** The driver for Drizzle on a pg pool, or undefined for anything else. Throws a TypeError if Drizzle has no transactions. */
 export function drizzleOnPgDriver(db: object): Driver | undefined {
   rejectUnusableDrizzle(db, "createInbox");
@@ -32,11 +18,6 @@ export function drizzleOnPgDriver(db: object): Driver | undefined {
   if (!isPgPool(pool) || session?.client !== pool) return undefined;
   // The guard also sees Drizzle's builders, so that it notices a write that never runs.
   return createPgDriver(pool, async (client, guard) => guard.protect(await transactionOn(client, session)));
-}
-
-/** The connection of a transaction that Drizzle has begun itself, or undefined for another library's. */
-export function drizzleConnection(tx: object): Connection | undefined {
-  return "$with" in tx ? guardedConnection(tx, RULES) : undefined;
 }
 
 /**

@@ -1,8 +1,9 @@
 import { hasSqlState } from "../../deliveries/describe-error.ts";
 import { queryText } from "../../outbox-transaction.ts";
 import { within } from "../../timers.ts";
-import { type Connection, type Driver, type ExtraConnection, guardedConnection } from "../driver.ts";
-import { DEFAULT_RULES, type Guard, type GuardRules } from "../guard.ts";
+import type { Driver, ExtraConnection } from "../driver.ts";
+import { DEFAULT_RULES } from "../guard-rules.ts";
+import type { Guard } from "../guard.ts";
 import { READ_ONLY } from "../statements.ts";
 import { begin } from "./pg-prepared.ts";
 
@@ -18,6 +19,7 @@ export interface PgOptions {
 export interface PgPool {
   readonly idleCount: number;
   readonly totalCount: number;
+  readonly waitingCount: number;
   readonly options?: PgOptions;
   connect(): Promise<PgClient>;
   query(text: string, values: unknown[]): Promise<unknown>;
@@ -32,13 +34,14 @@ export interface PgClient {
   on(event: "error", listener: (error: Error) => void): unknown;
 }
 
-/** What the guard knows about a client of pg. */
-export const PG_RULES: GuardRules = {
-  ...DEFAULT_RULES,
-  sqlOf: (name, [query]) => name === "query" && ((query as { text?: string } | undefined)?.text ?? query),
-  callbackOf: (name, args) => name === "query" && args.at(-1),
-};
+/** The messages that a client of pg receives from PostgreSQL. */
+interface Messages {
+  prependListener(event: "commandComplete", listener: (message: { text: string }) => void): unknown;
+  prependListener(event: "readyForQuery", listener: (message: { status: string }) => void): unknown;
+}
 
+/** How the watched transaction of each connection has ended. After a commit, a rollback belongs to another transaction. */
+const ends = new WeakMap<Messages, "commit" | "rollback" | undefined>();
 /** The pools and clients that have a listener, with the first error of each. */
 const firstErrors = new WeakMap<PgPool | PgClient, Error | undefined>();
 
@@ -53,18 +56,18 @@ export function isPgClient(value: unknown): boolean {
   return "connectionParameters" in Object(value) && typeof (value as PgPool).connect === "function";
 }
 
-/** The connection of a transaction function that passes a client of pg. */
-export function pgConnection(tx: object): Connection | undefined {
-  return isPgClient(tx) ? guardedConnection(tx, PG_RULES) : undefined;
-}
-
-/** Returns a warning if a pg pool with these options cannot recover from connection attempts that hang. */
-export function checkPgOptions(options: PgOptions | undefined): string[] {
-  if (!options || options.connectionTimeoutMillis) return [];
-  return [
-    "the inbox's pg pool has no connection timeout, so a connection attempt that hangs takes its place in the pool for ever. " +
-      "Add connectionTimeoutMillis: 10_000 to the pool's options.",
-  ];
+/** Returns a function that says whether a client's open transaction has since rolled back, or undefined unless the client is pg's. */
+export function watchForRollback(client: object | undefined): (() => boolean) | undefined {
+  const messages = isPgClient(client) ? (client as { connection?: Messages }).connection : undefined;
+  if (!messages) return undefined;
+  if (!ends.has(messages)) {
+    const note = (end: "commit" | "rollback"): unknown => ends.set(messages, ends.get(messages) ?? end);
+    // These are the tag with which PostgreSQL confirms a commit, and the status of a session outside a transaction.
+    messages.prependListener("commandComplete", ({ text }) => text === "COMMIT" && note("commit"));
+    messages.prependListener("readyForQuery", ({ status }) => status === "I" && note("rollback"));
+  }
+  ends.set(messages, undefined);
+  return () => ends.get(messages) === "rollback";
 }
 
 /** Runs transactions on connections of a pg pool. The handler's `tx` is the guarded client, or what `toTx` makes of that. */
@@ -88,7 +91,8 @@ export function createPgDriver(
       await work({
         own: client,
         mark,
-        rules: PG_RULES,
+        rules: DEFAULT_RULES,
+        hasRolledBack: watchForRollback(client),
         callHandler: async (guard, handle) =>
           handle(await toTx(withoutRelease(guard.protect(client)), guard)),
         closeReason: () => firstErrors.get(client),
@@ -107,7 +111,8 @@ export function createPgDriver(
   return {
     pool,
     poolSize: pool.options?.max,
-    warnings: checkPgOptions(pool.options),
+    lacksConnectionTimeout: pool.options && !pool.options.connectionTimeoutMillis,
+    countUsers: () => pool.totalCount - pool.idleCount + pool.waitingCount,
     extraConnection: extraConnectionOf(pool),
     transact,
     runElsewhere: (statement) =>

@@ -1,25 +1,12 @@
 import { hasSqlState } from "../../deliveries/describe-error.ts";
 import { pause } from "../../timers.ts";
-import { type Connection, guardedConnection, type Run } from "../driver.ts";
-import { DEFAULT_RULES, type GuardRules } from "../guard.ts";
+import type { Run } from "../driver.ts";
 
 // The adapter for postgres.js. Tested with 3.4 and 4.4.
 //
 // If its connection closes, postgres.js rejects a transaction without waiting for the callback. When the callback settles,
 // version 3 sends ROLLBACK even so. That ends the process on a closed socket, and ends another handler's transaction after a
 // reconnect. So a callback whose connection has closed must send no query, and must never settle.
-
-const RULES: GuardRules = {
-  ...DEFAULT_RULES,
-  // The transaction is itself the function for a tagged template, whose call has no name. An array without `raw` holds values.
-  sqlOf: (name, [text]) =>
-    (name === "unsafe" || (name === "" && Array.isArray(text) && "raw" in text)) && String(text),
-};
-
-/** The connection of a transaction of postgres.js, or undefined for another library's. */
-export function postgresJsConnection(tx: object): Connection | undefined {
-  return "unsafe" in tx ? guardedConnection(tx, RULES) : undefined;
-}
 
 /** Runs `work` in a transaction, whose callback never settles if the library has rejected the transaction meanwhile. */
 export async function watchForClose(

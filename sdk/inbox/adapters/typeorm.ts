@@ -1,185 +1,52 @@
 import type { Connection } from "../driver.ts";
-import type { Guard, GuardRules, Method } from "../guard.ts";
-import { InboxError } from "../inbox.ts";
-import { PG_RULES } from "./pg.ts";
+import { DEFAULT_RULES, type GuardRules } from "../guard-rules.ts";
+import { watchForRollback } from "./pg.ts";
+import { callWithRunner, type QueryRunner } from "./typeorm-runner.ts";
 
 // The adapter for TypeORM. Tested with 0.3 and 1.1.
-//
-// Subscribers find their state by the identity of the entity manager or the query runner, so the handler gets the real objects
-// and no proxies. TypeORM makes both for one transaction, and this file replaces some of their methods with guarded ones.
-// Subscribers may still query after the handler has ended, so the asynchronous context tells whose call it is.
 
-interface QueryRunner {
-  readonly manager: object;
-  /** TypeORM's own count of the transaction and its savepoints. At 1, it ends the transaction, and above that a savepoint. */
-  transactionDepth: number;
-  query(text: string, values: unknown[]): Promise<unknown>;
-  connect(): Promise<{ query: Method }>;
-  rollbackTransaction(): Promise<void>;
-  release(): Promise<void>;
-}
-
-/** An entity manager, a repository or a query runner. */
-interface Transaction {
-  readonly manager?: Transaction;
+/** A data source, an entity manager, a repository or a query runner. */
+interface TypeOrmObject {
+  readonly manager?: TypeOrmObject;
   readonly queryRunner?: QueryRunner;
-}
-
-/** Who is using a query runner: a handler, which has a guard, or TypeORM's rollback. */
-interface Caller {
-  readonly runner: QueryRunner;
-  readonly guard?: Guard;
-}
-
-/** What this file uses of an `AsyncLocalStorage`. */
-interface Callers {
-  run<T>(caller: Caller, callback: () => T): T;
-  getStore(): Caller | undefined;
-}
-
-/** A query runner whose methods have been replaced. A transaction function may use it for several handlers in turn. */
-interface Guarded {
-  latestGuard: Guard;
-  /** After a handler has failed, the depth at which it began. */
-  rollbackDepth: number;
-  /** The statements that have not been answered. */
-  readonly running: Set<unknown>;
+  readonly driver?: { readonly master?: unknown };
 }
 
 const RULES: GuardRules = {
-  ...PG_RULES,
+  ...DEFAULT_RULES,
   savepointMethods: [],
   // Only a query builder gets a proxy, so that the guard notices a write that never runs.
   canQuery: (result) => "getQueryAndParameters" in result,
 };
-const REPOSITORY_METHODS = new Set<PropertyKey>([
-  "getRepository",
-  "getTreeRepository",
-  "withRepository",
-  "extend",
-]);
-const OPEN_SAVEPOINT =
-  "The handler returned while a nested transaction was still open. Await tx.transaction(), and end each startTransaction() with a commit or a rollback.";
-
-// Read now, because an application's tests may fake the timers later.
-const { process, setImmediate = setTimeout } = globalThis as {
-  process?: { getBuiltinModule?(id: string): unknown };
-  setImmediate?: (callback: () => void) => unknown;
-};
-const guardedRunners = new WeakMap<QueryRunner, Guarded>();
-const withBoundMethods = new WeakSet<object>();
-let loading: Promise<Callers> | undefined;
 
 /** The pg pool of a data source that has been initialised. */
-export function poolOfTypeOrm(db: object): unknown {
-  return (db as { driver?: { master?: unknown } }).driver?.master;
+export function poolOfTypeOrm(db: TypeOrmObject): unknown {
+  return db.driver?.master;
+}
+
+/**
+ * Throws a TypeError if typeorm-transactional manages a data source, and does not know the transaction of `runner`. It would run
+ * the application's services in transactions of their own, which a retry repeats.
+ */
+export function rejectTransactionalAddOn(db: TypeOrmObject, runner?: QueryRunner): void {
+  // The add-on's getter returns the manager of the transaction that services join.
+  const isPatched = Reflect.getOwnPropertyDescriptor(db, "manager")?.get !== undefined;
+  if ("@transactional/data-source" in db && (!runner || (isPatched && db.manager?.queryRunner !== runner)))
+    throw new TypeError(
+      "With typeorm-transactional, your services would not join the inbox's transaction. " +
+        "Pass (run) => runInTransaction(() => run(dataSource.manager)) to createInbox.",
+    );
 }
 
 /** The connection of a transaction of TypeORM, or undefined for another library's. */
-export function typeOrmConnection(tx: Transaction): Connection | undefined {
+export function typeOrmConnection(tx: TypeOrmObject): Connection | undefined {
   const runner = (tx.manager ?? tx).queryRunner;
   if (runner === undefined || !("isTransactionActive" in runner)) return undefined;
+  rejectTransactionalAddOn(runner.dataSource ?? runner.connection, runner);
   return {
     own: { query: (text, values) => runner.query(text, values) },
     rules: RULES,
-    async callHandler(guard, handle) {
-      const depth = runner.transactionDepth;
-      const callers = await (loading ??= createCallers());
-      const guarded = guardedRunners.get(runner) ?? guardRunner(runner, guard, callers);
-      guarded.latestGuard = guard;
-      let hasFinished = false;
-      void guard.ended.then(() => (guarded.rollbackDepth = hasFinished ? Infinity : depth));
-      await callers.run({ runner, guard }, () => handle(tx));
-      // One call, such as `save`, can send several statements. If it began in time, it may finish.
-      await untilIdle(guarded);
-      if (runner.transactionDepth > depth) throw new InboxError("NOT_COMMITTED", OPEN_SAVEPOINT);
-      hasFinished = true;
-    },
+    hasRolledBack: watchForRollback(runner.databaseConnection),
+    callHandler: (guard, handle) => callWithRunner(runner, guard, () => handle(tx)),
   };
-}
-
-/** A static import would keep the SDK from loading where there is no Node.js. */
-async function createCallers(): Promise<Callers> {
-  const id = "node:async_hooks";
-  const hooks =
-    process?.getBuiltinModule?.(id) ?? (await import(/* webpackIgnore: true */ /* @vite-ignore */ id));
-  return new (hooks as { AsyncLocalStorage: new () => Callers }).AsyncLocalStorage();
-}
-
-function guardRunner(runner: QueryRunner, latestGuard: Guard, callers: Callers): Guarded {
-  const guarded: Guarded = { latestGuard, rollbackDepth: Infinity, running: new Set() };
-  guardedRunners.set(runner, guarded);
-  let state: "open" | "rolling back" | "released" = "open";
-  const caller = (): Caller | undefined =>
-    callers.getStore()?.runner === runner ? callers.getStore() : undefined;
-
-  function guardMethod(self: object, name: string): Method {
-    const method = Reflect.get(self, name) as Method;
-    return (...args) => {
-      // A handler's call can lose its context, for example in a queue. After a rollback, it would commit on its own.
-      const { guard } = caller() ?? { guard: state === "open" ? undefined : guarded.latestGuard };
-      return guard ? guard.call(method, self, name, args) : Reflect.apply(method, self, args);
-    };
-  }
-
-  for (const name of ["query", "createQueryBuilder", "transaction"])
-    Reflect.set(runner.manager, name, guardMethod(runner.manager, name));
-  keepMethodsBound(runner.manager);
-  const connect = runner.connect.bind(runner);
-  const rollback = runner.rollbackTransaction.bind(runner);
-  const release = runner.release.bind(runner);
-  const query = guardMethod(runner, "query");
-  runner.query = async (...args) => {
-    const result = query(...args);
-    guarded.running.add(result);
-    return await Promise.resolve(result).finally(() => guarded.running.delete(result));
-  };
-  // A statement can wait in a subscriber's `beforeQuery`, so it is checked again when it reaches pg.
-  let client: { query: Method } | undefined;
-  runner.connect = async () => {
-    const real = await connect();
-    return (client ??= new Proxy(real, {
-      get: (_, key) => (key === "query" ? guardMethod(real, key) : Reflect.get(real, key)),
-    }));
-  };
-  runner.rollbackTransaction = async () => {
-    if (caller()) return await rollback();
-    // TypeORM would otherwise end only a savepoint that the handler has left open, and give the transaction to the pool.
-    runner.transactionDepth = Math.min(runner.transactionDepth, guarded.rollbackDepth);
-    guarded.rollbackDepth = Infinity;
-    state = "rolling back";
-    await callers.run({ runner }, rollback).finally(() => (state = "open"));
-  };
-  runner.release = async () => {
-    // A handler would give an open transaction to the pool.
-    if (caller()?.guard) return;
-    state = "released";
-    await release();
-  };
-  return guarded;
-}
-
-/** Lets a handler take a method off its object, as in `const { save } = tx.getRepository(Invoice)`. */
-function keepMethodsBound(target: object): object {
-  if (withBoundMethods.has(target)) return target;
-  withBoundMethods.add(target);
-  const prototype = new Proxy(Object.create(Object.getPrototypeOf(target)) as object, {
-    get(inherited, key, self) {
-      const value: unknown = Reflect.get(inherited, key, self);
-      if (typeof value !== "function" || key in Object.prototype) return value;
-      const method = (value as Method).bind(self);
-      return REPOSITORY_METHODS.has(key)
-        ? (...args: unknown[]) => keepMethodsBound(method(...args) as object)
-        : method;
-    },
-  });
-  return Object.setPrototypeOf(target, prototype) as object;
-}
-
-/** Resolves once no statement is running, and none is about to start. */
-async function untilIdle({ running }: Guarded): Promise<void> {
-  do {
-    await Promise.allSettled(running);
-    await new Promise<void>((resolve) => setImmediate(resolve));
-  } while (running.size > 0);
 }

@@ -22,8 +22,7 @@ const SERVICES: Record<string, (setting: Setting) => Service | Promise<Service>>
   "postgres.js": connectPlainPostgresJs,
   "Drizzle on pg": (setting) => connectDrizzle(setting, "node-postgres"),
   "Drizzle on postgres.js": (setting) => connectDrizzle(setting, "postgres-js"),
-  "Kysely on pg": (setting) => connectKysely(setting, "pg"),
-  "Kysely on postgres.js": (setting) => connectKysely(setting, "postgres.js"),
+  "Kysely on pg": connectKysely,
   Prisma: connectPrisma,
   TypeORM: connectTypeOrm,
 };
@@ -125,6 +124,14 @@ export function testDifferences(names: readonly string[], folder: string = impor
         error: expect.stringContaining("The handler rolled back"),
         rows: { work: null },
       }));
+
+    it("a ROLLBACK is noticed whatever its text is, and whatever came before it", () =>
+      expectOutcome(
+        async (run) => {
+          for (const text of ["select 1 as commit", "/* give up */ rollback", INSERT]) await run(text);
+        },
+        { error: expect.stringContaining("The handler rolled back"), rows: { work: null } },
+      ));
 
     it("after the handler's own ROLLBACK, the attempt fails with the error that the handler throws", () =>
       expectOutcome((run) => run("rollback").then(() => Promise.reject(new Error("no stock"))), {

@@ -1,18 +1,11 @@
 import type * as Module from "kysely";
 
-import { connectPostgresJs, pgOptions, type Service, type Setting, type Untyped } from "./service.ts";
+import { pgOptions, type Service, type Setting, type Untyped } from "./service.ts";
 
-export function connectKysely(
-  setting: Setting,
-  driver: "pg" | "postgres.js",
-): Service<Module.Transaction<Untyped>> {
-  const { require, url, note, log } = setting;
+export function connectKysely({ require, url, note, log }: Setting): Service<Module.Transaction<Untyped>> {
   const { Kysely, NoResultError, PostgresDialect, sql, Transaction } = require("kysely") as typeof Module;
-  const postgres = driver === "pg" ? undefined : connectPostgresJs(setting);
   const db = new Kysely<Untyped>({
-    dialect: postgres
-      ? new (require("kysely-postgres-js").PostgresJSDialect)({ postgres })
-      : new PostgresDialect({ pool: new (require("pg").Pool)(pgOptions(url)) }),
+    dialect: new PostgresDialect({ pool: new (require("pg").Pool)(pgOptions(url)) }),
     log: ({ level, query }) =>
       /carts|lines|^(commit|rollback)$/.test(query.sql) ? note(level, query.sql) : undefined,
   });
@@ -26,7 +19,7 @@ export function connectKysely(
     client: db,
     transact: (run) => db.transaction().execute(run),
     runners: [(tx, text) => sql.raw(text).execute(tx)],
-    close: () => (postgres ? postgres.end({ timeout: 5 }) : db.destroy()),
+    close: () => db.destroy(),
     patterns: {
       async "values that the database sets"(tx) {
         await note("cart", await add(tx, "a").executeTakeFirstOrThrow());

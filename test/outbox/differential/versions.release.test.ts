@@ -17,5 +17,5 @@ describe("with the oldest Kysely", () => {
 });
 
 describe("with the latest postgres.js 3", () => {
-  testDifferences(["Kysely on postgres.js", "postgres.js"], installForSuite(WITH_POSTGRES_JS_3));
+  testDifferences(["postgres.js"], installForSuite(WITH_POSTGRES_JS_3));
 });

@@ -189,7 +189,7 @@ export const OWN_TRANSACTION_SCENARIOS: readonly Scenario[] = [
   },
 ];
 
-/** For the libraries that survive a connection that closes during a handler. */
+/** For every library. A connection closes during a handler. */
 export const FAILOVER_SCENARIOS: readonly Scenario[] = withInbox([
   {
     title: "a switch to a server that has used the same transaction ids uses no attempt",

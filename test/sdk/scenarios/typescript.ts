@@ -54,20 +54,15 @@ export function poolScenariosOf(library: LibraryName): Scenario[] {
     ...ROLLBACK_SCENARIOS,
     ...RECOVERY_SCENARIOS,
     ...(library === "pg" ? OWN_TRANSACTION_SCENARIOS : []),
-    ...(survivesClosedConnection(library) ? FAILOVER_SCENARIOS : []),
+    ...FAILOVER_SCENARIOS,
   ];
 }
-
-/** A reserved connection of postgres.js 3 ends the process if it is used after it has closed. The guide warns of that. */
-const survivesClosedConnection = (library: LibraryName): boolean => library !== "Kysely on postgres.js";
 
 /** The inbox's whole conformance suite for a library. */
 export function conformanceOf(library: LibraryName, folder?: string): Variant {
   // The inbox finds the size of these pools by waiting, as a scenario of OUTAGE_SCENARIOS shows.
   const hidesPoolSize = /Kysely|function/.test(library);
-  const rows = INBOX_SCENARIOS.filter(({ poolSize }) => !hidesPoolSize || poolSize === undefined).filter(
-    ({ steps }) => survivesClosedConnection(library) || !steps?.includes("killConnections"),
-  );
+  const rows = INBOX_SCENARIOS.filter(({ poolSize }) => !hidesPoolSize || poolSize === undefined);
   return variantOf(
     library,
     [...OUTAGE_SCENARIOS, ...poolScenariosOf(library), ...rows, ...SHUTDOWN_SCENARIOS],

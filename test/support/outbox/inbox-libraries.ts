@@ -36,18 +36,12 @@ export const LIBRARY_NAMES = [
   "Drizzle on pg",
   "Drizzle on postgres.js",
   "Kysely on pg",
-  "Kysely on postgres.js",
   "Prisma",
   "TypeORM",
   "a function of Drizzle",
   "a function of postgres.js",
 ] as const;
 export type LibraryName = (typeof LIBRARY_NAMES)[number];
-
-/** Kysely's dialect for postgres.js needs postgres.js 3, which only the release tier installs. */
-export const INSTALLED_LIBRARIES: readonly LibraryName[] = LIBRARY_NAMES.filter(
-  (name) => name !== "Kysely on postgres.js",
-);
 
 /** What the tests use of a Prisma client. */
 export interface PrismaTx {
@@ -118,7 +112,7 @@ export async function connectLibrary(
     });
   }
 
-  function kysely(dialect: unknown, sql?: postgres.Sql): InboxLibrary {
+  function kysely(dialect: unknown): InboxLibrary {
     const db: Kysely<{ work: Row }> = new (require("kysely").Kysely)({ dialect });
     return library<typeof db>({
       client: db,
@@ -131,7 +125,7 @@ export async function connectLibrary(
         return (row) => builder.values(row).execute();
       },
       buildInsert: (tx, row) => tx.insertInto("work").values(row),
-      close: () => (sql ? end(sql) : db.destroy()),
+      close: () => db.destroy(),
     });
   }
 
@@ -158,10 +152,6 @@ export async function connectLibrary(
       return drizzle("node-postgres", createHiddenPool());
     case "Kysely on pg":
       return kysely(new (require("kysely").PostgresDialect)({ pool: createHiddenPool() }));
-    case "Kysely on postgres.js": {
-      const sql = createSql();
-      return kysely(new (require("kysely-postgres-js").PostgresJSDialect)({ postgres: sql }), sql);
-    }
     case "TypeORM": {
       const typeOrm = require("typeorm");
       const columns = { source: { type: "text", primary: true }, id: { type: "text", primary: true } };

@@ -6,13 +6,7 @@ import { createProject } from "../sdk/installed.ts";
 // The versions that the release tier tests besides the installed ones. docs/reference/inbox.md and each file in
 // sdk/inbox/adapters/ list them.
 
-/** Kysely's dialect for postgres.js needs postgres.js 3. */
-export const WITH_POSTGRES_JS_3: readonly string[] = [
-  "pg@8.23.1",
-  "kysely@0.29.10",
-  "kysely-postgres-js@5.0.1",
-  "postgres@3.4.12",
-];
+export const WITH_POSTGRES_JS_3: readonly string[] = ["postgres@3.4.12"];
 
 /** Versions that are about a year old. */
 export const OLDER_LIBRARIES: readonly string[] = [
@@ -20,7 +14,6 @@ export const OLDER_LIBRARIES: readonly string[] = [
   "postgres@3.4.7",
   "drizzle-orm@0.44.7",
   "kysely@0.28.7",
-  "kysely-postgres-js@3.0.0",
   "typeorm@0.3.27",
   "@prisma/client@6.19.0",
   "@prisma/adapter-pg@6.19.0",
