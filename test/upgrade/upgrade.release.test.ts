@@ -1,5 +1,6 @@
 /** @module-tag kafka */
-import { VERSIONS } from "../support/programs/released.ts";
+import { isAtLeast, VERSIONS } from "../support/programs/released.ts";
 import { describeUpgrades } from "./upgrade.suite.ts";
 
-describeUpgrades(VERSIONS);
+// upgrade-early.release.test.ts has the others.
+describeUpgrades(VERSIONS.filter((version) => isAtLeast(version, "0.8.0")));
