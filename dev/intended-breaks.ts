@@ -16,4 +16,9 @@ export interface IntendedBreak {
 }
 
 /** The only exceptions to the comparisons with the latest release. Empty the list when you add a release to releases.ts. */
-export const INTENDED_BREAKS: readonly IntendedBreak[] = [];
+export const INTENDED_BREAKS: readonly IntendedBreak[] = [
+  {
+    step: "If your code names `CIRCUIT_STATE_HALF_OPEN`",
+    api: ['Previously present enum value "3" on enum "CircuitState" was deleted.'],
+  },
+];

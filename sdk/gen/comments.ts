@@ -1796,7 +1796,6 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.CircuitState.CIRCUIT_STATE_UNSPECIFIED": "Not a webhook.",
   "weir.v1.CircuitState.CIRCUIT_STATE_CLOSED": "Requests are sent normally.",
   "weir.v1.CircuitState.CIRCUIT_STATE_OPEN": "The endpoint is failing. Only an occasional probe is sent, and deliveries do not use up their attempts.",
-  "weir.v1.CircuitState.CIRCUIT_STATE_HALF_OPEN": "A probe succeeded, and one more success closes the circuit. Only in circuits that Weir 0.2 stored.",
   "weir.v1.Lane": "The share of a worker's connections that a webhook uses.",
   "weir.v1.Lane.LANE_UNSPECIFIED": "Not a webhook.",
   "weir.v1.Lane.LANE_FAST": "The normal lane.",

@@ -10,7 +10,7 @@ export function idOf(name: string): string {
   return name.slice(name.lastIndexOf("/") + 1);
 }
 
-/** Turns "HALF_OPEN" or "PauseConsumer" into "Half open" or "Pause consumer". */
+/** Turns "NOT_FOUND" or "PauseConsumer" into "Not found" or "Pause consumer". */
 export function humanize(code = "UNKNOWN"): string {
   const words = code.replaceAll(/(?<=[a-z])(?=[A-Z])|_/g, " ").toLowerCase();
   return words.charAt(0).toUpperCase() + words.slice(1);

@@ -47,7 +47,6 @@ const TABS = [
 const CIRCUIT_NOTES: Partial<Record<CircuitState, string>> = {
   [CircuitState.CLOSED]: "Requests are sent normally",
   [CircuitState.OPEN]: "Only probes are sent",
-  [CircuitState.HALF_OPEN]: "One more success closes the circuit",
 };
 
 /** One subscription: its health, deliveries, recoveries and settings. */

@@ -4,8 +4,8 @@ import { type AttemptOutcome } from "./delivery.ts";
 // attempts of deliveries open the circuit, the probe is the newest delivery that has had no attempt, and any success
 // closes the circuit.
 
-/** HALF_OPEN is only found in circuits that Weir 0.2 stored. It is treated as OPEN. */
-export type CircuitState = "CLOSED" | "OPEN" | "HALF_OPEN";
+/** While a circuit is open, only probes are sent. */
+export type CircuitState = "CLOSED" | "OPEN";
 
 /** A webhook's circuit breaker. It is stored, so another worker can take over. Times are milliseconds since 1970. */
 export interface Circuit {

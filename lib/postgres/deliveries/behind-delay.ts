@@ -1,6 +1,5 @@
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { AGE_START } from "../schema/delivery-states.ts";
 import { LAST_SCHEDULED } from "../subscriptions/backlog.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 
@@ -24,7 +23,7 @@ select date_part('epoch', greatest(${LAST_SCHEDULED},
   (select max(not_before) from delivery.delivery where id = any($2::int8[])), now()) - now()) * 1000 as ms
 from delivery.subscription where key = $1`;
 
-const COLUMNS = `order_key, position, not_before, ${AGE_START} + $3::float8 * interval '1 ms' as expires_at`;
+const COLUMNS = `order_key, position, not_before, age_from + $3::float8 * interval '1 ms' as expires_at`;
 
 const WILL_EXPIRE = `
 select count(*) >= ${MAX_EXAMINED} or bool_or(held_until > greatest(expires_at, now())) as found from (

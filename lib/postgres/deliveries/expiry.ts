@@ -3,7 +3,7 @@ import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { AGE_START, IS } from "../schema/delivery-states.ts";
+import { IS } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { type QueueLock, withQueue } from "../subscriptions/queue.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
@@ -29,15 +29,13 @@ const OVERLAP_MS = 120_000;
 // Selects a batch of the deliveries that are too old. While a worker has leased the queue, a request that
 // began in time may still succeed, so the request's timeout is added to the maximum age.
 //
-// No index covers AGE_START, so its two columns are searched separately. The branches of the union find:
+// The branches of the union find:
 // 1. Deliveries whose `age_from` is before the cutoff.
-// 2. Deliveries without an `age_from`, by `created_at`. That index also lists old deliveries that a retry has given a
-//    new age. To avoid reading those in every pass, only the `span` before the cutoff is searched. The search has no
-//    such bound after a change to the subscription, or after a recovery, which may have brought old deliveries back.
-// 3. Ordered deliveries that will be too old when they are next due, because the maximum age was lowered.
+// 2. Ordered deliveries that will be too old when they are next due, because the maximum age was lowered. They are
+//    searched only if the subscription has changed, or a recovery has run, in the `span` since the last pass.
 const tooOld = (key: string, sinceLastPassMs: number): string => `
 select old.id from (
-  select key, ordered, max_age, span, updated_at > now() - span or exists (
+  select key, ordered, max_age, updated_at > now() - span or exists (
       select from delivery.recovery where recovery.subscription = key and recovery.updated_at > now() - span) as has_changed,
     statement_timestamp() - max_age - interval '1 ms' * case when lease_until > now()
       then least((destination ->> 'timeoutMs')::float8, ${MAX_REQUEST_MS}) + ${RECORDING_MS} else 0 end as cutoff
@@ -50,14 +48,9 @@ select old.id from (
   (select id from delivery.delivery
     where subscription = key and finished_at is null and age_from < cutoff and not ${IS.leased} order by age_from)
   union all
-  (select id from unnest(array['PENDING', 'RETRYING']) as wanted, lateral (
-    select id from delivery.delivery where subscription = key and state = wanted and age_from is null and not ${IS.leased}
-      and created_at >= case when has_changed then '-infinity' else cutoff - span end and created_at < cutoff
-    order by created_at) as in_state)
-  union all
   (select id from delivery.delivery
     where ordered and has_changed and subscription = key and ${IS.waiting} and due_at > statement_timestamp()
-      and ${AGE_START} between cutoff and due_at - max_age order by due_at)
+      and age_from between cutoff and due_at - max_age order by due_at)
   limit ${BATCH}
 ) as old`;
 

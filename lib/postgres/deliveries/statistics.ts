@@ -19,7 +19,7 @@ import { IS_CIRCUIT_OPEN } from "../schema/circuit.ts";
 export interface StateStatistics {
   readonly state: SubscriptionState;
   readonly subscriptions: number;
-  /** Circuits that are open or half open. */
+  /** Circuits that are open. */
   readonly openCircuits: number;
   /** Unfinished deliveries that are not scheduled, up to {@link MAX_COUNTED_DELIVERIES}. */
   readonly backlog: number;

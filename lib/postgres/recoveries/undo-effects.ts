@@ -1,6 +1,6 @@
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { AGE_START, IS, unindexed } from "../schema/delivery-states.ts";
+import { IS, unindexed } from "../schema/delivery-states.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 
 /** What an undo cannot put right. */
@@ -26,7 +26,7 @@ const MAX_EXAMINED = 100_000;
 const EFFECTS = `
 with undone as materialized (
   select order_key, position, stored_at, least(created_at, queued_at) as placed_at,
-    ${AGE_START} < now() - $3::float8 * interval '1 ms' as is_too_old
+    age_from < now() - $3::float8 * interval '1 ms' as is_too_old
   from delivery.delivery where id = any($2::int8[]) and ${unindexed(IS.finished)}
 ), later as materialized (
   select found.* from unnest(array['DELIVERED', 'FAILED', 'RETRYING', 'PENDING', 'CANCELLED']) as wanted (state), lateral (

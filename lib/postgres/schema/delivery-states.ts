@@ -39,9 +39,6 @@ export const IS_BACKING_OFF = `(delivery.state = 'PENDING' and delivery.leased_a
 /** SQL: a leased delivery whose lease has run out. */
 export const IS_LEASE_EXPIRED: string = `(${IS.leased} and ${unindexed("due_at <= statement_timestamp()")})`;
 
-/** SQL: when a delivery's age starts. Weir 0.6 and earlier wrote `age_from` only if there was a maximum age. */
-export const AGE_START = "coalesce(age_from, created_at)";
-
 /** Hides a condition from the planner, so that it cannot choose an index for it. */
 export function unindexed(condition: string): string {
   return `case when ${condition} then true else false end`;
@@ -152,7 +149,7 @@ export const CHANGE = {
 
   /** Ends a delay or postponement now. `bringForward` or `requeue` must follow. */
   cancelSchedule: (ids: string): string =>
-    update(ids, "not_before > now()", `not_before = now(), age_from = least(${AGE_START}, now())`),
+    update(ids, "not_before > now()", `not_before = now(), age_from = least(age_from, now())`),
 
   /** Notes until when deliveries waited behind scheduled ones. Each of `rows` has an id and a past time. */
   inheritSchedule: (rows: string): string => `

@@ -15,7 +15,6 @@ import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Selection, selectList } from "../db/select-list.ts";
 import { type Tx } from "../db/tx.ts";
-import { KIND } from "../schema/destination.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
 
 // Storing holds the subscriptions that its events could match with a shared lock, and a change takes that lock
@@ -47,7 +46,7 @@ const FIELDS: Selection<Omit<Row, "destination">> = {
 const COLUMNS = selectList<Row>({
   ...FIELDS,
   // Of these parts of a destination, only `fairBy` can change.
-  destination: `json_strip_nulls(json_build_object('kind', ${KIND}, 'coalesce', destination -> 'coalesce', 'fairBy', destination -> 'fairBy'))`,
+  destination: `json_strip_nulls(json_build_object('kind', destination -> 'kind', 'coalesce', destination -> 'coalesce', 'fairBy', destination -> 'fairBy'))`,
 });
 
 /** Storing queues up behind a change that waits for its lock, so the change gives up quickly. */

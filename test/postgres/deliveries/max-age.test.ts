@@ -112,22 +112,6 @@ it("the worker's pass counts an age from the same time as a pull", async () => {
   expect(await queue.states()).toEqual(["stored late EXPIRED"]);
 });
 
-it.each(["pull", "pass"])(
-  "a %s counts from its creation if an earlier release stored a delivery without an age",
-  async (by) => {
-    const queue = await subscribe(undefined);
-    await queue.store({ old: 0 });
-    await queue.wait(2 * MAX_AGE);
-    await queue.store({ young: 0 });
-    await suite.db.pool.query("update delivery.delivery set age_from = null where subscription = $1", [
-      queue.key,
-    ]);
-    await queue.setMaxAge(MAX_AGE);
-    await (by === "pull" ? queue.pull() : pass());
-    expect(await queue.states()).toEqual(["old EXPIRED", "young PENDING"]);
-  },
-);
-
 it.each([
   [0, 1],
   [2 * MAX_AGE, 0],

@@ -12,7 +12,7 @@ import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { and, eq, type SQL, sql } from "../../db/drizzle.ts";
 import { type Orm, prepared } from "../../db/orm.ts";
-import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
+import { CHANGE, IS, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { skipsOldLeases } from "../../schema/delivery-lookups.ts";
 import { blockHandovers, type QueueLock } from "../../subscriptions/queue.ts";
@@ -268,7 +268,7 @@ function selectLeased(db: Orm, condition: SQL) {
       suspicion: deliveries.suspicion,
       holder: deliveries.leasedBy,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
-      ageFrom: sql<number>`date_part('epoch', ${sql.raw(AGE_START)}) * 1000`,
+      ageFrom: sql<number>`date_part('epoch', ${deliveries.ageFrom}) * 1000`,
       now: sql<number>`date_part('epoch', statement_timestamp()) * 1000`,
       durationMs: sql<number>`${sql.raw(LEASE_DURATION_MS)}`,
     })

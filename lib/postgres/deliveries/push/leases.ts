@@ -10,7 +10,7 @@ import { type Database } from "../../db/pool.ts";
 import { selectList } from "../../db/select-list.ts";
 import { IS_HELD } from "../../restores/hold.ts";
 import { deliveryWorkers, subscriptions } from "../../schema/tables/deliveries.ts";
-import { EXPECTS_FOLLOW_UPS, IS_PUSH, toDestination } from "../../schema/destination.ts";
+import { EXPECTS_FOLLOW_UPS, IS_PUSH } from "../../schema/destination.ts";
 import { holdEnd } from "../../schema/circuit.ts";
 import { firstDueOf } from "../../schema/delivery-lookups.ts";
 import { IS_IN_RANGE, QUEUE_RANGES } from "../../schema/queue-starts.ts";
@@ -233,7 +233,7 @@ function toState({ circuit, lane, ...subscription }: StateRow): DispatchState {
   return {
     subscription: {
       ...subscription,
-      destination: toDestination(subscription.destination) as PushDestination,
+      destination: subscription.destination as PushDestination,
     },
     circuit,
     lane,

@@ -256,7 +256,7 @@ COMMENT ON COLUMN delivery.delivery.event_hash IS 'A hash of source and event_id
 COMMENT ON COLUMN delivery.delivery.coalesce_key IS 'A hash of source and subject, if the subscription coalesces.';
 COMMENT ON COLUMN delivery.delivery.event_type IS 'Only for a tenant''s delivery, which is hidden and cancelled if the type stops being public.';
 COMMENT ON COLUMN delivery.delivery.is_erased IS 'Its event was erased, so it is not sent again and its attempts keep no text of the receiver.';
-COMMENT ON COLUMN delivery.delivery.age_from IS 'When its event was accepted or recorded, or a recovery or retry queued it, but not before the end of its delay. Weir 0.6 and earlier can leave it null.';
+COMMENT ON COLUMN delivery.delivery.age_from IS 'When its event was accepted or recorded, or a recovery or retry queued it, but not before the end of its delay. Every delivery has one.';
 COMMENT ON COLUMN delivery.delivery.suspicion IS 'IN_RUN while it is leased in a run of its order key. After a pull lease has expired: RUN_EXPIRED, SUSPECTED, or ISOLATED if it is handed out alone.';
 COMMENT ON COLUMN delivery.delivery.not_before IS 'The end of its delay or postponement. Once it is first of its order key, also the time until which it waited behind such a delivery.';
 COMMENT ON COLUMN delivery.delivery.cancelled_at IS 'When it was cancelled, if it was leased then. It finishes only when the lease ends, and an undo finds it by either time.';

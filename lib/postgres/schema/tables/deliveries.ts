@@ -26,7 +26,6 @@ import {
 } from "../../db/drizzle.ts";
 import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
-import { destinationColumn } from "../destination.ts";
 
 // migrations/0038_subscriptions.sql describes the columns.
 
@@ -50,7 +49,7 @@ export const subscriptions = schema.table("subscription", {
   lateAfterMs: bigint("late_after_ms", { mode: "number" }),
   expectEveryMs: bigint("expect_every_ms", { mode: "number" }),
   failureEvents: boolean("failure_events").notNull().default(false),
-  destination: destinationColumn().notNull(),
+  destination: jsonb().$type<SubscriptionSpec["destination"]>().notNull(),
   secrets: bytea(),
   state: text().$type<SubscriptionState>().notNull().default("ACTIVE"),
   disabledReason: text("disabled_reason"),

@@ -73,7 +73,7 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   },
   "weir.subscriptions.open_circuits": {
     unit: "{subscription}",
-    help: "Subscriptions whose circuit breaker is open or half open, by the subscription's state.",
+    help: "Subscriptions whose circuit breaker is open, by the subscription's state.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.deliveries.backlog": {
