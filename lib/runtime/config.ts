@@ -184,7 +184,7 @@ function misspellingsOf(setting: Setting, env: Environment): readonly string[] {
     .filter(({ name, meant }) => {
       const value = env[name]?.trim();
       if (meant !== setting.name || !value) return false;
-      return distance(name, meant) === 1 || setting.schema.safeParse(value).success;
+      return editDistance(name, meant) === 1 || setting.schema.safeParse(value).success;
     })
     .map(({ name }) => name);
 }
