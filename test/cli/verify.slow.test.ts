@@ -18,6 +18,7 @@ import {
 } from "../support/deliveries/fixture.ts";
 import { blocksOf } from "../support/markdown.ts";
 import {
+  AS_WATCHED,
   type Application,
   begin,
   createApplication,
@@ -317,7 +318,7 @@ test("an effect that may be held up on its way is unknown", async () => {
   expect(await verify(orders)).toMatchObject(doubts(/outboxes\/billing, which is unavailable/));
   await billing.owner.query("alter table weir.away rename to outbox");
   await billing.owner.query(`revoke delete on weir.outbox from ${new URL(billing.relayUrl).username}`);
-  await record(billing.app, { id: "bad", extensions: { Bad: [1] } });
+  await record(billing.app, { id: "bad", extensions: { ...AS_WATCHED, Bad: [1] } });
   expect(await verify(orders)).toMatchObject(doubts(/outboxes\/billing, which is behind/));
   await billing.owner.query(billing.grants.join("\n"));
   await expect.poll(() => verify(orders)).toMatchObject(doubts(/poisoned/));

@@ -5,7 +5,7 @@ import { DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { type Application, createApplication } from "../support/outbox/application.ts";
+import { AS_WATCHED, type Application, createApplication } from "../support/outbox/application.ts";
 import { type Clients, createClients } from "../support/server/clients.ts";
 import { publish, publishRejected, sql } from "../support/server/poison.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
@@ -88,7 +88,7 @@ describe("outboxes", () => {
         JSON.stringify({ note: HOSTILE_HTML }),
         id,
         id,
-        JSON.stringify({ "Not Valid": HOSTILE_HTML }),
+        JSON.stringify({ ...AS_WATCHED, "Not Valid": HOSTILE_HTML }),
       ]);
     await expect.poll(() => application.count("poisoned")).toBe(2);
 

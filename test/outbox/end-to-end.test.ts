@@ -18,7 +18,13 @@ import { blocksOf } from "../support/markdown.ts";
 import { queryOnce } from "../support/postgres/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Application, begin, createApplication, record } from "../support/outbox/application.ts";
+import {
+  AS_WATCHED,
+  type Application,
+  begin,
+  createApplication,
+  record,
+} from "../support/outbox/application.ts";
 
 const parent = "outboxes/shop";
 const LONG_SUBJECT = "s".repeat(100);
@@ -63,7 +69,7 @@ describe("before any worker relays the outbox", () => {
   beforeAll(async () => {
     for (const id of ["a", "b", "c"]) await record(shop.app, { id, subject: id });
     await record(shop.app, { id: "long", subject: LONG_SUBJECT });
-    await record(shop.app, { id: "bad", extensions: { "Bad\u001b[2J": [1] } });
+    await record(shop.app, { id: "bad", extensions: { ...AS_WATCHED, "Bad\u001b[2J": [1] } });
   });
 
   it("reports the backlog, and an outbox that cannot be read without failing", async () => {
@@ -312,7 +318,11 @@ describe("with a default worker", () => {
 
   it("stores a poisoned event once it is corrected as the manual says", async () => {
     const time = new Date().toISOString().replace("Z", "123Z");
-    const name = await record(shop.app, { id: "typo", time, extensions: { customerId: "7", tags: "eu" } });
+    const name = await record(shop.app, {
+      id: "typo",
+      time,
+      extensions: { ...AS_WATCHED, customerId: "7", tags: "eu" },
+    });
     await expect.poll(() => shop.count("poisoned"), { timeout: 20_000 }).toBe(1);
     const [entry] = (await shop.owner.query("select seq from weir.poisoned")).rows;
     expect((await cli("outbox", "get", entryOf(entry.seq))).stdout).toMatch(/Error.*customerId/);

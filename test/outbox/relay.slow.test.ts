@@ -8,7 +8,13 @@ import { deleteExpiredEntries } from "#postgres/outbox/retention.ts";
 import { retryDelay } from "../../workers/outbox/pass.ts";
 import { type Broker, openBroker } from "../support/kafka/broker.ts";
 import { startProxy } from "../support/kafka/proxy.ts";
-import { type Application, begin, createApplication, record } from "../support/outbox/application.ts";
+import {
+  AS_WATCHED,
+  type Application,
+  begin,
+  createApplication,
+  record,
+} from "../support/outbox/application.ts";
 import {
   openDatabase,
   PARTITIONS,
@@ -265,16 +271,19 @@ describe("rejected entries", () => {
     const cases = {
       "'t', 'not a uri'": "URI-reference",
       "'t', '/a', id => ''": "id may not be empty",
-      "'t', '/b', extensions => '[1]'": "must be a JSON object",
-      [`'t', '/c', extensions => '{"n": 1.5}'`]: "32-bit integer",
-      [`'t', '/d', extensions => '{"id": "x"}'`]: "more than once",
+      "'t', '/b'": "must be a JSON object",
+      "'t', '/c'": "32-bit integer",
+      "'t', '/d'": "more than once",
       "'t', '/e', occurred_at => 'infinity'": "time",
       "'t', '/f', occurred_at => '0044-03-15 BC'": "time",
       "'t', '/g', to_jsonb(repeat('x', 2000000))": "the limit is 1048576",
       "'t', '/h', subject => repeat('x', 5000000)": "the limit is 1048576",
       "'weir.outbox.poisoned', 'not valid'": "URI-reference",
     };
-    for (const args of Object.keys(cases)) await shop.app.query(`select weir.record_event(${args})`);
+    for (const args of Object.keys(cases))
+      await shop.app.query(`select weir.record_event(${args}, extensions => $1)`, [AS_WATCHED]);
+    await shop.owner.query(`update weir.outbox set extensions = given::jsonb
+      from (values ('/b', '[1]'), ('/c', '{"n": 1.5}'), ('/d', '{"id": "x"}')) as invalid (name, given) where source = name`);
     await record(shop.app, { id: "behind an invalid one", source: "/a" });
     await using _ = relay({ retryDelayMs: 60_000 });
     await expect.poll(() => shop.count("outbox")).toBe(0);
@@ -294,7 +303,7 @@ describe("a sequence that has fallen behind", () => {
     for (const round of [1, 2]) {
       await restart();
       await shop.app.query(
-        `select weir.record_event('t', 'not valid');
+        `select weir.record_event('t', 'not valid', extensions => '${JSON.stringify(AS_WATCHED)}');
         select weir.record_event('t', '/shop', subject => 'k', id => '${round}-' || n) from generate_series(1, 9) n`,
       );
       await expectPublished(10 * round);

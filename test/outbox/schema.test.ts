@@ -7,6 +7,7 @@ import { loadConfig } from "#runtime/config.ts";
 
 import {
   type Application,
+  AS_WATCHED,
   begin,
   createApplication,
   noticesOf,
@@ -42,7 +43,9 @@ describe("record_event", () => {
     );
     await fc.assert(
       fc.asyncProperty(text, text, async (source, id) => {
-        expect(await record(shop.app, { source, id })).toBe(formatEventName(source, id));
+        expect(await record(shop.app, { source, id, extensions: AS_WATCHED })).toBe(
+          formatEventName(source, id),
+        );
       }),
     );
   });
@@ -83,7 +86,7 @@ describe("record_event", () => {
 });
 
 describe("an event that can never be published", () => {
-  it("raises a warning for exactly the events that every relay rejects", async () => {
+  it("raises an error for exactly the events that every relay rejects", async () => {
     const usually = <T>(usual: T, ...others: fc.Arbitrary<T>[]): fc.Arbitrary<T> =>
       fc.oneof({ arbitrary: fc.constant(usual), weight: 5 * others.length }, ...others);
     const from = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 5 });
@@ -115,6 +118,7 @@ describe("an event that can never be published", () => {
       "time",
       "data",
       "dataschema",
+      "weiridempotencykey",
       "n".repeat(257),
     );
     const value = fc.oneof(uri, text, fc.constantFrom(null, true, 1.5, -(2 ** 31), 2 ** 31, [], {}));
@@ -138,7 +142,7 @@ describe("an event that can never be published", () => {
           { ...given, time: "2026-01-01T00:00:00Z", data: null },
           HIGHEST_LIMITS,
         );
-        expect(await noticesOf(shop.app, call, values)).toHaveLength(ok ? 0 : 1);
+        expect(await noticesOf(shop.app, call, values).catch(({ code }) => code)).toEqual(ok ? [] : "22023");
       }),
       { numRuns: 600 },
     );
@@ -153,11 +157,17 @@ describe("an event that can never be published", () => {
       "'/shop', extensions => (select jsonb_object_agg(n, n) from generate_series(1, 257) n)",
       "at most 256 extensions",
     ],
-  ])("is recorded with a warning, or is an error in strict mode: %s", async (args, problem) => {
-    const call = `select weir.record_event('t', ${args})`;
-    expect(await noticesOf(shop.app, call)).toEqual([expect.stringContaining(problem)]);
+  ])("is an error: %s", async (args, problem) => {
+    await expect(shop.app.query(`select weir.record_event('t', ${args})`)).rejects.toThrow(problem);
+    expect(await shop.count("outbox")).toBe(0);
+  });
+
+  it("fails a write to a watched table only in strict mode", async () => {
+    await run("create table notes (id text primary key); select weir.watch_table('notes', '/shop', 'note')");
+    const write = `set local weir.extensions = '{"customerId": "c1"}'; insert into notes values (random())`;
+    expect(await noticesOf(shop.owner, write)).toEqual([expect.stringContaining("customerId")]);
     await run("select weir.set_strict(true)");
-    await expect(shop.app.query(call)).rejects.toThrow(problem);
+    await expect(run(write)).rejects.toThrow("customerId");
     await run("select weir.set_strict(false)");
     expect(await shop.count("outbox")).toBe(1);
   });

@@ -29,7 +29,7 @@ begin
 end
 $function$;
 
--- Chooses whether recording an event that can never be published is an error or a warning.
+-- Chooses whether a watched table's event that can never be published is an error or a warning.
 create or replace function weir.set_strict(enabled boolean) returns void language plpgsql strict ${SAFE_SEARCH_PATH}
 as $function$
 begin

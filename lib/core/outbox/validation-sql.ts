@@ -1,4 +1,5 @@
 import { URI_PATTERNS } from "../encoding/uri.ts";
+import { IDEMPOTENCY_KEY_EXTENSION as KEY, MAX_IDEMPOTENCY_KEY_BYTES } from "../idempotency-key.ts";
 import { HIGHEST_LIMITS } from "./recorded-event.ts";
 import { literal, SAFE_SEARCH_PATH } from "./sql-parts.ts";
 
@@ -32,11 +33,12 @@ create or replace function weir.attribute_problem(name text, value text) returns
 as $function$
 declare
   max_bytes integer := case name when 'id' then ${idBytes} when 'source' then ${sourceBytes}
-    when 'subject' then ${subjectBytes} when 'type' then ${typeBytes} else ${attributeValueBytes} end;
+    when 'subject' then ${subjectBytes} when 'type' then ${typeBytes}
+    when '${KEY}' then ${MAX_IDEMPOTENCY_KEY_BYTES} else ${attributeValueBytes} end;
   checked text collate "C" := value;
 begin
   return name || case
-    when checked = '' and name in ('id', 'source', 'type', 'subject') then ' may not be empty'
+    when checked = '' and name in ('id', 'source', 'type', 'subject', '${KEY}') then ' may not be empty'
     when length(convert_to(checked, 'UTF8')) > max_bytes then ' may have at most ' || max_bytes || ' bytes'
     when checked ~ ${FORBIDDEN}
       then ' may not contain control characters or Unicode noncharacters'
@@ -64,7 +66,8 @@ begin
   end if;
   -- A few short strings with ordinary names, as most events have, need no loop.
   if length(extensions::text) <= ${attributeNameBytes} and extensions::text collate "C" ~ ${PLAIN_EXTENSIONS}
-    and not jsonb_exists_any(extensions, '{${CORE_NAMES},data,dataschema}') then
+    and not jsonb_exists_any(extensions, '{${CORE_NAMES},data,dataschema}')
+    and extensions ->> '${KEY}' is distinct from '' then
     return null;
   end if;
   for name, value in select * from jsonb_each(extensions) loop
@@ -100,8 +103,8 @@ $function$;
 `;
 
 /**
- * PL/pgSQL statements that report an event that can never be published. They read the arguments of
- * `weir.record_event_bytes`, and `payload`. A usual event takes one pattern match.
+ * PL/pgSQL statements that reject an event that can never be published. They read the arguments of
+ * `weir.record_event_bytes`, `payload` and `is_numbered`. A usual event takes one pattern match.
  */
 export const CHECK_EVENT_SQL: string = `problem := coalesce(
     case when (
@@ -116,5 +119,9 @@ export const CHECK_EVENT_SQL: string = `problem := coalesce(
     case when occurred_at < '0001-01-01Z' or occurred_at >= '10000-01-01Z' then 'its time must be in the years 1 to 9999'
       when length(payload) > ${eventBytes} then 'it may have at most ${eventBytes} bytes' end);
   if problem is not null then
+    -- Only the events of watched tables are numbered. Their writers did not ask for an event, and cannot correct it.
+    if is_numbered is not true then
+      raise exception 'The event can never be published: %.', problem using errcode = 'invalid_parameter_value';
+    end if;
     perform weir.report_problem('The event can never be published: ' || problem, 'It will be set aside as poisoned.');
   end if;`;

@@ -6,7 +6,7 @@ import { migrate } from "#event-store/setup.ts";
 import { probe } from "#postgres/db/health/probe.ts";
 
 import { openBroker } from "../../support/kafka/broker.ts";
-import { createApplication, record } from "../../support/outbox/application.ts";
+import { AS_WATCHED, createApplication, record } from "../../support/outbox/application.ts";
 import { PARTITIONS, readEvents, startRelay } from "../../support/outbox/relays.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
@@ -55,7 +55,7 @@ it.for([14, 19] as const)(
     await shop.owner.query(`create table public.orders (id text primary key);
     select weir.watch_table('public.orders', '/shop', 'order'); insert into public.orders values ('grün')`);
     await record(shop.app, { id: "a", subject: "grün", time: "2026-02-03T04:05:06.789Z" });
-    await record(shop.app, { id: "invalid", extensions: { "Not-A-Name": "x" } });
+    await record(shop.app, { id: "invalid", extensions: { ...AS_WATCHED, "Not-A-Name": "x" } });
     {
       await using _ = startRelay({ broker, topic, url: shop.relayUrl });
       // The third event reports the poisoned entry.

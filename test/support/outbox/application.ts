@@ -113,6 +113,9 @@ export interface Sketch {
   readonly time?: string;
 }
 
+/** The extensions with which an invalid event is recorded as a watched table's would be, instead of being rejected. */
+export const AS_WATCHED: object = { sequence: { next: true } };
+
 /** Records an event, and returns its name. */
 export async function record(client: pg.Pool | pg.ClientBase, event: Sketch): Promise<string> {
   const { id, subject, source = "/shop", extensions, time } = event;
