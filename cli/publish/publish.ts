@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 
+import { deriveKey, IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
 import {
   type CloudEvent,
   cloudEvent,
@@ -73,10 +74,6 @@ async function publish(options: Options): Promise<number> {
   const time = options.time === undefined ? new Date().toISOString() : formatTimestamp(options.time);
   const event = eventOf(options, id, time);
   const { url, client } = connect(options, createWeirClient);
-  if (options.id !== undefined && options.time === undefined && !("weiridempotencykey" in event.attributes))
-    process.stderr.write(
-      "Warning: --id alone does not deduplicate, because each run adds the current time. To make the command safe to run again, also pass a fixed --time, or --idempotency-key.\n",
-    );
   try {
     const { receipt } = await client.ingest.createEvent(
       { event, ...(options.wait && { waitFor: Stage.STORED }) },
@@ -107,7 +104,7 @@ async function publish(options: Options): Promise<number> {
     return 1;
   } catch (error) {
     const code = reportFailure(error, `weir publish at ${url}`);
-    if (options.idempotencyKey === undefined && hasCode(weirErrorOf(error), ...UNCERTAIN_CODES)) {
+    if (!(IDEMPOTENCY_KEY_EXTENSION in event.attributes) && hasCode(weirErrorOf(error), ...UNCERTAIN_CODES)) {
       const sameId = options.id === undefined ? `--id ${id} ` : "";
       process.stderr.write(`To retry without storing the event twice, add: ${sameId}--time ${time}\n`);
     }
@@ -136,11 +133,8 @@ async function explainNotStored(client: WeirClient, name: string, position: LogP
     : `The event is not stored yet. To follow it, run: ${where}`;
 }
 
-function eventOf(
-  { source, type, subject, data, contentType, idempotencyKey, ext = [] }: Options,
-  id: string,
-  time: string,
-): CloudEvent {
+function eventOf(options: Options, id: string, time: string): CloudEvent {
+  const { source, type, subject, data, contentType, idempotencyKey, ext = [] } = options;
   if (data !== undefined && contentType === undefined && !isJson(data))
     throw new UsageError("--data is not valid JSON. For other text, add --content-type text/plain.");
   const extensions = new Map<string, string>();
@@ -151,6 +145,9 @@ function eventOf(
     if (extensions.has(name)) throw new UsageError(`The extension ${name} is given more than once.`);
     extensions.set(name, value!);
   }
+  const hasKey = idempotencyKey !== undefined || extensions.has(IDEMPOTENCY_KEY_EXTENSION);
+  if (options.id !== undefined && options.time === undefined && !hasKey)
+    extensions.set(IDEMPOTENCY_KEY_EXTENSION, deriveKey(type, subject, id));
   const datacontenttype = contentType ?? (data === undefined ? undefined : "application/json");
   try {
     return cloudEvent({

@@ -1,3 +1,5 @@
+import { sha256 } from "./encoding/sha256.ts";
+import { encoder } from "./encoding/utf8.ts";
 import { type CloudEvent } from "./event.ts";
 
 /** The extension attribute that holds an event's idempotency key. */
@@ -13,3 +15,15 @@ export const MAX_IDEMPOTENCY_KEY_BYTES = 256;
 export function idempotencyKeyOf({ extensions }: Pick<CloudEvent, "extensions">): string | undefined {
   return extensions.get(IDEMPOTENCY_KEY_EXTENSION) || undefined;
 }
+
+/**
+ * The key of an event whose producer gave an id, but neither a time nor a key. It is a hash, so that a long id fits. Stored
+ * events have it, and the Python package and `weir.record_event` repeat it, so it must not change.
+ */
+export function deriveKey(type: string, subject: string | undefined, id: string): string {
+  // No valid attribute has a line break.
+  return `weir-${sha256(encoder.encode(`${type}\n${subject ?? ""}\n${id}`)).slice(0, 32)}`;
+}
+
+/** The form that is reserved for the results of {@link deriveKey}. */
+export const DERIVED_KEY: RegExp = /^weir-[0-9a-f]{32}$/;

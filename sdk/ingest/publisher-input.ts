@@ -1,10 +1,9 @@
 import { create } from "@bufbuild/protobuf";
-import { dataErrorOf, fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
+import { dataErrorOf, fromNewEvent, type NewEvent, withDerivedKey } from "../cloudevents/plain-event.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { normalizeRequest } from "../rpc/request.ts";
 import { SchemaMismatch } from "../schemas/data.ts";
 import type { SchemaOptions } from "../schemas/schema.ts";
-import { warnOfBareId } from "./id-warning.ts";
 import { PublishError } from "./publish-error.ts";
 
 // What real and test publishers accept.
@@ -22,11 +21,9 @@ export const PUBLISHER_KEYS: readonly string[] = [
   "signal",
 ];
 
-/** Like `fromNewEvent`, and warns if the event's id will not deduplicate it. */
+/** Like `fromNewEvent`, with the key that the event's id calls for. */
 export function fromPublishedEvent(event: NewEvent, options: SchemaOptions): CloudEvent {
-  const message = fromNewEvent(event, options);
-  warnOfBareId(event, options);
-  return message;
+  return fromNewEvent(withDerivedKey(event), options);
 }
 
 /** Returns the message to send for a plain event or a message. If the event is invalid, returns the error instead. */

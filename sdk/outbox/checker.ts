@@ -4,8 +4,7 @@ import type { CloudEvent } from "../../lib/core/event.ts";
 import { checkKeys } from "../checks.ts";
 import { EVENT_KEYS } from "../cloudevents/cloud-event.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
-import { fromNewEvent, type NewEvent } from "../cloudevents/plain-event.ts";
-import { warnOfBareId } from "../ingest/id-warning.ts";
+import { fromNewEvent, type NewEvent, withDerivedKey } from "../cloudevents/plain-event.ts";
 import { activeTraceContext } from "../ingest/trace-context.ts";
 import { checkSchemaOptions, SCHEMA_KEYS, type SchemaOptions } from "../schemas/schema.ts";
 
@@ -44,8 +43,7 @@ export function createChecker(options: OutboxOptions): Checker {
     checkKeys(event, EVENT_KEYS);
     const { id = crypto.randomUUID(), extensions: own } = event;
     const extensions = own?.["traceparent"] === undefined ? { ...own, ...activeTraceContext() } : own;
-    const decoded = decodeMessage(fromNewEvent({ ...event, id, extensions }, options));
-    warnOfBareId(event, options);
+    const decoded = decodeMessage(fromNewEvent({ ...withDerivedKey(event), id, extensions }, options));
     const violations = checkAdmission(decoded, Date.now(), limits);
     if (violations.length === 0) return decoded;
     const problems = violations.map(({ description }) => description).join(" ");

@@ -2,20 +2,24 @@ import { encodeBase64 } from "../../lib/core/encoding/base64.ts";
 import type { RecordedEvent } from "../../lib/core/outbox/recorded-event.ts";
 import type { Statement } from "../outbox-transaction.ts";
 
-/** An event for `weir.record_event_bytes`, which fills in an id or a time that is null. */
+/** An event for `weir.record_event_bytes`. The database fills in an id or a time that is null. */
 export interface NewEntry extends Omit<RecordedEvent, "id" | "time"> {
   readonly id: string | null;
   readonly time: string | null;
 }
 
-/** Every value is sent as text, so that no driver re-encodes it. The Python SDK has the same statement. */
+/**
+ * Every value is sent as text, so that no driver re-encodes it. It always passes a time, because the function would otherwise
+ * derive a key from an id that the SDK has made up. The Python SDK has the same statement.
+ */
 const RECORD_ONE =
   "select weir.record_event_bytes($1::text, $2::text, decode($3::text, 'base64'), $4::text, $5::text, $6::text, " +
-  "$7::text::jsonb, $8::text::timestamptz) as name";
+  "$7::text::jsonb, coalesce($8::text::timestamptz, clock_timestamp())) as name";
 
 /** PostgreSQL calls a volatile function of the select list in the order of `order by`. */
 const RECORD_ALL = `select count(name)::text from (
-  select weir.record_event_bytes(type, source, decode(data, 'base64'), datacontenttype, subject, id, extensions, time) as name
+  select weir.record_event_bytes(type, source, decode(data, 'base64'), datacontenttype, subject, id, extensions,
+    coalesce(time, clock_timestamp())) as name
   from rows from (json_to_recordset($1::text::json) as (
     type text, source text, data text, datacontenttype text, subject text, id text, extensions jsonb, time timestamptz
   )) with ordinality

@@ -316,6 +316,49 @@ describe("with a default worker", () => {
     ]);
   });
 
+  it("stores an id without a time once, whoever makes the event, and explains a conflict", async () => {
+    const event = { source: "/twice", type: "placed", subject: "grün", id: "order-17" };
+    const name = (await client.publish(event)).name;
+    await stored(name);
+    expect((await client.get(name)).extensions).toMatchObject({
+      weiridempotencykey: "weir-09c3d42c98678ed1188469cd65a10d82",
+    });
+    const flags = Object.entries(event).flatMap(([key, value]) => [`--${key}`, value]);
+    expect((await cli("publish", ...flags, "--wait")).stderr).toContain("duplicate");
+
+    using tx = await begin(shop.owner);
+    await tx.query("select weir.record_event('placed', '/twice', subject => 'grün', id => 'order-17')");
+    await createOutbox().record(tx, event);
+    const { extensions } = await client.get(name);
+    await createOutbox().record(tx, { source: "/twice", type: "copied", extensions });
+    const others = [{ type: "shipped" }, { id: "x".repeat(512) }, { id: undefined }, { time: new Date() }];
+    await createOutbox().recordAll(
+      tx,
+      others.map((change) => ({ ...event, ...change })),
+    );
+    const keys =
+      "select extensions ->> 'weiridempotencykey' as key from weir.outbox where source = '/twice' order by seq";
+    const [same, other] = [
+      "weir-09c3d42c98678ed1188469cd65a10d82",
+      expect.stringMatching(/^weir-(?!09c3d42c)/),
+    ];
+    expect((await tx.query(keys)).rows.map(({ key }) => key)).toEqual([
+      same,
+      same,
+      null,
+      other,
+      other,
+      null,
+      null,
+    ]);
+    await tx.query("rollback");
+
+    await client.publish({ ...event, data: { total: 2 } });
+    await expect
+      .poll(async () => (await cli("dead-letters", "list", "--json")).stdout, { timeout: 20_000 })
+      .toContain("leave the id out");
+  });
+
   it("stores a poisoned event once it is corrected as the manual says", async () => {
     const time = new Date().toISOString().replace("Z", "123Z");
     const name = await record(shop.app, {

@@ -19,9 +19,6 @@ watchFile(file, readFileSync(file, "utf8").includes("INSTALL_MS") ? INSTALL_MS :
 
 fc.configureGlobal({ seed: SEED });
 
-// The SDK gives this warning once in a process, so otherwise the order of the files would decide which test gets it.
-Reflect.set(globalThis, Symbol.for("weir.hasWarnedOfBareId"), true);
-
 // The next file may run in the same process.
 afterAll(() => void vi.useRealTimers().unstubAllEnvs().restoreAllMocks());
 // Node.js otherwise writes the cache on exit, so each process of a first run would strip and compile the same modules.

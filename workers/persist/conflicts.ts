@@ -1,5 +1,6 @@
 import { formatEventName } from "#core/event-name.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { deriveKey, idempotencyKeyOf } from "#core/idempotency-key.ts";
 import { type FullKey } from "#core/store/writer.ts";
 import { withNewId } from "#event-log/dead-letters/conflicts.ts";
 import { type ApplyList } from "#postgres/erasures/list.ts";
@@ -26,10 +27,14 @@ export function createConflictCheck(
  * @param first the stored event, if the conflict has its idempotency key and another id or time.
  */
 export function describeConflict(conflict: StoredEvent, first: FullKey | undefined): string {
-  const { source, id } = conflict.event;
+  const { source, id, type, subject } = conflict.event;
+  const isDerived = first !== undefined && idempotencyKeyOf(conflict.event) === deriveKey(type, subject, id);
   const shared = first === undefined ? "source, id and time" : "idempotency key";
   return (
     `A different event with the same ${shared} is already stored: ${formatEventName(source, first?.eventId ?? id)}. ` +
+    (isDerived
+      ? "The key comes from the event's type, subject and id. If these are separate events, leave the id out when you publish them. "
+      : "") +
     `A replay stores this one with the id ${JSON.stringify(withNewId(conflict, { idCoversKept: true }).event.id)}.`
   );
 }

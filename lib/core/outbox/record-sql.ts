@@ -1,3 +1,4 @@
+import { IDEMPOTENCY_KEY_EXTENSION as KEY } from "../idempotency-key.ts";
 import { SAFE_SEARCH_PATH } from "./sql-parts.ts";
 import { BUCKETS } from "./tables-sql.ts";
 import { CHECK_EVENT_SQL } from "./validation-sql.ts";
@@ -34,6 +35,10 @@ begin
       case when type <> '' then 'source' else 'type' end
       using errcode = 'invalid_parameter_value';
   end if;
+  if id is not null and occurred_at is null and extensions ->> '${KEY}' is null then
+    extensions := coalesce(nullif(extensions, 'null'), '{}') || jsonb_build_object('${KEY}',
+      'weir-' || left(encode(sha256(convert_to(concat(type, chr(10), subject, chr(10), id), 'UTF8')), 'hex'), 32));
+  end if;
   id := coalesce(id, gen_random_uuid()::text);
   loop
     number := nextval('weir.outbox_seq');
@@ -61,7 +66,7 @@ end
 $function$`;
 }
 
-/** Creates `weir.record_event` and `weir.record_event_bytes`. They must agree with event-name.ts. */
+/** Creates `weir.record_event` and `weir.record_event_bytes`. They must agree with event-name.ts and idempotency-key.ts. */
 export const RECORD_FUNCTIONS_SQL: string = `
 create or replace function weir.percent_encode(value text) returns text language sql stable strict as $function$
   select string_agg(

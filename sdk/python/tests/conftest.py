@@ -23,15 +23,11 @@ from uuid import uuid4
 import pytest
 
 import weir
-from weir._new_event import bare_id_lock
 from weir.gen.google.rpc.error_details_pb import ErrorInfo
 from weir.gen.weir.v1.delivery_pb import AckDeliveriesRequest, PullDeliveriesRequest
 
 # In seconds. It only ends a test that hangs.
 LIMIT = 60
-
-# This warning comes once in a process, so otherwise the order of the tests would decide which one gets it.
-bare_id_lock.acquire()
 
 
 @dataclass

@@ -48,7 +48,9 @@ def test_a_cause_becomes_the_same_extensions_as_in_typescript(client: weir.Clien
     client.publish({"source": source, "type": "t", "id": "2", "caused_by": first})
     own = {**first.extensions, "correlationid": "own"}
     client.publish({"source": source, "type": "t", "id": "3", "caused_by": first, "extensions": own})
-    assert {each.id: each.extensions for each in stored(client, source, 3)} == {
+    found = {each.id: dict(each.extensions) for each in stored(client, source, 3)}
+    assert len({extensions.pop("weiridempotencykey") for extensions in found.values()}) == 3
+    assert found == {
         "1": {"causationid": "grün", "weircausationsource": "/shop", "correlationid": hashed},
         "2": {"causationid": "1", "weircausationsource": source, "correlationid": hashed},
         "3": {"causationid": "1", "weircausationsource": source, "correlationid": "own"},

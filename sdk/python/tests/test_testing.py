@@ -89,3 +89,12 @@ def test_a_recorded_event_can_be_signed_with_an_id_and_a_time() -> None:
         Webhook(SECRET).verify(*request)
     with pytest.raises(ValueError, match="whsec_"):
         sign_webhook(EVENT, "secret")
+
+
+def test_only_an_id_without_a_time_or_key_gets_a_derived_key() -> None:
+    client = create_test_client()
+    bare: weir.NewEvent = {"source": "/shop", "type": "placed", "subject": "grün"}
+    event: weir.NewEvent = {**bare, "id": "order-17"}
+    client.publish_all([event, bare, {**event, "time": datetime.now(UTC)}, {**event, "idempotency_key": "own"}])
+    keys = [each.extensions.get("weiridempotencykey") for each in client.published]
+    assert keys == ["weir-09c3d42c98678ed1188469cd65a10d82", None, None, "own"]

@@ -40,11 +40,11 @@ class AsyncClient(BaseClient):
 
     async def publish(self, event: NewEvent, *, retry_for: float = 30) -> Receipt:
         """Like `Client.publish`. If the task is cancelled, the event may have been published."""
-        return (await self._send(Publication([event], retry_for, self._has_succeeded, self._log))).receipt()
+        return (await self._send(Publication([event], retry_for, self._has_succeeded))).receipt()
 
     async def publish_all(self, events: Iterable[NewEvent], *, retry_for: float = 30) -> list[Receipt]:
         """Like `Client.publish_all`. If the task is cancelled, any of the events may have been published."""
-        return (await self._send(Publication(events, retry_for, self._has_succeeded, self._log))).receipts()
+        return (await self._send(Publication(events, retry_for, self._has_succeeded))).receipts()
 
     async def _send(self, publication: Publication) -> Publication:
         loop, queues = asyncio.get_running_loop(), self._queues

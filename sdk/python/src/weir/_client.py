@@ -49,7 +49,7 @@ class Client(BaseClient):
         `retry_for` seconds. Raises a TypeError or ValueError for a value that cannot be sent, and a PublishError for
         any other failure.
         """
-        return self._send(Publication([event], retry_for, self._has_succeeded, self._log)).receipt()
+        return self._send(Publication([event], retry_for, self._has_succeeded)).receipt()
 
     def publish_all(self, events: Iterable[NewEvent], *, retry_for: float = 30) -> list[Receipt]:
         """Publishes events like `publish`, but in batches. Events with the same partition key reach the log in order.
@@ -60,7 +60,7 @@ class Client(BaseClient):
         still sent, and a BatchError at the end has the result of each event. The method gives up after `retry_for`
         seconds without progress.
         """
-        return self._send(Publication(events, retry_for, self._has_succeeded, self._log)).receipts()
+        return self._send(Publication(events, retry_for, self._has_succeeded)).receipts()
 
     def _send(self, publication: Publication) -> Publication:
         while publication.queue:

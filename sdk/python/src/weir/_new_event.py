@@ -4,13 +4,13 @@ import json
 import math
 import re
 import sys
-import threading
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from datetime import UTC, date, datetime, timedelta
 from datetime import time as time_of_day
 from decimal import Decimal
 from enum import Enum
+from hashlib import sha256
 from typing import Any, Literal, Required, TypedDict
 from uuid import UUID, uuid4
 
@@ -18,7 +18,6 @@ from protobuf import Oneof
 from protobuf.wkt import Timestamp
 
 from ._causes import Cause, cause_extensions
-from ._log import Log
 from ._orm_rows import load_rows
 from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
@@ -33,7 +32,7 @@ class NewEvent(TypedDict, total=False):
     type: Required[str]
     """What happened, such as "com.acme.order.placed"."""
     id: str
-    """Default: a random UUID. An id deduplicates the event only together with a fixed `time`."""
+    """Default: a random UUID. Without a time or a key, events with the same source, type, subject and id are one."""
     time: datetime | str
     """A datetime with a time zone, or RFC 3339 text. It is sent in UTC. Default: now."""
     subject: str | None
@@ -58,24 +57,32 @@ class NewEvent(TypedDict, total=False):
     specversion: Literal["1.0"]
 
 
+DERIVED_KEY = re.compile("weir-[0-9a-f]{32}")
 ENCODER = json.JSONEncoder(ensure_ascii=False)
 KEYS = list(NewEvent.__annotations__)
 RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
-# Whoever warns takes it, and never releases it.
-bare_id_lock = threading.Lock()
+
+def with_derived_key(event: NewEvent) -> NewEvent:
+    """Gives an event that has an id, but neither a time nor a key, the key that makes a repeat a duplicate.
+
+    The TypeScript SDK and the outbox's SQL functions derive the same key. `to_message` rejects an invalid event.
+    """
+    if not isinstance(event, Mapping) or not isinstance(extensions := event.get("extensions", {}), Mapping):
+        return event
+    key = extensions.get("weiridempotencykey")
+    # A handler that copies its event's extensions would otherwise publish a conflict with that event.
+    if isinstance(key, str) and DERIVED_KEY.fullmatch(key) and key != derive_key(event):
+        event, key = {**event, "extensions": {**extensions, "weiridempotencykey": None}}, None
+    if "id" not in event or "time" in event or key is not None or event.get("idempotency_key") is not None:
+        return event
+    return {**event, "idempotency_key": derive_key(event)}
 
 
-def warn_of_bare_id(event: NewEvent, log: Log) -> None:
-    """Warns, once in a process, of a valid event whose id will not deduplicate it."""
-    if "id" not in event or "time" in event:
-        return
-    has_key = event.get("idempotency_key") or event.get("extensions", {}).get("weiridempotencykey")
-    if not has_key and bare_id_lock.acquire(blocking=False):
-        log.warn(
-            "An event has an id but no time, so it gets the current time, and sending it again creates a second event. "
-            "To deduplicate it, also set a fixed time, or an idempotency_key."
-        )
+def derive_key(event: NewEvent) -> str:
+    # Unlike formatting, join takes the value of a string enum.
+    parts = [part if isinstance(part := event.get(name), str) else "" for name in ("type", "subject", "id")]
+    return "weir-" + sha256("\n".join(parts).encode(errors="replace")).hexdigest()[:32]
 
 
 def with_id_and_time(event: NewEvent) -> NewEvent:

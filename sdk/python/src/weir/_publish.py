@@ -8,8 +8,7 @@ from typing import Literal
 from connectrpc.code import Code
 
 from ._errors import TRANSIENT_CODES, WeirError, backoff, error_of_status, is_retryable
-from ._log import Log
-from ._new_event import NewEvent, to_message, warn_of_bare_id, with_id_and_time
+from ._new_event import NewEvent, to_message, with_derived_key, with_id_and_time
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_pb import BatchCreateEventsRequest, BatchCreateEventsResponse, EventResult
 
@@ -50,10 +49,9 @@ class BatchError(WeirError):
 class Entry:
     """An event, and what is known about it so far."""
 
-    def __init__(self, event: NewEvent, log: Log) -> None:
-        self.event = with_id_and_time(event)
+    def __init__(self, event: NewEvent) -> None:
+        self.event = with_id_and_time(with_derived_key(event))
         self.message = to_message(self.event)
-        warn_of_bare_id(event, log)
         self.size = len(self.message.to_binary())
         self.last: Receipt | WeirError = WeirError("It was not sent, because earlier events timed out.")
         self.may_be_published = False
@@ -77,14 +75,12 @@ class Publication:
     client has succeeded.
     """
 
-    def __init__(
-        self, events: Iterable[NewEvent], retry_for: float, has_succeeded: Callable[[], bool], log: Log
-    ) -> None:
+    def __init__(self, events: Iterable[NewEvent], retry_for: float, has_succeeded: Callable[[], bool]) -> None:
         if isinstance(events, Mapping):
             raise TypeError("publish_all takes a list of events. For one event, use publish.")
         if not retry_for >= 0:
             raise ValueError(f"retry_for must be 0 or more seconds, not {retry_for}.")
-        self.entries = [Entry(event, log) for event in events]
+        self.entries = [Entry(event) for event in events]
         self.queue = deque(self.entries)
         self.batch: list[Entry] = []
         self.limit = BATCH_EVENTS

@@ -10,7 +10,7 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 
 from .._admission import as_received, attributes_of, violations_of
 from .._event import Event
-from .._new_event import NewEvent, to_message, with_id_and_time
+from .._new_event import NewEvent, to_message, with_derived_key, with_id_and_time
 from ..gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
 
 Statement = tuple[str, tuple[str | None, ...]]
@@ -116,7 +116,8 @@ CANCEL = f"""select count(pg_cancel_backend(pid))::text from pg_stat_activity, (
 # A session stays read-only after the database accepts writes again. Only the server can end one that a pooler keeps.
 END_IF_READ_ONLY = f"case when {IS_READ_ONLY} then pg_terminate_backend(pg_backend_pid()) end"
 RECORD = """select weir.record_event_bytes($1::text, $2::text,
-  decode($3::text, 'base64'), $4::text, $5::text, $6::text, $7::text::jsonb, $8::text::timestamptz) as name"""
+  decode($3::text, 'base64'), $4::text, $5::text, $6::text, $7::text::jsonb,
+  coalesce($8::text::timestamptz, clock_timestamp())) as name"""
 
 
 def begin_statement(consumer: str, subscriptions: Sequence[str], events: Sequence[Event], timeout: float) -> Statement:
@@ -143,7 +144,7 @@ def cancel_statement(transaction_id: str) -> Statement:
 
 def effect_of(cause: Event, event: NewEvent) -> CloudEvent:
     """Fills in the cause. Raises a TypeError or ValueError for what Weir would reject whatever its limits."""
-    filled = with_id_and_time(event)
+    filled = with_id_and_time(with_derived_key(event))
     filled["caused_by"] = filled.get("caused_by") or cause
     message = to_message(filled)
     if problems := [each.description for each in violations_of(message) if each.reason == "INVALID_ATTRIBUTES"]:
