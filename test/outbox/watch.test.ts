@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { WATCHES_QUERY } from "#core/outbox/watches-sql.ts";
+
 import {
   type Application,
   begin,
@@ -142,6 +144,95 @@ describe("columns", () => {
       alter table users add name text; insert into users values (1, 'secret', 'a');
       alter table users rename password to hash; insert into users values (2, 'secret', 'b')`);
     expect((await shop.takeEntries()).map(({ data }) => data.new)).toEqual([{ id: 1, name: "a" }, { id: 2 }]);
+  });
+
+  describe("an excepted column", () => {
+    const REPLACE =
+      "alter table logins rename password to old; alter table logins add password text, add later text";
+    const watch = (names: string) =>
+      run(`select weir.watch_table('logins', '/shop', 'login', except_columns => '{${names}}')`);
+    const published = async () => (await shop.takeEntries()).map(({ data }) => data.new);
+    /** Gives the table the triggers that it has after these settings were stored elsewhere, or by another release. */
+    const rewatch = (settings: string) =>
+      run(`select weir.create_watch_triggers(watched_table, ${settings})
+        from (${WATCHES_QUERY}) watches where watched_table = 'logins'::regclass`);
+
+    beforeEach(async () => {
+      // The partition numbers its columns differently.
+      await run(`drop table if exists logins;
+        create table logins (id int primary key, name text, password text default 'secret') partition by hash (id);
+        create table logins_0 (password text, name text, id int not null);
+        alter table logins attach partition logins_0 for values with (modulus 1, remainder 0);
+        grant all on logins to ${shop.appRole}`);
+      await watch("password");
+    });
+
+    it.each([
+      [REPLACE, { id: 1, name: null, later: null }],
+      [`${REPLACE}; alter table logins rename name to title`, { id: 1, title: null, later: null }],
+      ["alter table logins drop name; alter table logins rename password to name", { id: 1 }],
+      [
+        "alter table logins rename password to x; alter table logins rename name to password; alter table logins rename x to name",
+        { id: 1 },
+      ],
+      [
+        "alter table logins drop password, add later text, add password text",
+        { id: 1, name: null, later: null },
+      ],
+      ["alter table logins alter password type varchar(99)", { id: 1, name: null }],
+    ])("stays out of changes and snapshots after: %s", async (change, row) => {
+      await run(change);
+      await shop.app.query("insert into logins (id) values (1)");
+      await run("select weir.snapshot_table('logins')");
+      expect(await published()).toEqual([row, row]);
+    });
+
+    it("stays out for a transaction that began before the change", async () => {
+      using tx = await begin(shop.app);
+      await tx.query("set transaction isolation level repeatable read; select 1");
+      await run(REPLACE);
+      await tx.query("insert into logins (id) values (1); commit");
+      expect(await published()).toEqual([{ id: 1, name: null, later: null }]);
+    });
+
+    it("stays out of a table that was created again from a dump, which numbers its columns anew", async () => {
+      const [{ triggers }] = (await run(`select string_agg(pg_get_triggerdef(oid), ';') as triggers
+        from pg_trigger where tgrelid = 'logins'::regclass`)) as [{ triggers: string }];
+      await run(`drop table logins;
+        create table logins (id int primary key, password text default 'secret', added text) partition by hash (id);
+        create table logins_0 partition of logins for values with (modulus 1, remainder 0);
+        ${triggers}; insert into logins (id) values (1); alter table logins drop added; ${REPLACE}`);
+      expect(await noticesOf(shop.owner, "insert into logins (id) values (2)")).toEqual([
+        expect.stringContaining("may be excepted columns under new names: old"),
+      ]);
+      expect(await published()).toEqual([
+        { id: 1, added: null },
+        { id: 2, later: null },
+      ]);
+    });
+
+    it("stays out of a watch that 0.12.0 has set up, whose other columns can be renamed", async () => {
+      await rewatch("watch_settings[:8]");
+      await run(`alter table logins rename name to title; insert into logins (id) values (1);
+        alter table logins rename title to name; ${REPLACE}; insert into logins (id) values (2)`);
+      expect(await published()).toEqual([
+        { id: 1, title: null },
+        { id: 2, name: null, later: null },
+      ]);
+    });
+
+    it("is not published by repeating the call that excepted it", async () => {
+      await run(REPLACE);
+      await expect(watch("password")).rejects.toThrow("under new names: old");
+      await watch("password,old");
+      await run("insert into logins (id) values (1)");
+      await watch("password");
+      await run("insert into logins (id) values (2)");
+      expect(await published()).toEqual([
+        { id: 1, name: null, later: null },
+        { id: 2, name: null, later: null, old: "secret" },
+      ]);
+    });
   });
 
   it("keeps only the key and the changed columns of an update with changes_only", async () => {

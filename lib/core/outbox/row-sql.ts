@@ -1,3 +1,4 @@
+import { HAS_NUMBERS_SQL, MAYBE_RENAMED_SQL, RENAMED_SQL } from "./excepted-sql.ts";
 import { literal, SAFE_SEARCH_PATH } from "./sql-parts.ts";
 
 /** The clauses of a function that turns rows into text. A key must give the same subject in every session. */
@@ -46,6 +47,7 @@ export const DESCRIBE_CHANGE_SQL: string = `declare
     else ${literal(`(%1$L, ${withoutCasts("($1).%1$I")}, ${withoutCasts("($2).%1$I")})`)} end;
   all_columns jsonb;
   hidden text[] := '{}';
+  renamed text[] := '{}';
   needed text[];
   is_readable boolean := true;
   is_unchanged boolean;
@@ -86,7 +88,19 @@ begin
       (select string_agg(quote_ident(name), ', ') from unnest(named) name where not jsonb_exists(all_columns, name))
       using hint = 'Call weir.watch_table again with the current names.';
   end if;
-  if not jsonb_exists(all_columns, key_column) then
+  if excepted <> '{}' then
+    if ${HAS_NUMBERS_SQL} then
+      renamed := ${RENAMED_SQL};
+    elsif all_columns - watched - excepted <> '{}' then
+      renamed := ${MAYBE_RENAMED_SQL};
+      if renamed <> '{}' and current_setting('weir.warned', true) is distinct from tbl::text then
+        perform set_config('weir.warned', tbl::text, true);
+        raise warning 'Events of table % leave out what may be excepted columns under new names: %.', tbl,
+          array_to_string(renamed, ', ') using hint = 'Call weir.watch_table again with the current names.';
+      end if;
+    end if;
+  end if;
+  if not jsonb_exists(all_columns, key_column) or key_column = any (renamed) then
     key_column := null;
   end if;
   -- An excepted column that is gone may have been renamed. Then only the columns that the watch began with are safe.
@@ -95,6 +109,7 @@ begin
   elsif watched <> '{}' then
     hidden := array(select jsonb_object_keys(all_columns - watched));
   end if;
+  hidden := hidden || renamed;
 
   if old_row is null and new_row is null then
     needed := array(select jsonb_object_keys(all_columns - hidden)) || key_columns;

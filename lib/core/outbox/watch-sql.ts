@@ -1,3 +1,4 @@
+import { HAS_NUMBERS_SQL, MAYBE_RENAMED_SQL, numbersOf, RENAMED_SQL } from "./excepted-sql.ts";
 import { KEY_COLUMNS_QUERY } from "./row-sql.ts";
 import { SAFE_SEARCH_PATH, withBriefLocks } from "./sql-parts.ts";
 import { permitOf, SETTINGS_IN_VERSION_1, WATCHES_QUERY } from "./watches-sql.ts";
@@ -36,7 +37,9 @@ create or replace function weir.watch_table(
 declare
   existing text[] := array(select attname from pg_attribute where attrelid = tbl and attnum > 0 and not attisdropped);
   key_columns text[] := weir.key_columns(tbl);
+  settings text[] := (select watch_settings from (${WATCHES_QUERY}) watches where watched_table = tbl limit 1);
   unknown_column text;
+  exposed text;
   problem text := case
     when (tbl is not null and source <> '' and type_prefix <> '' and max_bytes >= 0) is not true
       then 'weir.watch_table needs a table, a source, a type prefix and a max_bytes of 0 or more.'
@@ -62,12 +65,24 @@ begin
   if found then
     raise exception 'Table % has no column %.', tbl, quote_nullable(unknown_column) using errcode = 'undefined_column';
   end if;
+  -- A script that repeats its call after a rename must not publish the renamed column.
+  if except_columns && settings[6]::text[] then
+    select string_agg(quote_ident(name), ', ') into exposed
+    from unnest(case when ${HAS_NUMBERS_SQL} then ${RENAMED_SQL} else ${MAYBE_RENAMED_SQL} end) name
+    where name <> all (except_columns);
+    if exposed is not null then
+      raise exception 'This would publish what may be excepted columns of % under new names: %.', tbl, exposed
+        using errcode = 'invalid_parameter_value',
+          hint = 'Add them to except_columns. To publish one, then call weir.watch_table once more without it.';
+    end if;
+  end if;
   if except_columns <> '{}' then
     columns := array(select name from unnest(existing) name where name <> all (except_columns));
   end if;
   ${withBriefLocks(`perform weir.create_watch_triggers(tbl, array[
           source, type_prefix, key_columns::text, coalesce(columns, '{}')::text, max_bytes::text,
-          coalesce(except_columns, '{}')::text, coalesce(key_column, ''), (changes_only is true)::text]);`)}
+          coalesce(except_columns, '{}')::text, coalesce(key_column, ''), (changes_only is true)::text]
+          || case when except_columns <> '{}' then array[${numbersOf("except_columns")}] end);`)}
 end
 $function$;
 

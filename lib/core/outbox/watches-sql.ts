@@ -2,7 +2,8 @@ import { literal } from "./sql-parts.ts";
 
 // A watch is stored only in its triggers, so that it survives a schema-only dump. Their arguments are its settings:
 //   1 source, 2 type prefix, 3 primary key columns, 4 watched columns (empty for all), 5 maximum payload size,
-//   6 excepted columns, 7 partition key column (empty for none), 8 whether updates have only the changed columns.
+//   6 excepted columns, 7 partition key column (empty for none), 8 whether updates have only the changed columns,
+//   9 the numbers of the excepted columns, if there are any. excepted-sql.ts describes it.
 
 /** How many settings a trigger of schema version 1 has. Such a watch has no trigger that converts rows. */
 export const SETTINGS_IN_VERSION_1 = 5;
