@@ -41,9 +41,10 @@ export function createChecker(options: OutboxOptions): Checker {
 
   function check(event: NewEvent): CloudEvent {
     checkKeys(event, EVENT_KEYS);
-    const { id = crypto.randomUUID(), extensions: own } = event;
+    const keyed = withDerivedKey(event);
+    const { id = crypto.randomUUID(), extensions: own } = keyed;
     const extensions = own?.["traceparent"] === undefined ? { ...own, ...activeTraceContext() } : own;
-    const decoded = decodeMessage(fromNewEvent({ ...withDerivedKey(event), id, extensions }, options));
+    const decoded = decodeMessage(fromNewEvent({ ...keyed, id, extensions }, options));
     const violations = checkAdmission(decoded, Date.now(), limits);
     if (violations.length === 0) return decoded;
     const problems = violations.map(({ description }) => description).join(" ");
