@@ -3,7 +3,7 @@ import { test } from "vitest";
 import { runCli } from "../support/cli/status.ts";
 import { startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
-import { createApplication, record } from "../support/outbox/application.ts";
+import { AS_WATCHED, createApplication, record } from "../support/outbox/application.ts";
 
 const patiently = { timeout: 200_000, interval: 1_000 };
 const long = { timeout: 600_000, concurrent: true };
@@ -70,7 +70,7 @@ test(
         .map(({ type, data }) => `${type} ${data.code}`);
     const opened = ["weir.problem.opened OUTBOX_POISONED", "weir.problem.opened OUTBOX_NOT_RELAYED"];
 
-    await record(shop.app, { id: "bad", extensions: { Bad: [1] } });
+    await record(shop.app, { id: "bad", extensions: { ...AS_WATCHED, Bad: [1] } });
     await expect.poll(received, patiently).toContain(opened[0]);
     await shop.owner.query("alter schema weir rename to hidden");
     await expect.poll(received, patiently).toContain(opened[1]);

@@ -5,7 +5,7 @@ import { createWeirClient } from "../../sdk/node.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { type Receiver, type Respond, startReceiver } from "../support/deliveries/receiver.ts";
 import { messageOf, queueAt, startStandIn } from "../support/deliveries/sqs-stand-in.ts";
-import { type Application, createApplication, record } from "../support/outbox/application.ts";
+import { AS_WATCHED, type Application, createApplication, record } from "../support/outbox/application.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
 import { type Caller, createCaller, trackContext, within } from "../support/traced-caller.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
@@ -123,7 +123,7 @@ it.concurrent("leads from a transaction through the relay to the receiver", asyn
 
 it.concurrent("ends at the relay if the entry is rejected", async () => {
   const caller = createCaller();
-  await record(shop.app, { id: "invalid", extensions: { ...caller.headers, list: [1] } });
+  await record(shop.app, { id: "invalid", extensions: { ...AS_WATCHED, ...caller.headers, list: [1] } });
   expect(await spansOf(caller, "process outboxes/shop")).toMatchObject([
     { parentSpanId: caller.spanId, attributes: { "error.type": "rejected" }, isError: true },
   ]);
