@@ -3,14 +3,16 @@
 import json
 import math
 import re
-import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from datetime import UTC, date, datetime, timedelta
 from datetime import time as time_of_day
 from decimal import Decimal
 from enum import Enum
+from functools import partial
 from hashlib import sha256
+from itertools import chain
 from typing import Any, Literal, Required, TypedDict
 from uuid import UUID, uuid4
 
@@ -59,7 +61,9 @@ class NewEvent(TypedDict, total=False):
 
 DERIVED_KEY = re.compile("weir-[0-9a-f]{32}")
 ENCODER = json.JSONEncoder(ensure_ascii=False)
+PLAIN_TYPES = {dict, list, tuple, str, int, float, bool, type(None), date, datetime, UUID}
 KEYS = list(NewEvent.__annotations__)
+SCALAR_NAMES = {"str", "int", "float", "bool", "Decimal", "UUID", "date", "datetime"}
 RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
 
@@ -154,12 +158,37 @@ def set_data(message: CloudEvent, data: object, media_type: str | None) -> None:
         if not is_json(media_type):
             raise TypeError(f"data must be text or bytes, because {media_type!r} is not a JSON media type.")
         try:
-            encoded = to_json("data", data)
+            data = simplified("data", data)
+            encoded = plain_json(data) or to_json("data", data)
         except RecursionError:
             raise ValueError("data contains itself, or is nested too deeply.") from None
         message.data = oneof("text_data", encoded)
     if media_type is not None:
         message.attributes["datacontenttype"] = attribute("ce_string", media_type)
+
+
+def plain_json(data: object) -> str | None:
+    """Returns what `to_json` would, several times faster, or None if the data has other types or a mistake."""
+
+    def convert(value: object) -> object:
+        if type(value) not in PLAIN_TYPES:
+            raise TypeError
+        return simplified("data", value)
+
+    with suppress(TypeError, ValueError):
+        # This comes first, because it rejects a cycle.
+        encoded = json.dumps(data, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=convert)
+        level: list[Any] = [data]
+        while level:
+            if not PLAIN_TYPES.issuperset(map(type, level)):
+                return None
+            objects = [each for each in level if type(each) is dict]
+            if not {str}.issuperset(map(type, chain.from_iterable(objects))):
+                return None
+            arrays = [each for each in level if type(each) is list or type(each) is tuple]
+            level = [*chain.from_iterable(map(dict.values, objects)), *chain.from_iterable(arrays)]
+        return text("data", encoded)
+    return None
 
 
 def to_json(path: str, value: object) -> str:
@@ -207,18 +236,32 @@ def simplified(path: str, value: object) -> object:
             return value.total_seconds()
         case UUID():
             return str(value)
+    # pydantic is no dependency. Its models and its dataclasses have this attribute.
+    if hasattr(type(value), "__pydantic_serializer__"):
+        return dump_model(path, value)
     if is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in fields(value)}
-    # pydantic is no dependency. A program that has a model has imported it.
-    if (pydantic := sys.modules.get("pydantic")) and isinstance(value, pydantic.BaseModel):
-        load_rows(path, value, set())
-        try:
-            return value.model_dump(mode="json", by_alias=True)
-        except TypeError:
-            # pydantic's error for NaT names neither the value nor its field.
-            refuse_nat(path, value.model_dump(by_alias=True))
-            raise
     return value
+
+
+def dump_model(path: str, model: Any) -> object:  # noqa: ANN401
+    load_rows(path, model, set())
+    dump = getattr(model, "model_dump", None) or partial(model.__pydantic_serializer__.to_python, model)
+    try:
+        return dump(mode="json", by_alias=True, warnings="error")
+    except (TypeError, ValueError) as error:
+        unexpected = set(re.findall(r"(?:input_type=|but got `)(\w+)", str(error)))
+    # pydantic's error for NaT names neither the value nor its field.
+    refuse_nat(path, dump(by_alias=True, warnings=False))
+    dumped = dump(mode="json", by_alias=True, warnings=False)
+    # A value that lacks its field's type is dumped whole. That is harmless for 0 as a Decimal, but not for a row.
+    if unexpected and unexpected <= SCALAR_NAMES:
+        return dumped
+    # pydantic's error quotes the value, which may be a secret.
+    raise TypeError(
+        f"{path} does not fit the types of its model {type(model).__name__}, so it could send more than the model's "
+        "fields. Create it with model_validate, and assign only values of a field's type."
+    )
 
 
 def refuse_nat(path: str, value: object) -> None:
