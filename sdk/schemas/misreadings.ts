@@ -16,6 +16,8 @@ export interface Misreading {
   readonly problem: string;
   /** The event has only more than the reader knows, so it fits even with `strict`. */
   readonly isAddition?: boolean;
+  /** A value is certain to be dropped or changed, so the event fits only if `strict` is false. */
+  readonly isLoss?: boolean;
 }
 
 /** Adds to `found` if an enum lacks this value, or if it is a malformed number or time, such as " " or 30 February. */
@@ -36,8 +38,13 @@ export function checkValue(
   else if (name === "google.protobuf.Timestamp") isValid = parseTimestamp(json);
   else if (name === "google.protobuf.Duration") isValid = /^[-\d.]+s$/.test(json);
   else if (!type.message && /\d|float|double/.test(name)) isValid = NUMBER.test(json);
-  if (!isValid)
-    found.push({ steps: [...steps], problem: `${name} has no value ${isText ? quote(json) : Number(json)}` });
+  if (isValid) return;
+  // An enum keeps an unknown number.
+  found.push({
+    steps: [...steps],
+    problem: `${name} has no value ${isText ? quote(json) : Number(json)}`,
+    isLoss: isText,
+  });
 }
 
 /** Adds to `found` if an object's unknown members include an extension, or may be the new or old name of a field. */
@@ -67,9 +74,9 @@ export function checkUnknownMembers(
   }
 }
 
-/** With `strict`, throws an Error with the paths. Otherwise, and for additions, warns once for each type and path. */
+/** Throws an Error with the paths of what `strict` does not allow. Otherwise warns once for each type and path. */
 export function reportMisreadings(type: string, found: readonly Misreading[], options: SchemaOptions): void {
-  const mistakes = options.strict === true ? found.filter(({ isAddition }) => !isAddition) : [];
+  const mistakes = found.filter(({ isAddition, isLoss }) => !isAddition && (options.strict ?? isLoss));
   if (mistakes.length > 0)
     throw new Error(
       summarize(

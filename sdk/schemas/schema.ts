@@ -30,9 +30,9 @@ export interface SchemaOptions<Events = unknown> extends LoggerOptions {
   /** Validates the data of these event types when it is sent, and parses it when it is read. Other types pass unchanged. */
   readonly schemas?: (Events & EventSchemas) | undefined;
   /**
-   * If true, an event fails validation against its Protobuf schema when it has an unknown enum value, a malformed
-   * number or time, or a field that seems to have been renamed. By default, the SDK reads such an event and logs a
-   * warning. An added field alone never fails validation.
+   * By default, an event fails validation against its Protobuf schema if it has an unknown name of an enum value, or a
+   * malformed number or time. If true, so does an event with an unknown number of an enum value, or a field that seems to
+   * have been renamed. If false, the SDK reads all these events and logs a warning. An added field alone never fails.
    */
   readonly strict?: boolean | undefined;
   /**

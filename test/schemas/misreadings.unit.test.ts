@@ -69,15 +69,18 @@ describe("a schema that differs from the producer's", () => {
     ['{"ratio":"0x10"}', "data.ratio", "data.ratio"],
     ['{"due":"2026-02-30T00:00:00Z"}', "data.due", "data.due"],
     ['{"term":"1s 500ms"}', "data.term", "data.term"],
-  ])("reads %s with one warning, and not at all if it is strict", async (text, path, warnedPath) => {
-    const warnings = captureWarnings();
-    const [lenient, strict] = [clientOf(Bill), clientOf(Bill, { strict: true })];
-    for (let count = 0; count < 2; count++) {
-      expect(await lenient.read(text)).toHaveProperty("data");
-      expect((await strict.read(text)).dataError).toContain(`schema. ${path}: `);
-    }
-    expect(warnings).toEqual([expect.stringContaining(`${warnedPath}: `)]);
-  });
+  ])(
+    "reads %s with one warning if strict is false, and not at all if it is true",
+    async (text, path, warnedPath) => {
+      const warnings = captureWarnings();
+      const [lenient, strict] = [clientOf(Bill, { strict: false }), clientOf(Bill, { strict: true })];
+      for (let count = 0; count < 2; count++) {
+        expect(await lenient.read(text)).toHaveProperty("data");
+        expect((await strict.read(text)).dataError).toContain(`schema. ${path}: `);
+      }
+      expect(warnings).toEqual([expect.stringContaining(`${warnedPath}: `)]);
+    },
+  );
 
   test.each([
     '{"lines":[{"amountCents":0,"added":1},{"amount_cents":null,"added":1},{}]}',
@@ -88,6 +91,16 @@ describe("a schema that differs from the producer's", () => {
     const warnings = captureWarnings();
     expect(await clientOf(Bill, { strict: true }).read(text)).toHaveProperty("data");
     expect(warnings).toEqual([]);
+  });
+
+  test("fails by default only if a value would be lost or changed", async () => {
+    captureWarnings();
+    const weir = clientOf(Bill);
+    for (const text of ['{"kind":"NEW"}', '{"kinds":["NEW"]}', '{"due":"2026-02-30T00:00:00Z"}'])
+      expect((await weir.read(text)).dataError).toContain("has no value");
+    expect((await weir.read('{"kind":7}')).data).toMatchObject({ kind: 7 });
+    // A producer that omits default values has added a field.
+    expect(await weir.read('{"lines":[{"added":1}]}')).toHaveProperty("data");
   });
 
   test("fails a strict webhook", async () => {

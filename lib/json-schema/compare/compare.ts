@@ -285,7 +285,7 @@ function* compareValues(
   isProtobuf: boolean,
 ): Generator<Finding> {
   const effect = isProtobuf
-    ? "drop such a value, or with strict reject the event"
+    ? "reject an event with such a value, or drop the value"
     : "reject an event with such a value";
   for (const [code, all, others, change, readers] of [
     ["VALUE_REMOVED", was, is, "no longer", "New"],

@@ -60,7 +60,7 @@ const KINDS: Readonly<Record<Code, readonly [Finding["severity"], remedy: string
   DEFAULT_CHANGED: ["breaking", "Keep the default, and let producers write the value."],
   VALUE_ADDED: [
     "warning",
-    "Strict readers, and those with a validator such as zod, must deploy first, before any producer writes it.",
+    "Readers that validate, as with Protobuf or zod, must deploy first, before any producer writes it.",
   ],
   VALUE_REMOVED: ["breaking", "Stop writing it, but keep it in the schema while stored events have it."],
   VALUE_RENAMED: ["breaking", "Keep it first among the aliases of its number."],
