@@ -1,9 +1,8 @@
 import { randomUUID } from "node:crypto";
 
-import { deriveKey, IDEMPOTENCY_KEY_EXTENSION } from "../../lib/core/idempotency-key.ts";
+import { fromNewEvent, withDerivedKey } from "../../sdk/cloudevents/plain-event.ts";
 import {
   type CloudEvent,
-  cloudEvent,
   createWeirClient,
   type LogPosition,
   Stage,
@@ -104,7 +103,7 @@ async function publish(options: Options): Promise<number> {
     return 1;
   } catch (error) {
     const code = reportFailure(error, `weir publish at ${url}`);
-    if (!(IDEMPOTENCY_KEY_EXTENSION in event.attributes) && hasCode(weirErrorOf(error), ...UNCERTAIN_CODES)) {
+    if (!("weiridempotencykey" in event.attributes) && hasCode(weirErrorOf(error), ...UNCERTAIN_CODES)) {
       const sameId = options.id === undefined ? `--id ${id} ` : "";
       process.stderr.write(`To retry without storing the event twice, add: ${sameId}--time ${time}\n`);
     }
@@ -145,22 +144,18 @@ function eventOf(options: Options, id: string, time: string): CloudEvent {
     if (extensions.has(name)) throw new UsageError(`The extension ${name} is given more than once.`);
     extensions.set(name, value!);
   }
-  const hasKey = idempotencyKey !== undefined || extensions.has(IDEMPOTENCY_KEY_EXTENSION);
-  if (options.id !== undefined && options.time === undefined && !hasKey)
-    extensions.set(IDEMPOTENCY_KEY_EXTENSION, deriveKey(type, subject, id));
+  const keyed = withDerivedKey({
+    source,
+    type,
+    subject,
+    id: options.id,
+    time: options.time === undefined ? undefined : time,
+    idempotencyKey,
+    extensions: Object.fromEntries(extensions),
+  });
   const datacontenttype = contentType ?? (data === undefined ? undefined : "application/json");
   try {
-    return cloudEvent({
-      id,
-      source,
-      type,
-      time,
-      subject,
-      data,
-      datacontenttype,
-      idempotencyKey,
-      extensions: Object.fromEntries(extensions),
-    });
+    return fromNewEvent({ ...keyed, id, time, data, datacontenttype });
   } catch (error) {
     throw new UsageError(`${(error as TypeError).message}.`);
   }

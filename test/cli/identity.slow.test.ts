@@ -174,35 +174,30 @@ describe.concurrent("a source", () => {
 });
 
 test.concurrent.for([
-  ["twice without an idempotency key", "", 2],
-  ["once with an idempotency key", " --idempotency-key o-1", 1],
+  ["once without an idempotency key", ""],
+  ["once with an idempotency key", " --idempotency-key o-1"],
 ] as const)(
   "weir publish, run twice with one id, stores and delivers an event %s",
-  async ([, key, count], { expect }) => {
+  async ([, key], { expect }) => {
     const { fixture } = suite;
     await using receiver = await startReceiver();
     const { name, source } = await fixture.webhook({ url: receiver.url });
-    const isRepeat = count === 1;
     const publish = async () => {
-      const { code, stdout, stderr } = await weir(
+      const { code, stdout } = await weir(
         `publish --source ${source} --type paid --id o-1 --wait --json${key}`,
       );
-      expect([code, /a fixed --time, or --idempotency-key/.test(stderr)]).toEqual([0, !isRepeat]);
+      expect(code).toBe(0);
       return JSON.parse(stdout) as { name: string; time: string; duplicate?: true };
     };
     const [first, second] = [await publish(), await publish()];
     expect(second).toMatchObject({ name: first.name, stage: "STAGE_STORED" });
-    expect([first.duplicate, second.duplicate ?? false, second.time === first.time]).toEqual([
-      undefined,
-      isRepeat,
-      isRepeat,
-    ]);
+    expect([first.duplicate, second.duplicate, second.time === first.time]).toEqual([undefined, true, true]);
     await output(`get ${second.name} --time ${second.time}`);
 
     const { events } = await fixture.clients.search.searchEvents({ filter: `source = "${source}"` });
     const { deliveries } = await fixture.clients.deliveries.listDeliveries({ parent: name });
-    expect([events.length, deliveries.length]).toEqual([count, count]);
-    await expect.poll(() => receiver.requests.length, SOON).toBe(count);
+    expect([events.length, deliveries.length]).toEqual([1, 1]);
+    await expect.poll(() => receiver.requests.length, SOON).toBe(1);
   },
 );
 
