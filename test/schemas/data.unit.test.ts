@@ -149,7 +149,7 @@ describe("reading", () => {
     ],
     ['{"items": [{"cents": 18446744073709551615}]}', { items: [{ cents: 2n ** 64n - 1n }] }],
     ['{"weight_grams": "1e3", "limit": 1.2e1}', { weightGrams: 1000n, limit: 12n }],
-    ['{"added": 1, "kind": "KIND_ADDED"}', {}],
+    ['{"added": 1}', {}],
   ])("takes the ProtoJSON %s", async (text, init) => {
     captureWarnings();
     expect((await receive("order", text)).data).toEqual(create(Order, init));

@@ -1,9 +1,8 @@
 """What an event's data becomes as JSON."""
 
-from collections import namedtuple
 from datetime import UTC, datetime
 from decimal import Decimal
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import pytest
@@ -12,6 +11,10 @@ from pydantic.dataclasses import dataclass
 
 from weir import _new_event
 from weir.testing import create_test_client
+
+
+class Point(NamedTuple):
+    x: int
 
 
 class User(BaseModel):
@@ -74,7 +77,7 @@ def test_plain_data_takes_no_call_for_each_value(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.parametrize(
     "value",
-    [namedtuple("Point", "x")(1), {True: 1}, {None: 1}, {1: 1, "1": 2}, float("nan"), "\ud800", NAIVE, {1}],
+    [Point(1), {True: 1}, {None: 1}, {1: 1, "1": 2}, float("nan"), "\ud800", NAIVE, {1}],
 )
 def test_a_mistake_in_otherwise_plain_data_is_named(value: object) -> None:
     with pytest.raises((TypeError, ValueError), match=r"data\['rows'\]\[1\]"):
