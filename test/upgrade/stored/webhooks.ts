@@ -48,9 +48,9 @@ export const webhooks: Kind = {
     return async ({ api }) => {
       expect(receiver.requests).toHaveLength(3);
       receiver.respond = () => 200;
-      await api.subscriptions.resumeSubscription({ name });
       for (const id of ["failed", "retrying"])
         await api.deliveries.retryDelivery(await deliveryOf(api, name, id));
+      await api.subscriptions.resumeSubscription({ name });
       await eventually(() => statesOf(api, name)).toEqual({
         cancelled: "CANCELLED",
         delivered: "DELIVERED",
