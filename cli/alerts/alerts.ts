@@ -43,7 +43,8 @@ const UPDATED_FIELDS = [
 const CHAT_HOSTS: Readonly<Record<Chat, RegExp>> = {
   slack: /^hooks\.slack(-gov)?\.com$/,
   discord: /(^|\.)discord(app)?\.com$/,
-  teams: /\.(api\.powerplatform\.(com|us)|webhook\.(office\.com|office365\.us))$/,
+  teams:
+    /\.(api\.powerplatform\.(com|us|partner\.microsoftonline\.cn)|api\.(gov|high)\.powerplatform\.microsoft\.us|api\.appsplatform\.us|webhook\.(office\.com|office365\.us))$/,
   text: /^chat\.googleapis\.com$/,
 };
 const CHATS = Object.keys(CHAT_HOSTS) as Chat[];
@@ -71,7 +72,7 @@ export function define(command: WeirCommand): void {
         ).choices([...CHATS, "json"]),
       )
       .addOption(
-        new Option("--template <json>", "send this JSON, for a receiver such as PagerDuty or ntfy").conflicts(
+        new Option("--template <json>", "send this JSON, for a receiver such as PagerDuty").conflicts(
           "format",
         ),
       ),
