@@ -58,6 +58,20 @@ it("puts the credentials in the form for a server that rejects Basic", async () 
 });
 
 it.each([
+  ["invalid_scope", "invalid_client", "invalid_scope"],
+  ["invalid_scope", "invalid_request", "invalid_scope"],
+  ["invalid_client", "invalid_scope", "invalid_scope"],
+  ["unauthorized_client", "invalid_scope", "invalid_scope"],
+  ["invalid_request", "invalid_client", "invalid_client"],
+])("after %s for Basic and %s for the form, it reports %s", async (forBasic, forForm, reported) => {
+  await using issuer = await startReceiver(({ headers }, response) => {
+    const error = headers.authorization ? forBasic : forForm;
+    response.writeHead(error === "invalid_client" ? 401 : 400).end(JSON.stringify({ error }));
+  });
+  expect((await sender(issuer.url, issuer)()).error).toContain(`(${reported})`);
+});
+
+it.each([
   [401, '{"error": "invalid_client", "error_description": "s3 cret+"}', "returned 401 (invalid_client)."],
   [
     403,

@@ -125,11 +125,17 @@ async function requestToken(client: HttpClient, options: OAuthOptions): Promise<
   };
   const askedAt = Date.now();
   const basic = btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`);
-  let response = await post(["authorization", `Basic ${basic}`], {});
+  const first = await post(["authorization", `Basic ${basic}`], {});
+  if (first.status !== 400 && first.status !== 401) return readToken(first, askedAt);
   // The RFC requires servers to accept Basic, but some read the credentials only from the form.
-  if (response.status === 400 || response.status === 401)
-    response = await post([], { client_id: clientId, client_secret: clientSecret });
-  return readToken(response, askedAt);
+  const second = await post([], { client_id: clientId, client_secret: clientSecret });
+  return readToken(mayLackCredentials(second) && !mayLackCredentials(first) ? first : second, askedAt);
+}
+
+/** Whether a server may have refused a request only because it looks for the credentials in another place. */
+function mayLackCredentials({ status = 0, preview = "" }: HttpResult): boolean {
+  const code = parseObject(preview)["error"] ?? "invalid_client";
+  return status >= 400 && (code === "invalid_client" || code === "invalid_request");
 }
 
 const FORM_HEADERS = Object.entries({
