@@ -11,7 +11,7 @@ import {
   type Application,
   type Endpoint,
   type EndpointSettings,
-  hasSinks,
+  hasDestinations,
   isApplicationDeleted,
   isEndpointDeleted,
   readApplications,
@@ -165,9 +165,14 @@ async function planApplication(
       for (const warning of warningsOf(endpoint, settings)) warnings.add(warning);
     }
   }
-  if (await hasSinks(svix, application))
+  const hasOthers = await hasDestinations(svix, application);
+  if (hasOthers === true)
     warnings.add(
-      "It has destinations that are not webhooks, such as polling endpoints. They are not imported.",
+      "It has other destinations, such as polling endpoints or FIFO endpoints. They are not imported.",
+    );
+  else if (hasOthers !== false)
+    warnings.add(
+      `Svix did not list its other destinations, which are not imported, so look for them in Svix's dashboard. ${hasOthers.message}`,
     );
   const displayName = stored.displayName === "" ? toNote(application.name, MAX_DISPLAY_NAME) : "";
   return { application: application.id, tenant, displayName, endpoints: plans, warnings: [...warnings] };

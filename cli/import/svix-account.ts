@@ -130,10 +130,17 @@ export async function readSettings(
   };
 }
 
-/** Whether Svix shows destinations that are not among the endpoints, such as polling endpoints and object storage. */
-export async function hasSinks(svix: SvixClient, application: Application): Promise<boolean> {
-  const page = await readInternal(svix, `/app/${application.id}/stream/sink?limit=1`);
-  return typeof page === "object" && page.required("data", "list").length > 0;
+/**
+ * Whether an application has destinations that are not among its endpoints, such as polling endpoints and object storage.
+ * Returns the error if Svix refuses to list them, as a server without that feature does.
+ */
+export async function hasDestinations(svix: SvixClient, { id }: Application): Promise<boolean | SvixError> {
+  try {
+    return (await readObject(svix, `/app/${id}/destination?limit=1`)).required("data", "list").length > 0;
+  } catch (error) {
+    if (isRefusal(error) || isNotFound(error)) return error as SvixError;
+    throw error;
+  }
 }
 
 /** Whether an error came from reading an application that Svix no longer has. */
@@ -187,10 +194,12 @@ async function readObject(svix: SvixClient, path: string): Promise<Members> {
 /** Reads what the OpenAPI file marks as internal, and which a token or a pricing plan may therefore not allow. */
 function readInternal(svix: SvixClient, path: string): Promise<Members | "refused" | undefined> {
   return readObject(svix, path).catch((error: unknown) =>
-    error instanceof SvixError && [400, 401, 402, 403, 405].includes(error.status ?? 0)
-      ? "refused"
-      : ignoreMissing(error),
+    isRefusal(error) ? "refused" : ignoreMissing(error),
   );
+}
+
+function isRefusal(error: unknown): boolean {
+  return error instanceof SvixError && [400, 401, 402, 403, 405].includes(error.status ?? 0);
 }
 
 /** Svix answers 404 for a setting that is not set, and its open-source server for a feature that it lacks. */

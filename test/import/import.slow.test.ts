@@ -20,7 +20,7 @@ import {
   endpoint,
   failure,
   HOSTED_ONLY,
-  POLLING_SINK,
+  POLLING_ENDPOINT,
   startSvixServer,
   SVIX_TOKEN,
   type SvixEndpoint,
@@ -291,7 +291,7 @@ test("what cannot exist in Weir is skipped, the rest is imported, and each diffe
   );
   const [plain, unnameable] = [endpoint(), endpoint()];
   await using svix = await startSvixServer([
-    application({ uid: "partial", throttleRate: 10 }, [internal, good, plain], [POLLING_SINK]),
+    application({ uid: "partial", throttleRate: 10 }, [internal, good, plain], [POLLING_ENDPOINT]),
     application({ uid: "a".repeat(129) }, [unnameable]),
   ]);
   svix.intercept = (path) => (path.endsWith("/oauth") ? failure(403, "Not on this plan") : undefined);
@@ -313,6 +313,17 @@ test("what cannot exist in Weir is skipped, the rest is imported, and each diffe
   expect((await stored("partial", plain)).destination.value).toHaveProperty("maxPerSecond", 10);
   expect(stderr).not.toContain("rate limit");
 });
+
+test.each([403, 404])(
+  "the plan says that Svix answered %i when asked for other destinations",
+  async (status) => {
+    await using svix = await startSvixServer([application({ uid: `unlisted-${status}` }, [endpoint()])]);
+    svix.intercept = (path) => (path.endsWith("/destination") ? failure(status, "No") : undefined);
+    const { code, stderr } = await importFrom(svix);
+    expect(code).toBe(0);
+    expect(stderr).toMatch(new RegExp(`Warning: Svix did not list .*Status ${status}`));
+  },
+);
 
 test("what is deleted during the import is skipped, but no other 404 is", async () => {
   const [trigger, gone, kept] = [endpoint(), endpoint(), endpoint()];

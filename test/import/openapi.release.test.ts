@@ -2,10 +2,11 @@ import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Ajv2020 } from "ajv/dist/2020.js";
+import { Svix } from "svix";
 import { expect, test } from "vitest";
 
 import {
-  hasSinks,
+  hasDestinations,
   readApplications,
   readEndpoints,
   readEventTypes,
@@ -19,7 +20,7 @@ import {
   endpoint,
   failure,
   HOSTED_ONLY,
-  POLLING_SINK,
+  POLLING_ENDPOINT,
   startSvixServer,
   SVIX_TOKEN,
   type SvixServer,
@@ -115,11 +116,7 @@ test.skipIf(!document)(
   async () => {
     await using server = await startSvixServer(
       [
-        application(
-          { uid: "acme", rateLimit: 9, throttleRate: 9 },
-          [FULL, endpoint(), endpoint()],
-          [POLLING_SINK],
-        ),
+        application({ uid: "acme", rateLimit: 9, throttleRate: 9 }, [FULL, endpoint(), endpoint()]),
         application({}, []),
         application({}, []),
       ],
@@ -130,7 +127,6 @@ test.skipIf(!document)(
     const options = { url: server.url, token: SVIX_TOKEN, onRetry: () => {}, wait: () => Promise.resolve() };
     using svix = createSvixClient(options);
     for (const each of [...(await readApplications(svix)), ...(await readApplications(svix, ["acme"]))]) {
-      await hasSinks(svix, each);
       for (const listed of await readEndpoints(svix, each)) {
         expect(listed.unknownFields).toEqual([]);
         await readSettings(svix, each, listed);
@@ -151,6 +147,19 @@ test.skipIf(!document)(
     expect(Object.keys(FULL.entry).toSorted()).toEqual(Object.keys(properties).toSorted());
   },
 );
+
+// The file is older than this call.
+test("the importer lists other destinations as Svix's library does", async () => {
+  await using server = await startSvixServer([application({}, [], [POLLING_ENDPOINT])]);
+  using svix = createSvixClient({ url: server.url, token: SVIX_TOKEN, onRetry: () => {} });
+  const [app] = await readApplications(svix);
+  expect(await hasDestinations(svix, app!)).toBe(true);
+  const library = new Svix(SVIX_TOKEN, { serverUrl: server.url });
+  expect((await library.destination.list(app!.id, { limit: 1 })).data).toMatchObject([
+    { type: "pollingEndpoint" },
+  ]);
+  expect(server.exchanges.at(-2)!.url.href).toBe(server.exchanges.at(-1)!.url.href);
+});
 
 test.skipIf(!document)("a token finds each region in Svix's file", () => {
   const origins = document!.servers.map(({ url }) => new URL(url).origin);

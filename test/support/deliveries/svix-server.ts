@@ -22,7 +22,7 @@ export interface SvixApplication {
   readonly id: string;
   readonly entry: Json;
   readonly endpoints: readonly SvixEndpoint[];
-  readonly sinks: readonly Json[];
+  readonly destinations: readonly Json[];
 }
 
 export interface Reply {
@@ -58,10 +58,10 @@ const TIMES = { createdAt: "2026-01-02T03:04:05Z", updatedAt: "2026-01-02T03:04:
 /** Less than the importer asks for, so that short lists have several pages. */
 const MAX_PAGE_SIZE = 2;
 
-export const POLLING_SINK: Json = {
+export const POLLING_ENDPOINT: Json = {
   ...TIMES,
   id: `sink_${"a".repeat(21)}`,
-  type: "poller",
+  type: "pollingEndpoint",
   status: "enabled",
   currentIterator: "0",
   batchSize: 1,
@@ -95,14 +95,14 @@ export function endpoint(entry: Json = {}, below: Partial<SvixEndpoint> = {}): S
 export function application(
   entry: Json,
   endpoints: readonly SvixEndpoint[],
-  sinks: readonly Json[] = [],
+  destinations: readonly Json[] = [],
 ): SvixApplication {
   const id = newId("app");
   return {
     id,
     entry: { ...TIMES, id, name: "A customer", metadata: {}, uid: null, ...entry },
     endpoints,
-    sinks,
+    destinations,
   };
 }
 
@@ -130,7 +130,7 @@ export async function startSvixServer(
     const app = applications.find(({ id, entry }) => id === appId || entry["uid"] === appId);
     if (app === undefined || rest === "") return app?.entry;
     if (rest === "/endpoint") return page(app.endpoints.map(({ entry }) => entry));
-    if (rest === "/stream/sink") return page(app.sinks);
+    if (rest === "/destination") return page(app.destinations);
     const [, endpointId, part] = /^\/endpoint\/([^/]+)\/(\w+)$/.exec(rest!) ?? [];
     return app.endpoints.find(({ id }) => id === endpointId)?.[part as keyof SvixEndpoint];
   }
