@@ -22,7 +22,8 @@ const LONG_CALL = { timeoutMs: 120_000 };
 const MAX_UNCONFIRMED = 10_000n;
 const WHAT_A_FILTER_MISSES =
   "A filter is exact. It can miss another letter case, another field, a member's name, a URL parameter, JSON inside a " +
-  "string, and a payload that is not searchable. To look for a text in every event, use --containing TEXT.\n";
+  "string, and a payload that is not searchable. To look for a text in every event, use --containing TEXT. " +
+  "You also need it for the JSON in a form's field payload, as from GitHub, if Weir 0.12 or older stored the event.\n";
 const WHAT_A_TEXT_MISSES =
   "An erased event keeps its source, id, type and tenant, even if they have the text.\n";
 

@@ -423,12 +423,17 @@ describe.concurrent("a source", () => {
 
   test("reads GitHub's JSON inside a form, and keeps the form", async ({ expect }) => {
     const source = await createSource(operator, "form");
-    const body = String(new URLSearchParams({ payload: '{"action": "re opened&"}' }));
+    const payload = '{"action": "re opened&", "sender": {"login": "ann", "id": 7}}';
+    const body = String(new URLSearchParams({ payload }));
     await post(source, await fromGitHub(body, { id: "1", event: "issues", type: FORM }));
     expect(await storedEvent(operator, "form", "1")).toMatchObject({
       type: "github.issues.re opened&",
+      attributes: { datacontenttype: FORM },
       body: Buffer.from(body),
     });
+    const ofPayload = `data.payload = ${JSON.stringify(payload)}`;
+    for (const filter of ["data.sender.login = ann", "data.sender.id > 6", ofPayload])
+      expect((await operator.search.searchEvents({ filter })).events, filter).toHaveLength(1);
   });
 
   test("answers Slack's challenge as plain text, only if it is signed", async ({ expect }) => {

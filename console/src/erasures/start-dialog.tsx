@@ -113,7 +113,8 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
             <Notice>
               A filter is exact. It can miss another letter case, another field, a member's name, a URL
               parameter, JSON inside a string, and a payload that is not searchable. To look for a text in
-              every event, use Containing.
+              every event, use Containing. You also need it for the JSON in a form's field payload, as from
+              GitHub, if Weir 0.12 or older stored the event.
             </Notice>
           )}
           {examples.length > 0 && (

@@ -175,6 +175,24 @@ test.each([
   });
 });
 
+test("a form also has the paths of a JSON object in its field payload, and its own fields win", () => {
+  const payload = '{"sender": {"login": "ann\\u0000"}, "payload": 1, "a": 1, "id": 9007199254740993}';
+  const form = read(String(new URLSearchParams({ a: "own", payload })), FORM);
+  expect(form).toMatchObject({
+    kind: "form",
+    root: { sender: { login: "ann\ufffd" }, payload, a: "own" },
+    json: expect.stringContaining("9007199254740993"),
+  });
+});
+
+test.each(["", "{}", " { } ", "[1]", "null", '"a"', '{"a": 1', '{"a": 1e999}'])(
+  "a form whose payload is %j has only its fields",
+  (payload) => {
+    const form = read(String(new URLSearchParams({ payload })), FORM);
+    expect(form).toHaveProperty("json", JSON.stringify({ payload }));
+  },
+);
+
 test("a form's escapes are in the charset that it declares", () => {
   expect(read(bytesOf("a=ü%FC"), `${FORM}; charset=iso-8859-1`)).toMatchObject({ root: { a: "üü" } });
   expect(read("a=%83A", `${FORM}; charset=shift_jis`)).toMatchObject({ root: { a: "ア" } });

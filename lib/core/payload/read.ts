@@ -17,13 +17,15 @@ import {
 /** What Weir can read of a payload. */
 export type Payload = StructuredPayload | TextPayload | UnreadablePayload;
 
-/** A payload that has paths: JSON, or a form's fields. */
+/** A payload that has paths: JSON, or a form's fields and the members of a JSON object in its field `payload`. */
 export interface StructuredPayload {
   readonly kind: "json" | "form";
   /** The characters that were sent, with their escapes, and without a byte order mark. */
   readonly text: string;
   /** What filters read, as JSON that PostgreSQL's jsonb accepts. U+FFFD stands for U+0000 and unpaired surrogates. */
   readonly json: string;
+  /** A form's fields alone as JSON, if `json` has more. */
+  readonly fields?: string;
   /** `json`, parsed. Of repeated member names, the last counts. */
   readonly root: unknown;
   /** Whether the payload's bytes are `json` in UTF-8. */
@@ -64,6 +66,7 @@ export const UNREADABLE_REASONS: Readonly<
 /** The fields that determine how a payload is read. */
 type PayloadOf = Pick<CloudEvent, "data" | "datacontenttype">;
 
+const OBJECT_WITH_MEMBERS = /^\s*\{\s*"/;
 const XML = /\/(?:.*\+)?xml$/;
 /** JSON Lines has no registered media type, so there are many. */
 const JSON_LINES = /[/+](?:x-)?(?:ndjson|jsonl|json-?lines|json-seq)$/;
@@ -118,8 +121,16 @@ function readText({ text, isUtf8 }: DecodedText, isJsonLines: boolean): Payload 
 }
 
 function readForm(text: string, charset: string | undefined): Payload {
-  const json = formToJson(text, charset);
-  return { kind: "form", text, json, root: JSON.parse(json), isVerbatim: false };
+  const fields = formToJson(text, charset);
+  const root = JSON.parse(fields) as { readonly payload?: unknown };
+  const form = { kind: "form", text, json: fields, root, isVerbatim: false } as const;
+  // GitHub and Slack send their JSON in this field.
+  if (typeof root.payload !== "string" || !OBJECT_WITH_MEMBERS.test(root.payload)) return form;
+  const inner = readJson({ text: root.payload, isUtf8: false });
+  if (inner.kind !== "json") return form;
+  // Joining the texts keeps the numbers' digits. The form's own fields come last, so they win.
+  const json = `${inner.json.trim().slice(0, -1)},${fields.slice(1)}`;
+  return { ...form, json, fields, root: { ...(inner.root as object), ...root } };
 }
 
 function unreadable(reason: UnreadablePayload["reason"], text?: string): UnreadablePayload {

@@ -1,7 +1,7 @@
 import { readJsonArray, readJsonObject } from "../encoding/json.ts";
-import { type CloudEvent, type StoredEvent } from "../event.ts";
+import { type StoredEvent } from "../event.ts";
 import { type Field, type Segment } from "../filter/tree.ts";
-import { readPayload } from "../payload/read.ts";
+import { type Payload, readPayload } from "../payload/read.ts";
 import { SEVERITY_NAMES, severityOf } from "../search/severity.ts";
 import { tagsOf } from "../search/tags.ts";
 
@@ -38,7 +38,7 @@ export function readFields({
       case "position":
         return String(position?.[field.name] ?? null);
       case "data":
-        payload ??= { json: payloadJson(event) };
+        payload ??= rootOf(readPayload(event));
         return field.path.reduce<Node | undefined>(childOf, payload)?.json ?? "null";
     }
   };
@@ -48,9 +48,15 @@ function toJson(value: unknown): string {
   return JSON.stringify(value ?? null);
 }
 
+/** Paths reach into the JSON in a form, but the whole form is only its fields, or it would have that JSON twice. */
+function rootOf(payload: Payload | undefined): Node {
+  return payload?.kind === "form" && payload.fields !== undefined
+    ? { json: payload.fields, children: childrenOf(payload.json) }
+    : { json: payloadJson(payload) };
+}
+
 /** Unlike a filter, a template passes on what PostgreSQL cannot hold, as it was written. */
-function payloadJson(event: CloudEvent): string {
-  const payload = readPayload(event);
+function payloadJson(payload: Payload | undefined): string {
   if (payload === undefined) return "null";
   switch (payload.kind) {
     case "json":

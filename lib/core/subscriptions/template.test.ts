@@ -36,6 +36,14 @@ const DATA = String.raw`{"n": 12345678901234567890.10, "ok": false, "none": null
 `;
 
 describe("a lone placeholder", () => {
+  it("reaches into the JSON in a form's field payload, and has only the fields for the whole form", () => {
+    const form = { datacontenttype: "application/x-www-form-urlencoded" };
+    expect(JSON.parse(render('["${data.a}", "${data}"]', 'payload={"a":1}', form)!)).toEqual([
+      1,
+      { payload: '{"a":1}' },
+    ]);
+  });
+
   it.each([
     ["data.n", "12345678901234567890.10"],
     [" data.ok ", "false"],

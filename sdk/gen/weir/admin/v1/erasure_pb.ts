@@ -739,7 +739,8 @@ export const ErasureService: GenService<{
    * Starts erasing the events and dead letters that match a filter and were accepted before this call. A worker with
    * the maintain role does the work. Fails with ERASURE_COUNT_MISMATCH if expected_count is required but missing, or is
    * wrong, and with QUERY_TIMEOUT if the matches cannot be counted in time. A filter compares exactly, and misses other
-   * spellings.
+   * spellings. It also misses the paths of the JSON in a form's field "payload" if Weir 0.12 or older stored the event.
+   * Use `containing` for those.
    *
    * With `containing`, the erasure scans the events for a text instead, and even a dry run is a background job: follow
    * it with GetErasure. The job counts first. If expected_count is required but missing, or is wrong, the job erases
