@@ -18,6 +18,7 @@ export interface Settings extends SchemeOptions {
   readonly description?: string;
   readonly tenant?: string;
   readonly idFrom?: string;
+  readonly idFromBodyHash?: true;
   readonly typeFrom?: string;
   readonly subjectFrom?: string;
   readonly keptHeaders?: string;
@@ -37,8 +38,12 @@ const OPTIONS: Readonly<Record<string, readonly Option[]>> = {
     new Option(
       "--id-from <location>",
       "for a provider without ids of its own: where the event's id is, such as header:X-Event-Id or body:event_id. Requests with the same id are " +
-        "deduplicated. With the value none, every request becomes a new event, even a redelivery (empty: a hash of the body, so equal bodies are deduplicated)",
+        "deduplicated. With the value none, every request becomes a new event, even a redelivery. The providers custom and token need this or --id-from-body-hash",
     ),
+    new Option(
+      "--id-from-body-hash",
+      "use a hash of the body as the event's id, so that requests with equal bodies are deduplicated",
+    ).conflicts("idFrom"),
     new Option(
       "--type-from <location>",
       "for the providers custom and token: where the event's type is (empty: unknown)",
@@ -78,7 +83,8 @@ export function pathsOf(settings: Settings): string[] {
 
 /** @param stored the source before an update. Its locations stay, unless the options replace them. */
 export function toSource(settings: Settings, stored?: Source): SourceInit {
-  const { description = "", tenant = "", idFrom, typeFrom, subjectFrom } = settings;
+  const { description = "", tenant = "", typeFrom, subjectFrom } = settings;
+  const idFrom = settings.idFromBodyHash ? "" : settings.idFrom;
   const { id = "", type = "", subject = "" } = stored?.locations ?? {};
   const isTenantName = /^tenants\/[^/]+$/.test(tenant);
   return {

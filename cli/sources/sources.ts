@@ -107,6 +107,7 @@ async function create(
   const { source, warnings } = await client.createSource({
     sourceId: sourceId(id),
     source: toSource(options),
+    idFromBodyHash: options.idFromBodyHash ?? false,
     ...(secretEnv === undefined
       ? { withoutSecret: true }
       : { secret: readVariable(secretEnv, "--secret-env") }),
@@ -129,6 +130,7 @@ async function update({ client, options, print }: Context<Settings>, id: string)
   const { source } = await client.updateSource({
     source: { ...toSource(options, stored), name: stored!.name, etag: stored!.etag },
     updateMask: { paths },
+    idFromBodyHash: options.idFromBodyHash ?? false,
   });
   await print([source!], describeSource(source!));
 }

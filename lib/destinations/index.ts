@@ -1,8 +1,10 @@
+import { createForgeryTest, FORGERY } from "#core/sources/forgery.ts";
 import { ownerOf } from "#core/subscriptions/name.ts";
 import { type PushKind, type PushSubscription } from "#core/subscriptions/subscription.ts";
 import { type WebhooksConfig } from "#runtime/settings/webhooks.ts";
 
 import { type AddressPolicy, createAddressPolicy } from "./address-policy.ts";
+import { startAttempt } from "./attempt.ts";
 import { createCache } from "./cache.ts";
 import { type Driver, type Endpoint, type Outbound } from "./driver.ts";
 import { createHttpClient } from "./http-client.ts";
@@ -51,9 +53,13 @@ export function createDestinations({
   return {
     keyring,
     outboundFor,
-    endpointOf({ id, destination, secrets, retry }) {
+    endpointOf({ id, destination, secrets, retry, filter }) {
       const plain = { destination, secrets: keyring.decrypt(secrets!, id) };
-      return driverOf(destination.kind).createEndpoint(plain, outboundFor(id), retry);
+      const send = driverOf(destination.kind).createEndpoint(plain, outboundFor(id), retry);
+      if (destination.kind !== "webhook") return send;
+      const isForgery = createForgeryTest(destination, filter);
+      return (webhookId, event) =>
+        isForgery(event) ? startAttempt().reject(FORGERY) : send(webhookId, event);
     },
     [Symbol.asyncDispose]: () => clients.disposeAsync(),
   };

@@ -1,22 +1,43 @@
-import { SOURCE_PREFIX } from "#core/sources/name.ts";
+import { SOURCE_PREFIX, sourceName } from "#core/sources/name.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { type FinalRejections, listFinalRejections } from "#postgres/sources/activity.ts";
 import { listSources, MAX_SOURCES } from "#postgres/sources/sources.ts";
 
 import { type Finding, type Report } from "../status/finding.ts";
 import { seemsToReject } from "./health.ts";
 import { toSourceMessage } from "./mappers.ts";
 
-/** Notes each source that only rejects or has never found an id. Anyone can cause a rejection, so none is a problem. */
+const WITHOUT_RETRIES = ["github", "gitlab"] as const;
+const DAY_MS = 86_400_000;
+
+/**
+ * Warns of each source that has lost a provider's request, and notes those that only reject or have never found an id.
+ * Anyone can cause a rejection that is not verified, so those are no warning.
+ */
 export async function checkSources(database: Database, signal: AbortSignal): Promise<Report> {
   const sources = await listSources(database, { after: "", limit: MAX_SOURCES }, signal);
   const messages = sources.map((each) => toSourceMessage(each, "", undefined));
-  const findings = messages.flatMap((each) => noteOn(each) ?? []);
+  const since = BigInt(Date.now() - DAY_MS) * 1_000n;
+  const losses = await listFinalRejections(database, { since, withoutRetries: WITHOUT_RETRIES }, signal);
+  const lossOf = new Map(losses.map((each) => [sourceName(each.id), warnOfLoss(each)]));
+  const findings = messages.flatMap((each) => lossOf.get(each.name) ?? noteOn(each) ?? []);
   const rejectingSources = messages.filter(seemsToReject).map(({ name }) => name.slice(SOURCE_PREFIX.length));
   const others = sources.length - findings.length;
   const part = findings.length === 0 ? "sources" : "other sources";
   const detail = `${others.toLocaleString("en")} without problems`;
   return { findings, rejectingSources, summaries: others === 0 ? [] : [{ part, detail }] };
+}
+
+function warnOfLoss({ id, newestAt }: FinalRejections): Finding {
+  return {
+    code: "SOURCE_LOST_REQUESTS",
+    severity: "warning",
+    resource: sourceName(id),
+    title: "An inbound webhook has rejected requests from its provider",
+    detail: `They are lost unless you fix the cause and have the provider resend them. To see them, run: weir sources rejections ${sourceName(id)}`,
+    newestAt: Number(newestAt / 1_000n),
+  };
 }
 
 function noteOn({ name, health }: Source): Finding | undefined {

@@ -59,7 +59,7 @@ function withoutSecret(isSigned: boolean): ReturnType<Verifier> {
 }
 
 function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
-  const { key, id, tenant, scheme, locations, idCoversQuery, readsArrays } = row;
+  const { key, id, tenant, scheme, locations, idCoversQuery, readsArrays, readsShopifyEvents } = row;
   const format = formatOf(scheme);
   const inbound = withKept(
     inboundOf(scheme.provider, locations),
@@ -67,7 +67,17 @@ function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
     withSignedHeaders(row.kept, scheme),
   );
   const newId = locations.id === NO_ID || inbound.bodiesRepeat ? randomUUID : undefined;
-  const source = { key, id, tenant, inbound, newId, idCoversQuery, readsArrays, signsUrl: signsUrl(format) };
+  const source = {
+    key,
+    id,
+    tenant,
+    inbound,
+    newId,
+    idCoversQuery,
+    readsArrays,
+    readsShopifyEvents,
+    signsUrl: signsUrl(format),
+  };
   const secrets = decryptSecrets(keyring, row);
   if (secrets === undefined) return { ...source, verify: undefined };
   const { secret, oldSecret, isPlaceholder, verifyToken } = secrets;

@@ -29,7 +29,7 @@ import { idTokens, readPage, SERIAL_TOKENS } from "../rpc/fields/pages.ts";
 import { findCleared } from "../rpc/fields/update-mask.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
-import { applyMask, onlySettings, readSettings } from "./validation.ts";
+import { applyMask, checkIdChoice, onlySettings, readSettings } from "./validation.ts";
 
 const DAY_MS = 24 * 60 * 60_000;
 
@@ -80,11 +80,13 @@ export function createSourceService(
   }
 
   return {
-    async createSource({ sourceId: id, source = create(SourceSchema), secret, withoutSecret }, context) {
+    async createSource(request, context) {
+      const { sourceId: id, source = create(SourceSchema), secret, withoutSecret } = request;
       requireScope(context, "events.write");
       const fields = createRequestFields();
       if (!isSourceId(id)) fields.check("source_id", `Use ${ID_RULE}.`);
       const settings = readSettings(source, fields);
+      if (source.scheme?.provider) checkIdChoice(settings, request.idFromBodyHash, fields);
       if (withoutSecret && secret !== "")
         fields.check("secret", "Give a secret or without_secret, but not both.");
       if (!withoutSecret && source.scheme?.provider) checkSecretField(settings.scheme, secret, fields);
@@ -99,6 +101,7 @@ export function createSourceService(
           secrets,
           idCoversQuery: signsUrl(formatOf(settings.scheme)),
           readsArrays: true,
+          readsShopifyEvents: settings.scheme.provider === "shopify",
         });
         if (created === "exists") {
           const message = `${sourceName(id)} already exists. Choose another id, or update that source.`;
@@ -125,7 +128,7 @@ export function createSourceService(
       return { sources: items.map((each) => show(each, context)), nextPageToken };
     },
 
-    async updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
+    async updateSource({ source: changes = create(SourceSchema), updateMask, idFromBodyHash }, context) {
       const id = valueOf(parseSourceName(changes.name, "source.name"));
       // An invalid scheme is reported below.
       const scheme = changes.scheme && readScheme(changes.scheme, () => {});
@@ -139,6 +142,7 @@ export function createSourceService(
           before = show({ source: current, lastRejection: null }, context);
           const after = applyMask(before, changes, mask, fields);
           const settings = readSettings(after, fields);
+          checkIdChoice(settings, idFromBodyHash, fields, current);
           if (after.scheme?.provider !== before.scheme?.provider) {
             const problem = "The provider cannot be changed. Delete the source, and create it again.";
             fields.check("source.scheme.provider", problem);

@@ -53,6 +53,33 @@ export function readSettings(source: SourceFields, fields: RequestFields): Sourc
   return { description, scheme, locations, tenant: tenant || null, kept: readKept(source, scheme, check) };
 }
 
+/**
+ * Checks that a source whose sender Weir does not know gets its ids from the body's hash only by choice, because that drops
+ * the second "on" of "on, off, on".
+ *
+ * @param before the source's settings before an update.
+ */
+export function checkIdChoice(
+  { scheme, locations }: SourceSettings,
+  fromBodyHash: boolean,
+  fields: RequestFields,
+  before?: SourceSettings,
+): void {
+  if (fromBodyHash && (locations.id !== undefined || !locatableOf(scheme.provider).includes("id")))
+    fields.check(
+      "id_from_body_hash",
+      "The source has other ids, from its provider or from locations.id. Remove this.",
+    );
+  const beginsToHash =
+    locations.id === undefined && (before === undefined || before.locations.id !== undefined);
+  if (beginsToHash && !fromBodyHash && !isNamedProvider(scheme.provider))
+    fields.check(
+      "source.locations.id",
+      `Say where a request has the event's id (--id-from), such as "header:X-Event-Id" or "body:id". If it has none, give "${NO_ID}", ` +
+        "and each request is an event of its own. To take equal bodies for one event, set id_from_body_hash (--id-from-body-hash).",
+    );
+}
+
 function checkLocation(
   location: string,
   scheme: Scheme,

@@ -1,3 +1,4 @@
+import { createHmac } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -41,6 +42,113 @@ describe.concurrent("a source", () => {
     const shown = await output("sources get lamp");
     expect(shown).toMatch(/^Id from +none \(each request is an event/m);
     expect(shown).not.toMatch(/^Duplicates|not found/m);
+  });
+
+  test("without ids of its own needs a choice, of which the body's hash is one", async ({ expect }) => {
+    const refusal = { code: 2, stderr: expect.stringContaining("--id-from-body-hash") as string };
+    for (const provider of ["token", "custom"])
+      expect(
+        await weir(`sources create hashed --provider ${provider} --signature-header X-Token`),
+      ).toMatchObject(refusal);
+    await receive("hashed", "--id-from-body-hash", "on", "off", "on");
+    await expect.poll(() => output("sources get hashed"), SOON).toMatch(/^Duplicates +1,/m);
+
+    await output("sources update hashed --type-from body:type");
+    await output("sources update hashed --id-from none");
+    expect(await weir("sources update hashed --id-from=")).toMatchObject(refusal);
+    expect(await output("sources update hashed --id-from-body-hash")).toMatch(
+      /^Id from +a hash of the body/m,
+    );
+  });
+
+  /** Posts as Shopify does. */
+  async function fromShopify(source: string, id: string, topic: string, data: object, headers = {}) {
+    const body = JSON.stringify(data);
+    const signature = createHmac("sha256", PROVIDER_SECRET).update(body).digest("base64");
+    const own = { "shopify-hmac-sha256": signature, "shopify-webhook-id": id, "shopify-topic": topic };
+    await suite.post(source, body, { ...own, ...headers });
+  }
+
+  test("for Shopify has the action and the resource of an Events delivery, unless 0.12.0 created it", async ({
+    expect,
+  }) => {
+    const stored = () =>
+      sql(
+        suite.fixture.weir,
+        "select type, subject from events.event where source = '/sources/shop' order by id",
+      );
+    const productId = "gid://shopify/Product/1";
+    const query_variables = { variantsId: "gid://shopify/ProductVariant/2", productId };
+    const update = { topic: "Product", action: "update", query_variables };
+    await output("sources create shop --provider shopify --secret-env PROVIDER_SECRET");
+    await fromShopify("shop", "1", "Product", update);
+    await fromShopify("shop", "2", "orders/paid", { id: 7, action: "capture" });
+    await expect.poll(stored, SOON).toEqual([
+      { type: "shopify.Product.update", subject: productId },
+      { type: "shopify.orders.paid", subject: "7" },
+    ]);
+
+    await sql(suite.fixture.weir, "update admin.source set reads_shopify_events = default where id = 'shop'");
+    await output("sources update shop --description older");
+    await fromShopify("shop", "3", "Product", update);
+    await expect.poll(stored, SOON).toContainEqual({ type: "shopify.Product", subject: null });
+  });
+
+  test("takes a redelivery for a duplicate although the first event lacks Shopify's X-Shopify-Test", async ({
+    expect,
+  }) => {
+    await output("sources create again --provider shopify --secret-env PROVIDER_SECRET");
+    await fromShopify("again", "1", "orders/paid", { id: 7 });
+    await fromShopify("again", "1", "orders/paid", { id: 7 }, { "x-shopify-test": "true" });
+    await expect.poll(() => output("sources get again"), SOON).toMatch(/^Duplicates +1,/m);
+  });
+
+  test.for([
+    ["signed", 'type = "signed.paid"', "--extra-signature stripe", false],
+    ["binary", 'source = "/sources/binary"', "--format binary", false],
+    ["wrapped", 'source = "/sources/wrapped"', "--format json", true],
+    ["unrelated", 'type = "unrelated.paid"', "--format binary", true],
+    ["trusted", 'type = "trusted.paid" AND principal = copier', "--extra-signature stripe", true],
+  ] as const)(
+    "%s: a publisher's event with its source, for the filter %s and %s, is sent: %s",
+    async ([id, filter, options, isSent], { expect }) => {
+      await using handler = await startReceiver();
+      await output(`subscriptions create ${id} --webhook ${handler.url} ${options} --filter`, filter);
+      await receive(id, "--id-from body:id --type-from body:type", '{"id": "real", "type": "paid"}');
+      const token = await suite.fixture.weir.token({ sub: "copier" });
+      await output(`publish --source /sources/${id} --type ${id}.paid --data {"id":"copy"} --token ${token}`);
+
+      const sent = () => handler.requests.map(({ body }) => /real|copy/.exec(String(body))![0]);
+      if (isSent) return await expect.poll(sent, SOON).toContain("copy");
+      await expect
+        .poll(() => output(`deliveries list ${id} --json`), SOON)
+        .toContain("not from that webhook source");
+      await expect.poll(sent, SOON).toEqual(["real"]);
+    },
+  );
+
+  test("that has lost its provider's request is a warning for a day, but not after a stranger's", async ({
+    expect,
+  }) => {
+    const large = "x".repeat(2_000_000);
+    for (const [id, token] of [
+      ["lossy", PROVIDER_SECRET],
+      ["junked", "wrong"],
+    ] as const) {
+      await receive(id, "--id-from none", "{}");
+      await suite.post(id, token === "wrong" ? "{}" : large, { "x-token": token });
+      await expect.poll(() => output(`sources get ${id}`), SOON).toMatch(/^Rejected +1 /m);
+    }
+    const status = async () => (await weir("status")).stdout;
+    await expect
+      .poll(status, SOON)
+      .toMatch(/^sources\/lossy +warning .*rejected requests from its provider/m);
+    expect(await status()).not.toContain("sources/junked");
+    await sql(
+      suite.fixture.weir,
+      "update admin.source_rejection set rejected_at = rejected_at - interval '25 hours'",
+    );
+    await expect.poll(status, SOON).not.toContain("sources/lossy");
   });
 
   test("from 0.5.0 keeps the ids that a path into an array gave, until its locations change", async ({

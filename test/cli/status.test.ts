@@ -91,7 +91,11 @@ describe("with workers that do not deliver", () => {
       const { sources } = admin;
       const scheme = { provider: Provider.TOKEN, header: "X-Token" };
       for (const sourceId of ["healthy", "mistyped", "unused"])
-        await sources.createSource({ sourceId, source: { scheme }, secret: "right" });
+        await sources.createSource({
+          sourceId,
+          source: { scheme, locations: { id: "none" } },
+          secret: "right",
+        });
       for (const [id, token] of [
         ["healthy", "right"],
         ["healthy", "junk"],

@@ -99,11 +99,14 @@ test("a token source gets a generated secret, is edited, and is deleted", async 
   await button(page, "Copy the secret").click();
   const token = await page.evaluate<string>("navigator.clipboard.readText()");
   await page.getByLabel("Token header").fill("X-Token");
-  await page.getByLabel("Event ID").fill("body:uid");
+  await button(page, "Create inbound webhook").click();
+  await expectText(page, "Say where a request has the event's id");
+  await page.getByLabel("Use a hash of the body").check();
   await review(page, "source-new-token");
   await button(page, "Create inbound webhook").click();
 
   await button(page, "Edit").click();
+  await page.getByLabel("Event ID").fill("body:uid");
   await page.getByLabel("Event type").fill("body:kind");
   await button(page, "Save changes").click();
   await expectText(page, "Inbound webhook saved.");

@@ -230,7 +230,7 @@ test("a custom scheme's URL, method, header and milliseconds are verified, and s
     hexHmac(suite.env[secret]!, `POST|${url}|${headers["x-shop"]}|${time}|${body}`);
   await using handler = await startReceiver();
   await suite.output(
-    "sources create custom --provider custom --secret-env PROVIDER_SECRET --signature-header X-Sig " +
+    "sources create custom --provider custom --id-from-body-hash --secret-env PROVIDER_SECRET --signature-header X-Sig " +
       "--signature-value t=${timestamp_ms},v1=${signature} --signed-text ${method}|${url}|${header.X-Shop}|${timestamp_ms}|${body}",
   );
   await suite.output(

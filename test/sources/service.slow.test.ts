@@ -139,10 +139,9 @@ test("a source keeps no credential, and nothing that would misdirect the forward
     "XShop",
   ];
   const lists = { keptHeaders: ["X-Shop", ...refused], keptQueryParameters: ["shop", "a=b"] };
-  expect(await fieldsOf(createSource(operator, "greedy", { scheme, ...lists }))).toEqual([
-    ...refused.map((_, at) => `source.kept_headers[${at + 1}]`),
-    "source.kept_query_parameters[1]",
-  ]);
+  expect(
+    await fieldsOf(createSource(operator, "greedy", { scheme, locations: { id: "none" }, ...lists })),
+  ).toEqual([...refused.map((_, at) => `source.kept_headers[${at + 1}]`), "source.kept_query_parameters[1]"]);
   const keptHeaders = Array.from({ length: 11 }, (_, at) => `X-${at}`);
   const meta = {
     scheme: { provider: Provider.META },

@@ -17,7 +17,7 @@ import {
   schemeToSend,
 } from "../subscriptions/destinations/scheme-fields.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Select, TextField } from "../ui/fields.tsx";
+import { Checkbox, Select, TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
 import { toast } from "../ui/toast.tsx";
 import { SecretField } from "./secret.tsx";
@@ -28,7 +28,7 @@ const PROVIDER_OPTIONS = [
 ];
 
 const LOCATIONS = [
-  { key: "id", label: "Event ID", placeholder: "header:X-Event-Id", hint: "Default: a hash of the body" },
+  { key: "id", label: "Event ID", placeholder: "header:X-Event-Id", hint: "Its location, or none" },
   { key: "type", label: "Event type", placeholder: "body:type", hint: "Default: unknown" },
   {
     key: "subject",
@@ -49,6 +49,7 @@ interface Draft {
   readonly tenant: string;
   readonly scheme: SchemeMessage;
   readonly locations: Readonly<Record<"id" | "type" | "subject", string>>;
+  readonly idFromBodyHash: boolean;
   readonly keptHeaders: string;
   readonly keptQueryParameters: string;
 }
@@ -60,6 +61,7 @@ function draftOf(source?: Source): Draft {
     tenant,
     scheme,
     locations: source?.locations ?? { id: "", type: "", subject: "" },
+    idFromBodyHash: source !== undefined && !source.locations?.id,
     keptHeaders: source?.keptHeaders.join(", ") ?? "",
     keptQueryParameters: source?.keptQueryParameters.join(", ") ?? "",
   };
@@ -74,6 +76,11 @@ function readDraft({ description, tenant, scheme, locations, keptHeaders, keptQu
     keptQueryParameters: splitNames(keptQueryParameters),
     locations: Object.fromEntries(locatableIn(scheme).map((key) => [key, locations[key].trim()])),
   };
+}
+
+/** Whether the form offers to hash the body. It is the default for the named providers that send no ids. */
+function offersBodyHash({ scheme: { provider }, locations }: Draft): boolean {
+  return (provider === Provider.CUSTOM || provider === Provider.TOKEN) && locations.id.trim() === "";
 }
 
 /** Creates a source, and opens its page. */
@@ -94,6 +101,7 @@ export function CreateDialog({ onClose }: { readonly onClose: () => void }) {
         api.sources.createSource({
           sourceId: id,
           source: readDraft(draft),
+          idFromBodyHash: offersBodyHash(draft) && draft.idFromBodyHash,
           secret: secret.trim(),
           withoutSecret: secret.trim() === "",
         })
@@ -145,6 +153,7 @@ export function EditDialog({ source, onClose }: { readonly source: Source; reado
       run={() =>
         api.sources.updateSource({
           source: { ...readDraft(draft), name, etag },
+          idFromBodyHash: offersBodyHash(draft) && draft.idFromBodyHash,
           updateMask: { paths: [cannotPublish === undefined ? "*" : "description"] },
         })
       }
@@ -199,9 +208,8 @@ function EventFields({ draft, onChange }: FieldsProps) {
           </p>
           {locatable.includes("id") && (
             <p className="muted">
-              Requests with the same event ID are deduplicated, and by default so are requests with equal
-              bodies. If the sender has no IDs, enter <code>none</code>: each request is then a new event,
-              even a redelivery.
+              Requests with the same event ID are deduplicated. If the sender has no IDs, enter{" "}
+              <code>none</code>: each request is then a new event, even a redelivery.
             </p>
           )}
           <div className="field-row">
@@ -215,6 +223,13 @@ function EventFields({ draft, onChange }: FieldsProps) {
               />
             ))}
           </div>
+          {offersBodyHash(draft) && (
+            <Checkbox
+              label="Use a hash of the body, so that equal bodies are one event"
+              checked={draft.idFromBodyHash}
+              onChange={(idFromBodyHash) => onChange({ ...draft, idFromBodyHash })}
+            />
+          )}
         </>
       )}
       <div className="field-row">

@@ -62,6 +62,8 @@ export interface InboundFormat {
   readonly headers: Readonly<Record<string, string>>;
   /** Further headers that are kept. The event names them, so a subscription forwards them without being told. */
   readonly keptHeaders?: readonly string[];
+  /** Like `keptHeaders`, but a redelivery may differ in them. Add a provider's new headers here, because stored events lack them. */
+  readonly extraHeaders?: readonly string[];
   /** The query parameters that are kept and forwarded. It is "all" if the provider signs the URL. */
   readonly keptQuery?: readonly string[] | "all";
   /** The provider sends one event with different bodies. Its events are recognised by `typePrefix`. */

@@ -39,6 +39,8 @@ export interface InboundSource {
   readonly idCoversQuery?: boolean;
   /** False if its locations are from Weir 0.5, which found nothing in an array. */
   readonly readsArrays?: boolean;
+  /** Whether it finds the action and the subject of Shopify's Events deliveries. */
+  readonly readsShopifyEvents?: boolean;
 }
 
 /** Whether a request lacks a usable id or type where its source looks for one. */
@@ -55,16 +57,17 @@ const { idBytes, typeBytes, subjectBytes } = DEFAULT_LIMITS;
  * an id that cannot be an attribute is replaced by its hash, such a type by "unknown", and anything else is left out.
  */
 export function readRequest(
-  { id: sourceId, tenant, inbound, newId, idCoversQuery }: InboundSource,
+  { id: sourceId, tenant, inbound, newId, idCoversQuery, readsShopifyEvents }: InboundSource,
   request: RequestParts,
   sha256: Sha256,
 ): { readonly event: CloudEvent; readonly missing: Missing } {
   const { find } = request;
   const ownType = typeOf(inbound, find);
-  const { action, typeSeparator, typePrefix = sourceId, defaultType = "unknown" } = inbound;
+  const { action, subject: subjectAt } = readsShopifyEvents ? forShopifyTopic(inbound, ownType) : inbound;
+  const { typeSeparator, typePrefix = sourceId, defaultType = "unknown" } = inbound;
   const ownId = toId(find(inbound.id), sha256);
   const id = ownId ?? newId?.() ?? hashId(request.body, idCoversQuery ? request.keptQuery : "", sha256);
-  const subject = usable(find(inbound.subject), subjectBytes);
+  const subject = usable(find(subjectAt), subjectBytes);
   const dotted = typeSeparator === undefined ? ownType : ownType?.replaceAll(typeSeparator, ".");
   const type = extend(typePrefix, dotted);
   const contentType = usable(request.header("content-type"), MAX_HEADER_BYTES);
@@ -146,6 +149,13 @@ export function createFinder({ header, query = "", body }: InboundRequest, reads
 function typeOf({ type, otherType }: InboundFormat, find: Finder): string | undefined {
   const other = otherType && find([otherType.at]);
   return find(type) ?? (other && otherType.prefix + other);
+}
+
+/** An Events delivery has a resource as its topic, such as "Product", where a classic webhook has "products/update". */
+function forShopifyTopic(inbound: InboundFormat, topic = ""): InboundFormat {
+  if (!/^[A-Z]\w*$/.test(topic)) return inbound;
+  const id = `${topic[0]!.toLowerCase()}${topic.slice(1)}Id`;
+  return { ...inbound, action: "body:action", subject: [...inbound.subject, `body:query_variables.${id}`] };
 }
 
 function hashId(body: Uint8Array, query: string, sha256: Sha256): string {

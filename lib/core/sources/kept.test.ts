@@ -82,6 +82,21 @@ describe("kept headers", () => {
 });
 
 it.each([
+  ["shopify", { "X-Shopify-Test": "true", "X-Shopify-Order-Id": "7", "X-Shopify-Product-Id": "8" }],
+  ["github", { "X-GitHub-Enterprise-Host": "git.example.com", "X-GitHub-Enterprise-Version": "3.20.1" }],
+  ["square", { "Square-Subscription-Id": "wbhk_1", "Square-Retry-Number": "1" }],
+] as const)("%s's own headers are forwarded", (provider, own) => {
+  const headers = Object.fromEntries(new Headers(own));
+  expect(addedHeaders({ kept: PROVIDERS[provider].inbound, headers })).toEqual(own);
+});
+
+it("a provider's header that the source also lists is forwarded once", () => {
+  const kept = { ...PROVIDERS.shopify.inbound, keptHeaders: ["x-shopify-test"] };
+  const { headers } = forwarded({ kept, headers: { "x-shopify-test": "true" } });
+  expect(headers.filter(([name]) => /^x-/i.test(name))).toEqual([["x-shopify-test", "true"]]);
+});
+
+it.each([
   [[], "shop=7", "/in", "/in"],
   [["shop"], "a=1&shop=7&shops=2&sh%6Fp=a+b%26&shop", "/in", "/in?shop=7&sh%6Fp=a+b%26&shop"],
   [["shop", "key"], "k%65y=theirs&shop=7", "/in?key=own", "/in?key=own&shop=7"],

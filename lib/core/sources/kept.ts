@@ -20,6 +20,8 @@ export const MAX_QUERY_BYTES = 2_048;
 const QUERY_EXTENSION = "providerquery";
 /** An extension's name cannot spell a header's, so this one lists the names. */
 const NAMES_EXTENSION = "providerheaders";
+/** Lists the names of a provider's `extraHeaders`, which {@link canonicalKeptOf} leaves out. */
+const EXTRA_NAMES_EXTENSION = "providerextraheaders";
 /** Header names that describe an attempt. One that is missing here causes a dead letter, and so loses nothing. */
 const ABOUT_ATTEMPT = /\b(retry|retries|attempts?|redelivery|time|timestamp|date|nonce|trace|request-id)\b/;
 /** What a URL parser leaves as it is in a query. */
@@ -55,9 +57,13 @@ export function keptExtensionsOf(
   keptQuery: string,
 ): (readonly [name: string, value: string])[] {
   const names = (inbound.keptHeaders ?? []).filter((name) => canSend(name, header(name)));
+  const extra = (inbound.extraHeaders ?? []).filter(
+    (name) => canSend(name, header(name)) && !names.map(extensionOf).includes(extensionOf(name)),
+  );
   const extensions = [
-    ...names.map((name) => [extensionOf(name), header(name)!] as const),
+    ...[...names, ...extra].map((name) => [extensionOf(name), header(name)!] as const),
     [NAMES_EXTENSION, names.join(",")] as const,
+    [EXTRA_NAMES_EXTENSION, extra.join(",")] as const,
     [QUERY_EXTENSION, keptQuery] as const,
   ];
   return extensions.filter(([, value]) => value !== "");
@@ -68,7 +74,8 @@ export function keptIn({ extensions }: CloudEvent): {
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly query: string | undefined;
 } {
-  const headers = (extensions.get(NAMES_EXTENSION)?.split(",") ?? [])
+  const headers = [NAMES_EXTENSION, EXTRA_NAMES_EXTENSION]
+    .flatMap((list) => extensions.get(list)?.split(",") ?? [])
     .map((name) => [name, extensions.get(extensionOf(name)) ?? ""] as const)
     .filter(([name, value]) => canSend(name, value));
   return { headers, query: extensions.get(QUERY_EXTENSION) };

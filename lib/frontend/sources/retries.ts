@@ -12,7 +12,7 @@ const RETRIES: Readonly<Record<ProviderName, string>> = {
   svix: "yes, for about a day",
   stripe: "yes, for 3 days in live mode",
   github: NEVER,
-  shopify: "yes, for 4 hours",
+  shopify: "yes, for 4 hours, and then it deletes a webhook that was created through its API",
   slack: "only events, 3 times in about 5 minutes",
   paddle: "yes, for 3 days in live mode",
   custom: UNKNOWN,

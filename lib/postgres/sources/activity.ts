@@ -1,8 +1,10 @@
-import { and, desc, eq, lt } from "../db/drizzle.ts";
+import { type ProviderName } from "#core/signatures/providers.ts";
+
+import { and, desc, eq, gt, lt, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction } from "../db/tx.ts";
-import { rejections } from "../schema/tables/sources.ts";
+import { rejections, sources } from "../schema/tables/sources.ts";
 
 /** A stored rejection. Its time is in microseconds since 1970. */
 export type RejectionRow = typeof rejections.$inferSelect;
@@ -101,4 +103,25 @@ export function listRejections(
     .where(and(eq(rejections.source, source), before === undefined ? undefined : lt(rejections.id, before)))
     .orderBy(desc(rejections.id))
     .limit(limit);
+}
+
+/** A source with final rejections, and the time of the newest in microseconds since 1970. */
+export interface FinalRejections {
+  readonly id: string;
+  readonly newestAt: bigint;
+}
+
+/** Lists the sources with a verified rejection since a time that no retry mends: it was too large, or its provider does not retry. */
+export function listFinalRejections(
+  db: Database,
+  { since, withoutRetries }: { readonly since: bigint; readonly withoutRetries: readonly ProviderName[] },
+  signal?: AbortSignal,
+): Promise<readonly FinalRejections[]> {
+  const isFinal = sql`(${rejections.reason} = 'TOO_LARGE' or ${sources.scheme} ->> 'provider' in ${withoutRetries})`;
+  return ormRead(db, signal)
+    .select({ id: sources.id, newestAt: sql`max(${rejections.rejectedAt})`.mapWith(rejections.rejectedAt) })
+    .from(rejections)
+    .innerJoin(sources, eq(sources.key, rejections.source))
+    .where(and(eq(rejections.verified, true), gt(rejections.rejectedAt, since), isFinal))
+    .groupBy(sources.id);
 }

@@ -24,7 +24,10 @@ export const MAX_SOURCES = 1_000;
 export function createSource(
   db: Database,
   values: SourceSettings &
-    Pick<typeof sources.$inferInsert, "id" | "secrets" | "idCoversQuery" | "readsArrays">,
+    Pick<
+      typeof sources.$inferInsert,
+      "id" | "secrets" | "idCoversQuery" | "readsArrays" | "readsShopifyEvents"
+    >,
 ): Promise<FoundSource | "exists" | "limit"> {
   return transaction(db, async (tx) => {
     await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.source'))" });

@@ -283,7 +283,8 @@ CREATE TABLE admin.source (
     missing_type_count bigint DEFAULT 0 NOT NULL,
     kept jsonb DEFAULT '{}'::jsonb NOT NULL,
     id_covers_query boolean DEFAULT false NOT NULL,
-    reads_arrays boolean DEFAULT false NOT NULL
+    reads_arrays boolean DEFAULT false NOT NULL,
+    reads_shopify_events boolean DEFAULT false NOT NULL
 );
 COMMENT ON TABLE admin.source IS 'The URLs at which providers'' webhooks become events.';
 COMMENT ON COLUMN admin.source.key IS 'Tells a source from an earlier one with the same id.';
@@ -295,6 +296,7 @@ COMMENT ON COLUMN admin.source.duplicate_count IS 'Workers add to this and to co
 COMMENT ON COLUMN admin.source.kept IS 'The headers and query parameters that the source keeps, besides its provider''s.';
 COMMENT ON COLUMN admin.source.id_covers_query IS 'Whether the hash that replaces a missing id covers the kept query. It is set when the source is created.';
 COMMENT ON COLUMN admin.source.reads_arrays IS 'Whether its locations reach into arrays. It is set when the source is created or they change.';
+COMMENT ON COLUMN admin.source.reads_shopify_events IS 'Whether it finds the action and the subject of Shopify''s Events deliveries. It is set when the source is created.';
 
 ALTER TABLE admin.source ALTER COLUMN key ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME admin.source_key_seq

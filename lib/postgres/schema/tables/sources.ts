@@ -35,6 +35,7 @@ export const sources = admin.table("source", {
   missingTypeCount: int8("missing_type_count").notNull().default(0n),
   kept: jsonb().$type<Kept>().notNull().default({}),
   readsArrays: boolean("reads_arrays").notNull().default(false),
+  readsShopifyEvents: boolean("reads_shopify_events").notNull().default(false),
   idCoversQuery: boolean("id_covers_query").notNull().default(false),
 });
 

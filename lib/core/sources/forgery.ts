@@ -1,0 +1,40 @@
+import { parseStoredFilter } from "../filter/parse.ts";
+import { conditionsOf } from "../filter/tree.ts";
+import { type WebhookDestination } from "../subscriptions/subscription.ts";
+import { type OutgoingEvent } from "../subscriptions/template-fields.ts";
+import { isFromSource, SOURCE_PREFIX, sourceIdIn } from "./name.ts";
+
+/** Why an event is not sent if {@link createForgeryTest} finds it. */
+export const FORGERY: string =
+  "The event has the source of a webhook source, but is not from that webhook source, so it is not forwarded as the provider's. " +
+  'To select only the provider\'s events, add principal = "sources/ID" to the filter. To forward this one too, name its principal there.';
+
+/**
+ * Returns a test for the events that a webhook's receiver would wrongly take for a provider's. Those have a webhook source's
+ * `source`, and another principal that the filter does not name. A webhook passes for a provider if it has an extra
+ * signature, or if it selects such a source and sends bare payloads, as it does for a handler that checks a token.
+ */
+export function createForgeryTest(
+  { extraSignature, format }: WebhookDestination,
+  filter: string,
+): (event: OutgoingEvent) => boolean {
+  if (extraSignature === undefined && !(format === "binary" && filter.includes(`/${SOURCE_PREFIX}`)))
+    return () => false;
+  return (outgoing) =>
+    sourceIdIn(outgoing.event.source) !== undefined &&
+    !isFromSource(outgoing) &&
+    !namesPrincipal(filter, outgoing.principal);
+}
+
+function namesPrincipal(filter: string, principal: string | undefined): boolean {
+  const parsed = parseStoredFilter(filter);
+  return (parsed.ok && parsed.value ? conditionsOf(parsed.value, { skipNegated: true }) : []).some(
+    (each) =>
+      each.kind === "compare" &&
+      each.op === "=" &&
+      each.field.kind === "string" &&
+      each.field.name === "principal" &&
+      each.value.kind === "string" &&
+      each.value.text === principal,
+  );
+}
