@@ -177,7 +177,7 @@ test.each([
 
 test("a form also has the paths of a JSON object in its field payload, and its own fields win", () => {
   const payload = '{"sender": {"login": "ann\\u0000"}, "payload": 1, "a": 1, "id": 9007199254740993}';
-  const form = read(String(new URLSearchParams({ a: "own", payload })), FORM);
+  const form = read(`a=own&payload=${encodeURIComponent(payload)}`, FORM);
   expect(form).toMatchObject({
     kind: "form",
     root: { sender: { login: "ann\ufffd" }, payload, a: "own" },
@@ -188,7 +188,7 @@ test("a form also has the paths of a JSON object in its field payload, and its o
 test.each(["", "{}", " { } ", "[1]", "null", '"a"', '{"a": 1', '{"a": 1e999}'])(
   "a form whose payload is %j has only its fields",
   (payload) => {
-    const form = read(String(new URLSearchParams({ payload })), FORM);
+    const form = read(`payload=${encodeURIComponent(payload)}`, FORM);
     expect(form).toHaveProperty("json", JSON.stringify({ payload }));
   },
 );

@@ -86,7 +86,9 @@ it.each([
   ["github", { "X-GitHub-Enterprise-Host": "git.example.com", "X-GitHub-Enterprise-Version": "3.20.1" }],
   ["square", { "Square-Subscription-Id": "wbhk_1", "Square-Retry-Number": "1" }],
 ] as const)("%s's own headers are forwarded", (provider, own) => {
-  const headers = Object.fromEntries(new Headers(own));
+  const headers = Object.fromEntries(
+    Object.entries<string>(own).map(([name, value]) => [name.toLowerCase(), value]),
+  );
   expect(addedHeaders({ kept: PROVIDERS[provider].inbound, headers })).toEqual(own);
 });
 
