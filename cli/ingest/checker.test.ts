@@ -31,6 +31,14 @@ test.each<[Partial<CloudEventInit>, boolean]>([
   expect("rejection" in checker.check(recordOf(more))).toBe(isConflict);
 });
 
+test("JSON without a content type is a duplicate of the same JSON with one", () => {
+  const findConflict = createConflictDetector(() => {});
+  const typed = cloudEvent({ ...BASE, data: { a: 1 } });
+  const { datacontenttype, ...attributes } = typed.attributes;
+  expect(datacontenttype).toBeDefined();
+  expect([{ ...typed, attributes }, typed].map(findConflict)).toEqual([undefined, undefined]);
+});
+
 test("with an idempotency key, another extension is no conflict, but another tenant is", () => {
   const findConflict = createConflictDetector(() => {});
   const sent: readonly Record<string, string>[] = [{}, { attempt: "2" }, { tenant: "b" }];

@@ -2,6 +2,7 @@ import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { isJsonType, jsonTextOf } from "../output/payload.ts";
 import { type Conflict, createConflictDetector } from "./conflicts.ts";
+import { ROUNDED_NUMBER } from "./csv-row.ts";
 import { type Rejection } from "./ledger.ts";
 import { type InputRecord } from "./record.ts";
 
@@ -60,7 +61,7 @@ export function createChecker(print: (message: string) => void, isDryRun = false
       const text = `warning: The data is declared as ${type} but is not JSON. It is sent as it is.`;
       report("warnings about data", MAX_MESSAGES, line, text);
     }
-    if (/^\d[.,]\d+E\+\d+$/.test(event.id)) {
+    if (ROUNDED_NUMBER.test(event.id)) {
       const text = `warning: The id ${event.id} looks like a number that a spreadsheet has rounded.`;
       report("warnings about ids", MAX_MESSAGES, line, text);
     }

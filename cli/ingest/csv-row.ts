@@ -2,6 +2,7 @@ import { CsvError, parse } from "csv-parse/sync";
 
 import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { jsonTextOf } from "../output/payload.ts";
 import { plural } from "../output/progress.ts";
 import { type TimeZone, toRfc3339 } from "./time.ts";
 import { invalid } from "./record.ts";
@@ -24,10 +25,24 @@ export type Cells =
   | { readonly cells: readonly string[]; readonly error?: undefined }
   | { readonly cells?: undefined; readonly error: string };
 
+/** What a file does not say about its cells. */
+export interface CellOptions {
+  readonly timeZone?: TimeZone;
+  /** The text that stands for a missing value. */
+  readonly null?: string;
+}
+
 export const UNCLOSED_QUOTE = "A quoted cell has no closing quote.";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 const REQUIRED = ["id", "source", "type"];
+/** The attributes that tell events or their owners apart, so that rounding merges them. */
+const IDENTIFIERS = ["id", "subject", "tenant", "partitionkey", "weiridempotencykey"];
+/** More words count in an idempotency key, because the rows that share one are stored as one event. */
+const MISSING_KEY = /^(null|none|nan|#?n\/?a|undefined)$/i;
+
+/** A long number as a spreadsheet saves it, such as 1.23457E+11. */
+export const ROUNDED_NUMBER: RegExp = /^\d([.,]\d+)?E\+\d+$/;
 
 /** Splits one row. */
 export function splitRow(text: string, { delimiter, trim }: Dialect): Cells {
@@ -76,33 +91,52 @@ export function isHeaderRow(cells: readonly string[]): boolean {
   return REQUIRED.every((name) => cells.some((cell) => nameOf(cell) === name));
 }
 
-/** Converts a row to an event. An empty cell is an absent attribute. */
-export function parseRow(
-  { names }: Header,
-  { cells, error }: Cells,
-  zone: TimeZone | undefined,
-): ParsedEvent {
+/** Converts a row to an event. An empty cell, or one with \N, is an absent attribute. */
+export function parseRow({ names }: Header, { cells, error }: Cells, options: CellOptions): ParsedEvent {
   if (error !== undefined) return invalid(error);
   if (cells.length > names.length || names.slice(cells.length).some((name) => name !== ""))
     return invalid(
       `The row has ${plural(cells.length, "cell")}, but the header has ${String(names.length)}.`,
     );
   const members = new Map([["specversion", "1.0"]]);
+  let data: Buffer | undefined;
   for (const [index, cell] of cells.entries()) {
     const name = names[index]!;
-    if (cell === "") continue;
+    if (cell === "" || cell === "\\N" || cell === options.null) continue;
     if (name === "") return invalid(`Column ${String(index + 1)} has a value, but no name in the header.`);
+    const doubt = doubtAbout(name, cell, options);
+    if (doubt !== undefined) return invalidCell(name, doubt);
     if (name === "time") {
-      const result = toRfc3339(cell, zone);
-      if ("error" in result)
-        return { violations: [{ field: "time", description: result.error, reason: "INVALID_ATTRIBUTES" }] };
+      const result = toRfc3339(cell, options.timeZone);
+      if ("error" in result) return invalidCell(name, result.error);
       members.set(name, result.time);
-    }
-    // The payload is the cell's text, whatever the content type.
-    else if (name === "data") members.set("data_base64", Buffer.from(cell).toString("base64"));
+    } else if (name === "data") data = Buffer.from(cell);
     else members.set(name, cell);
   }
+  if (data !== undefined) {
+    // The payload is the cell's text, whatever the content type. As in a JSON file, JSON needs none.
+    members.set("data_base64", data.toString("base64"));
+    if (!members.has("datacontenttype") && jsonTextOf(data) !== undefined)
+      members.set("datacontenttype", "application/json");
+  }
   return parseCloudEvent(JSON.stringify(Object.fromEntries(members)));
+}
+
+/** Says why a cell may not hold the value that was meant, and what to do. */
+function doubtAbout(name: string, cell: string, options: CellOptions): string | undefined {
+  if (IDENTIFIERS.includes(name) && ROUNDED_NUMBER.test(cell))
+    return `${cell} is a number that a spreadsheet has rounded. Export the column as text. If it is the real value, send the event as JSON.`;
+  const mayBeMissing =
+    name === "weiridempotencykey"
+      ? MISSING_KEY.test(cell)
+      : cell === "NULL" || (cell === "null" && name !== "data");
+  return mayBeMissing && options.null === undefined
+    ? `${cell} may be text or a missing value. Add --null '${cell}' if it is a missing value, or --null '' if it is text.`
+    : undefined;
+}
+
+function invalidCell(field: string, description: string): ParsedEvent {
+  return { violations: [{ field, description, reason: "INVALID_ATTRIBUTES" }] };
 }
 
 /** `trim` also removes a byte order mark. */

@@ -3,6 +3,7 @@ import { isUtf8 } from "node:buffer";
 import { UsageError } from "../command/usage-error.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import {
+  type CellOptions,
   type Cells,
   type Header,
   isHeaderRow,
@@ -11,7 +12,6 @@ import {
   splitRow,
   UNCLOSED_QUOTE,
 } from "./csv-row.ts";
-import { type TimeZone } from "./time.ts";
 import { type Line, readLines } from "./lines.ts";
 import { ENCODING_ADVICE, type InputRecord, MAX_RECORD_BYTES } from "./record.ts";
 
@@ -31,7 +31,7 @@ const HEADER_ADVICE =
  */
 export async function* readCsv(
   input: AsyncIterable<Buffer>,
-  zone: TimeZone | undefined,
+  options: CellOptions,
   onTitle: (line: number) => void,
 ): AsyncGenerator<InputRecord> {
   const lines = readLines(input);
@@ -56,11 +56,11 @@ export async function* readCsv(
     const split = isContinued ? splitRow(join(row).toString(), header) : step;
     if (!isContinued && step.cells.every((cell) => cell.trim() === "")) return;
     if (!isContinued && isHeaderRow(step.cells)) header = parseHeader(text) ?? header;
-    else yield recordOf(row, header, split, zone);
+    else yield recordOf(row, header, split, options);
   }
   function* reject(error: string): Generator<InputRecord> {
     const [first, ...rest] = end();
-    yield recordOf([first!], header, { error }, zone);
+    yield recordOf([first!], header, { error }, options);
     for (const line of rest) yield* add(line);
   }
   function end(): readonly Line[] {
@@ -97,19 +97,14 @@ async function findHeader(lines: AsyncIterator<Line>, onTitle: (line: number) =>
   throw new UsageError(`No CSV header found: the table begins with ${shown}. ${HEADER_ADVICE}`);
 }
 
-function recordOf(
-  lines: readonly Line[],
-  header: Header,
-  cells: Cells,
-  zone: TimeZone | undefined,
-): InputRecord {
+function recordOf(lines: readonly Line[], header: Header, cells: Cells, options: CellOptions): InputRecord {
   const { number, position } = lines.at(-1)!;
   return {
     line: number,
     raw: join(lines),
     position,
     header: header.text,
-    parse: () => parseRow(header, cells, zone),
+    parse: () => parseRow(header, cells, options),
   };
 }
 

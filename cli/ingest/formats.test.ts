@@ -2,6 +2,7 @@ import { Readable } from "node:stream";
 import { describe, expect, test } from "vitest";
 import { attributeOf, dataOf } from "../../sdk/index.ts";
 import { timeZone, toRfc3339 } from "./time.ts";
+import { type InputRecord } from "./record.ts";
 import { type ReadOptions, readRecords } from "./records.ts";
 
 const TIME = new Date().toISOString();
@@ -58,6 +59,57 @@ describe("CSV", () => {
     const input = Buffer.from(clean.replace("grün", "grün\x80"), "latin1");
     expect(await read("a.csv", input)).toEqual([rejected("--encoding"), wanted[1]]);
     expect(await read("a.csv", input, { encoding: "windows-1252" })).toEqual([`${wanted[0]}€`, wanted[1]]);
+  });
+
+  /** The attribute of a row that has this cell, or why the row is rejected. */
+  async function attribute(
+    name: string,
+    row: Record<string, string>,
+    options: ReadOptions = {},
+  ): Promise<unknown> {
+    const cells = { id: "1", source: "/s", type: "t", ...row };
+    const quoted = Object.values(cells).map((cell) => `"${cell.replaceAll('"', '""')}"`);
+    const input = Readable.from([Buffer.from(`${Object.keys(cells).join()}\n${quoted.join()}\n`)]);
+    const first = await readRecords(input, "a.csv", options, () => {}).next();
+    const { event, violations } = (first.value as InputRecord).parse();
+    if (event === undefined) return `! ${violations[0]?.description}`;
+    const data = dataOf(event);
+    return name === "data" ? data && Buffer.from(data).toString() : attributeOf(event, name);
+  }
+
+  test.each<[string, string, ReadOptions, unknown]>([
+    ["subject", "\\N", {}, undefined],
+    ["data", "\\N", {}, undefined],
+    ["id", "\\N", {}, rejected("id")],
+    ["weiridempotencykey", "NULL", {}, rejected("--null 'NULL'")],
+    ["weiridempotencykey", "None", {}, rejected("--null 'None'")],
+    ["tenant", "null", {}, rejected("--null 'null'")],
+    ["data", "NULL", {}, rejected("--null 'NULL'")],
+    ["weiridempotencykey", "NULL", { null: "NULL" }, undefined],
+    ["subject", "NULL", { null: "" }, "NULL"],
+    ["subject", "Null", {}, "Null"],
+    ["region", "NA", {}, "NA"],
+    ["data", "null", {}, "null"],
+    ["id", "1.23457E+11", {}, rejected("rounded")],
+    ["tenant", "1E+15", {}, rejected("rounded")],
+    ["subject", "1E15", {}, "1E15"],
+    ["weight", "1.5E+11", {}, "1.5E+11"],
+  ])("the %s %s with the options %j gives %s", async (name, cell, options, result) => {
+    expect(await attribute(name, { [name]: cell }, options)).toEqual(result);
+  });
+
+  test.each([
+    [{ data: '{"n": 12345678901234567890}' }, "application/json", '{"n": 12345678901234567890}'],
+    [{ data: "[1]", datacontenttype: "" }, "application/json", "[1]"],
+    [{ data: " {}", datacontenttype: "text/plain" }, "text/plain", " {}"],
+    [{ data: " {not json" }, undefined, " {not json"],
+  ])("the cells %j have the content type %s", async (row, type, data) => {
+    expect([await attribute("datacontenttype", row), await attribute("data", row)]).toEqual([type, data]);
+  });
+
+  test("reads a refused row with --null", async () => {
+    const entry = { violations: [], header: "id,source,type,time,data", record: `1,/s,t,${time},NULL` };
+    expect(await read("a.json", JSON.stringify(entry), { null: "NULL" })).toEqual([`1 ${time} `]);
   });
 
   test("rejects a value in a column without a name", async () => {

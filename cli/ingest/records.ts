@@ -2,18 +2,16 @@ import { isUtf8 } from "node:buffer";
 import { extname } from "node:path";
 
 import { readCsv } from "./csv.ts";
-import { parseHeader, parseRow, splitRow } from "./csv-row.ts";
-import { type TimeZone } from "./time.ts";
+import { type CellOptions, parseHeader, parseRow, splitRow } from "./csv-row.ts";
 import { toUtf8 } from "./encoding.ts";
 import { readJson } from "./json.ts";
 import { parseJsonRecord } from "./json-record.ts";
 import { type InputRecord, invalid } from "./record.ts";
 
 /** How to read an input. "ndjson" and "json" are the same format. */
-export interface ReadOptions {
+export interface ReadOptions extends CellOptions {
   readonly format?: "ndjson" | "json" | "csv";
   readonly encoding?: string;
-  readonly timeZone?: TimeZone;
 }
 
 /**
@@ -23,9 +21,10 @@ export interface ReadOptions {
 export async function* readRecords(
   input: AsyncIterable<Buffer>,
   name: string,
-  { format, encoding, timeZone }: ReadOptions,
+  options: ReadOptions,
   onTitle: (line: number) => void,
 ): AsyncGenerator<InputRecord> {
+  const { format, encoding, timeZone } = options;
   let [read, decoded] = [0, 0];
   const text = counted(
     toUtf8(
@@ -35,10 +34,10 @@ export async function* readRecords(
     (bytes) => (decoded += bytes),
   );
   const isCsv = format === undefined ? /^\.[ct]sv$/i.test(extname(name)) : format === "csv";
-  for await (const record of isCsv ? readCsv(text, timeZone, onTitle) : readJson(text, timeZone)) {
+  for await (const record of isCsv ? readCsv(text, options, onTitle) : readJson(text, timeZone)) {
     // Positions only drive the progress bar, so an estimate is enough for a converted input.
     const position = Math.round(record.position * (read / decoded));
-    yield { ...record, ...(isCsv ? undefined : unwrapRefused(record.raw, timeZone)), position };
+    yield { ...record, ...(isCsv ? undefined : unwrapRefused(record.raw, options)), position };
   }
 }
 
@@ -52,7 +51,7 @@ async function* counted(chunks: AsyncIterable<Buffer>, add: (bytes: number) => v
 /** Returns the record inside an entry of a refused file, or undefined for any other JSON. */
 function unwrapRefused(
   json: Buffer,
-  zone: TimeZone | undefined,
+  options: CellOptions,
 ): Pick<InputRecord, "raw" | "header" | "parse"> | undefined {
   if (!json.includes('"violations"') || !isUtf8(json)) return undefined;
   let entry: Readonly<Record<string, unknown>>;
@@ -71,6 +70,6 @@ function unwrapRefused(
   if (typeof record !== "string") return undefined;
   const raw = Buffer.from(record);
   const header = typeof text === "string" ? parseHeader(text) : undefined;
-  if (header === undefined) return { raw, parse: () => parseJsonRecord(raw, zone) };
-  return { raw, header: header.text, parse: () => parseRow(header, splitRow(record, header), zone) };
+  if (header === undefined) return { raw, parse: () => parseJsonRecord(raw, options.timeZone) };
+  return { raw, header: header.text, parse: () => parseRow(header, splitRow(record, header), options) };
 }

@@ -68,6 +68,10 @@ export function define(command: WeirCommand): void {
       "the time zone for times that have no UTC offset, such as UTC or Europe/Berlin",
       timeZone,
     )
+    .option(
+      "--null <text>",
+      "the text of a missing value in CSV, such as NULL, besides \\N and an empty cell; '' makes NULL plain text",
+    )
     .option("--dry-run", "check the input without contacting Weir or writing any file")
     .option(
       "--refused <file>",
