@@ -1,5 +1,10 @@
 import { nearest, simplified } from "./filter/suggest.ts";
 
+// Every runtime has it, but this layer has the types of none.
+declare const URL: {
+  parse(url: string, base?: string): Readonly<Record<"pathname" | "search" | "hash", string>> | null;
+};
+
 /** The parameters of a URL, or environment variables. */
 type Values = Readonly<Record<string, string | undefined>>;
 
@@ -15,6 +20,21 @@ export function hostOf(url: string): string {
 /** Whether a PostgreSQL URL has a list of hosts, which libpq would try in turn. */
 export function hasSeveralHosts(url: string): boolean {
   return /^(\[[^\]]*\]|[^:]*)(:\d*)?(,|%2c)/i.test(hostOf(url));
+}
+
+/** What is wrong with a URL for which {@link isMalformed} is true. It follows the URL's name. */
+export const VALID_URL_RULE =
+  "is not a valid URL. Check its host and port, and percent-encode special characters in a user name or password, such as # as %23, / as %2F and ? as %3F";
+
+/**
+ * Whether a PostgreSQL URL cannot be parsed, or is cut short inside its password. In postgres://app:12/34@db/shop, the host
+ * would be "app", and errors would show the rest of the password as the database's name.
+ */
+export function isMalformed(url: string): boolean {
+  // pg accepts a user without a host.
+  const parsed = URL.parse(url) ?? URL.parse(url.replace("@/", "@host/"), "postgres://host");
+  if (parsed === null) return true;
+  return /@.*[:/]/.test(parsed.pathname) || /^[^=]*@/.test(parsed.search) || parsed.hash.includes("@");
 }
 
 const NO_REVOCATION = "Weir does not check whether a certificate is revoked";

@@ -6,7 +6,9 @@ import {
   hostOf,
   ignoredParameters,
   ignoredVariables,
+  isMalformed,
   ONE_HOST_RULE,
+  VALID_URL_RULE,
 } from "#core/database-url.ts";
 import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
 
@@ -30,6 +32,7 @@ export class Client extends pg.Client {
     let demands: Demands | undefined;
     try {
       if (hasSeveralHosts(connectionString)) throw new Error(`The database URL ${ONE_HOST_RULE}`);
+      if (isMalformed(connectionString)) throw new Error(`The database URL ${VALID_URL_RULE}`);
       const isSocket = /^(\/|%2f)/i.test(hostOf(connectionString) || (process.env["PGHOST"] ?? ""));
       demands = readDemands(parametersOf(connectionString), process.env, isSocket);
       tls = resolveTls(connectionString, readAuthorities(), process.env["PGSSLMODE"], demands);

@@ -9,6 +9,7 @@ import { type CommandEntry } from "../../cli/command/program.ts";
 import { COMMANDS } from "../../cli/main.ts";
 import { loadCommands } from "../support/cli/load-commands.ts";
 import { type Run, runInProcess, startCommand } from "../support/cli/command.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 
 // Help, version and usage errors. None of these commands gets as far as a connection.
 
@@ -33,6 +34,15 @@ test.each([
 ])("%j prints the help of %s", async (args, usage) => {
   const { code, stdout, stderr } = await run(args);
   expect([code, stdout.split("\n")[0], stderr]).toEqual([0, `Usage: ${usage}`, ""]);
+});
+
+test.each(["install", "uninstall"])("outbox %s says to encode a / in the password", async (command) => {
+  // The second is a valid URL, whose host and port are the user and the start of the password.
+  for (const login of ["app:hunter2/x", `${CLOSED_ADDRESS}/hunter2`]) {
+    const { code, stderr } = await run(["outbox", command, `postgres://${login}@${CLOSED_ADDRESS}/shop`]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining("/ as %2F")]);
+    expect(stderr).not.toContain("hunter2");
+  }
 });
 
 test.each(COMMANDS.map(([name]) => name))("the help of %s lists its exit codes", async (name) => {

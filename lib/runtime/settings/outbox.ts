@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { hasSeveralHosts, ONE_HOST_RULE } from "#core/database-url.ts";
+import { hasSeveralHosts, isMalformed, ONE_HOST_RULE } from "#core/database-url.ts";
 import { isOutboxId } from "#core/outbox/name.ts";
 
 import { duration, flag, integer, listOf, type Schema, text } from "./schemas.ts";
@@ -20,8 +20,9 @@ const location: Schema<OutboxLocation> = text
     return { id: id.trim(), url: url.trim() };
   })
   .refine(
-    ({ id, url }) => isOutboxId(id) && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url),
-    "must be id=URL pairs separated by commas, such as shop=postgres://relay@db/shop. An id starts with a letter and has up to 63 of a-z 0-9 _ -. Percent-encode a comma in a URL as %2C, and special characters in a password, such as # as %23",
+    ({ id, url }) =>
+      isOutboxId(id) && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url) && !isMalformed(url),
+    "must be id=URL pairs separated by commas, such as shop=postgres://relay@db/shop. An id starts with a letter and has up to 63 of a-z 0-9 _ -. Percent-encode a comma in a URL as %2C, and special characters in a password, such as # as %23 and / as %2F",
   );
 
 /** A comma before another outbox, another URL or nothing. Any other comma is inside a URL. */

@@ -18,6 +18,11 @@ test.each([
   ["postgres:///db?password=hunter2&host=a%2Cb", "several hosts"],
   ["postgres://weir:hunter2,x/y@host/db", "percent-encode"],
   ["postgres://weir:hunter2,x?y@host/db", "percent-encode"],
+  ["postgres://weir:/hunter2@host/db", "percent-encode"],
+  ["postgres://weir:12/hunter2@host:5432", "percent-encode"],
+  ["postgres://weir:12?hunter2@host/db?sslmode=require", "percent-encode"],
+  ["postgres://weir:12#hunter2@host/db", "percent-encode"],
+  ["postgres://weir:a@b/hunter2@host/db", "percent-encode"],
   ["mysql://weir:hunter2@host/db", "begins with postgres:// or postgresql://"],
 ])("url says what is wrong with %s, without the password", (text, problem) => {
   const messages = databaseUrl.safeParse(text).error?.issues.map(({ message }) => message);
@@ -30,5 +35,14 @@ test.each([
   "postgres://host/db?password=a@b,c&require_auth=md5,none",
   "postgres://a,b/db?host=c",
 ])("a comma in %s is no list of hosts", (text) => {
+  expect(databaseUrl.parse(text)).toBe(text);
+});
+
+test.each([
+  "postgres://weir:a%2Fb@host/db",
+  "postgres://me@server:a@b@host/db",
+  "postgres://weir:secret@host/shop@eu",
+  "postgres://host:5432/db?user=me@server&sslrootcert=/etc/a@b/ca.pem",
+])("the password of %s is not cut short", (text) => {
   expect(databaseUrl.parse(text)).toBe(text);
 });

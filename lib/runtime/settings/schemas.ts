@@ -2,7 +2,13 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 
-import { findIgnored, hasSeveralHosts, ONE_HOST_RULE } from "#core/database-url.ts";
+import {
+  findIgnored,
+  hasSeveralHosts,
+  isMalformed,
+  ONE_HOST_RULE,
+  VALID_URL_RULE,
+} from "#core/database-url.ts";
 import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
 
 /** Parses a setting's text into its value. Its error messages never contain a secret. */
@@ -139,6 +145,7 @@ export const databaseUrl: Schema<string> = z
   .string()
   .refine((value) => !hasSeveralHosts(value), ONE_HOST_RULE)
   .pipe(url("postgres:", "postgresql:"))
+  .pipe(z.string().refine((value) => !isMalformed(value), { error: VALID_URL_RULE, abort: true }))
   .superRefine((value, context) => {
     const ignored = findIgnored(Object.fromEntries(URL.parse(value)?.searchParams ?? []));
     for (const { name, advice } of ignored.filter((each) => each.isProtective))
@@ -150,7 +157,7 @@ export function urlProblem(value: string, protocols: readonly string[]): string 
   if (protocols.includes(URL.parse(value)?.protocol ?? "")) return undefined;
   const beginnings = protocols.map((protocol) => `${protocol}//`);
   return beginnings.some((beginning) => value.toLowerCase().startsWith(beginning))
-    ? "is not a valid URL. Check its host and port, and percent-encode special characters in a user name or password, such as # as %23, / as %2F and ? as %3F"
+    ? VALID_URL_RULE
     : `must be a URL that begins with ${beginnings.join(" or ")}`;
 }
 
