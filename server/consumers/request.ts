@@ -1,6 +1,6 @@
 import { type Duration } from "@bufbuild/protobuf/wkt";
 import { Code, type ConnectError } from "@connectrpc/connect";
-import { formatConsumerName, parseConsumerName } from "#core/consumers/name.ts";
+import { formatConsumerName, NOT_A_SUBSCRIPTION, parseConsumerName } from "#core/consumers/name.ts";
 import { type DesiredState, type GroupRejection } from "#core/consumers/state.ts";
 import { quote } from "#core/violations.ts";
 import { type Reason } from "#core/reason.ts";
@@ -33,7 +33,7 @@ export function notFound(group: string): ConnectError {
   return toConnectError({
     code: Code.NotFound,
     reason: "CONSUMER_NOT_FOUND",
-    message: `The consumer group ${quote(group)} was not found. Use ListConsumers (weir consumers list) to see the known groups.`,
+    message: `The consumer group ${quote(group)} was not found. Use ListConsumers (weir consumers list) to see the known groups. ${NOT_A_SUBSCRIPTION}`,
   });
 }
 

@@ -6,6 +6,10 @@ import { type Result } from "../reason.ts";
 const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
 const PREFIX = "consumers/";
 
+/** For a caller who took the consumer groups for the consumers of a subscription. */
+export const NOT_A_SUBSCRIPTION =
+  "Consumer groups are Weir's own workers, which store events. For a subscription, call GetSubscription, PauseSubscription, ResumeSubscription or StartRecovery.";
+
 /** Returns the resource name `consumers/{group}`, with the group percent-encoded as in event names. */
 export function formatConsumerName(group: string): string {
   return `${PREFIX}${percentEncode(group, UNRESERVED)}`;
@@ -20,7 +24,7 @@ export function parseConsumerName(name: string): Result<string> {
     return reject(
       "name",
       "INVALID_NAME",
-      "A consumer group's name must have the form consumers/{group}, as returned by ListConsumers.",
+      `A consumer group's name must have the form consumers/{group}, as returned by ListConsumers. ${NOT_A_SUBSCRIPTION}`,
     );
   return { ok: true, value: group };
 }

@@ -131,6 +131,13 @@ describe("a consumer group", () => {
     expect((await rejectionOf(wrong)).violations.map(({ field }) => field)).toEqual(["name", "wait"]);
   });
 
+  test("that is named like a subscription is rejected with the calls for subscriptions", async () => {
+    const { getConsumer, pauseConsumer, resumeConsumer, stopConsumer, startConsumer } = clients.consumers;
+    for (const call of [getConsumer, pauseConsumer, resumeConsumer, stopConsumer, startConsumer])
+      for (const name of ["consumers/billing", "subscriptions/billing", "billing"])
+        await expect(call({ name })).rejects.toThrow("PauseSubscription");
+  });
+
   test("can be paused, stopped and started; a repeated command changes nothing, and new events wait", async () => {
     const { name } = cluster;
     const paused = await clients.consumers.pauseConsumer({ name, wait });
