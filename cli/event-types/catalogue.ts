@@ -12,7 +12,6 @@ import { createAssessor, explainFailure, type TypesClient } from "./impact.ts";
 import { isModule } from "./module.ts";
 import { describeDetails } from "./report.ts";
 import { checkEvents, whenNotBusy } from "./stored-events.ts";
-import { warnOfNonSchemas } from "./validate.ts";
 
 /** What a subcommand of `weir types` runs with. */
 export type Context<Options = object> = SubcommandContext<TypesClient, Options>;
@@ -69,7 +68,6 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     throw new UsageError(
       `Cannot prune, because ${plural(skipped.length, "skipped file")} may describe a type. Move what is skipped out of the folder, or leave out --prune. Nothing was changed.`,
     );
-  warnOfNonSchemas(changed);
 
   const update = async (
     { path, omitted: _omitted, ...definition }: DefinitionFile,

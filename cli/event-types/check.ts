@@ -1,9 +1,8 @@
-import { whyNotASchema } from "../../lib/json-schema/not-a-schema.ts";
 import { type CheckEventsResponse } from "../../sdk/event-types.ts";
 import { jsonLine } from "../command/json.ts";
 import { toText } from "../command/layout.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { invalidFile, readDocument } from "../files/documents.ts";
+import { readDocument } from "../files/documents.ts";
 import { isObject } from "../files/exact-json.ts";
 import { openOutput } from "../output/output.ts";
 import { formatCount, plural } from "../output/progress.ts";
@@ -14,7 +13,7 @@ import { readAndReport } from "./folder.ts";
 import { createAssessor, type Subject } from "./impact.ts";
 import { describeImpact } from "./report.ts";
 import { checkEvents, MAX_EXAMPLES, type Selection } from "./stored-events.ts";
-import { requireUsableSchemas } from "./validate.ts";
+import { rejectNonSchemas, requireUsableSchemas } from "./validate.ts";
 
 /** The options of `weir types check` and `weir types breaking`. */
 export interface CheckOptions extends Selection {
@@ -70,10 +69,7 @@ async function readSubjects(paths: readonly string[], { type }: CheckOptions): P
       : await Promise.all(paths.map((path) => readSchema(path, type)));
   if (subjects.every(({ schema }) => schema === ""))
     throw new UsageError(`There is no schema to check in ${paths.join(", ")}.`);
-  for (const { path, schema } of subjects) {
-    const problem = schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
-    if (problem !== undefined) throw invalidFile(path, [`schema: ${problem}`]);
-  }
+  rejectNonSchemas(subjects);
   return subjects;
 }
 

@@ -26,7 +26,7 @@ import { type Context, listDescribed, pull, push } from "./catalogue.ts";
 import { breaking, check, type CheckOptions } from "./check.ts";
 import { type Definition, formatDefinition } from "./definition.ts";
 import { readAndReport } from "./folder.ts";
-import { requireUsableSchemas, warnOfNonSchemas } from "./validate.ts";
+import { rejectNonSchemas, requireUsableSchemas } from "./validate.ts";
 import { whenNotBusy } from "./stored-events.ts";
 
 interface DocumentOptions extends ConnectionOptions {
@@ -195,6 +195,6 @@ async function readTypes(options: DocumentOptions): Promise<readonly Definition[
     return (await listDescribed(connect(options, createWeirEventTypeClient).client)).filter(isWanted);
   const files = (await readAndReport([options.from])).files.filter(isWanted);
   await requireUsableSchemas(files);
-  warnOfNonSchemas(files);
+  rejectNonSchemas(files);
   return files;
 }

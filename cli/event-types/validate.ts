@@ -1,6 +1,5 @@
 import { whyNotASchema } from "../../lib/json-schema/not-a-schema.ts";
 import { invalidFile } from "../files/documents.ts";
-import { withoutControls } from "../output/control-characters.ts";
 import { type DefinitionFile } from "./folder.ts";
 
 /** Throws the UsageError that pushing would, without a server, if a file's schema cannot be used. */
@@ -18,11 +17,10 @@ export async function requireUsableSchemas(
   }
 }
 
-/** Says on standard error which files have something other than a schema. That is no error, because JSON Schema allows it. */
-export function warnOfNonSchemas(files: readonly DefinitionFile[]): void {
+/** Throws a UsageError if a file has another kind of document in place of a schema, which every event would match. */
+export function rejectNonSchemas(files: readonly Pick<DefinitionFile, "path" | "schema">[]): void {
   for (const { path, schema } of files) {
     const problem = schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
-    if (problem !== undefined)
-      process.stderr.write(`${withoutControls(`Warning: ${path}: schema: ${problem}`)}\n`);
+    if (problem !== undefined) throw invalidFile(path, [`schema: ${problem}`]);
   }
 }

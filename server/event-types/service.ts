@@ -75,6 +75,7 @@ export function createEventTypeService(
         if (changed.public && !description.public) requireScope(context, "events.read");
         if ("schema" in changes || "example" in changes)
           await checkSchemaAndExample(schemaRunner, changed, signal);
+        if (changed.schema !== description.schema) requireSchema("event_type.schema", changed.schema);
         const saved = validateOnly
           ? changed
           : await withPermit(context, () => saveDescription(database, changed));
@@ -131,8 +132,7 @@ export function createEventTypeService(
         throw toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_MISSING", message });
       }
       valueOf(await schemaRunner.check(schema, [], signal));
-      const description = request.schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
-      if (description !== undefined) throw invalidField("schema", "INVALID_SCHEMA", description);
+      requireSchema("schema", request.schema);
       return withScanPermit(signal, () => checkEvents(store, schemaRunner, { type, query, schema }, signal));
     },
   };
@@ -141,4 +141,10 @@ export function createEventTypeService(
 function etagMismatch(type: string): ConnectError {
   const message = `${formatEventTypeName(type)} has changed since it was read. Read it again and repeat the change.`;
   return toConnectError({ code: Code.Aborted, reason: "ETAG_MISMATCH", message });
+}
+
+/** Throws a ConnectError for JSON that is another kind of document, which every event would match. It may be empty. */
+function requireSchema(field: string, schema: string): void {
+  const description = schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
+  if (description !== undefined) throw invalidField(field, "INVALID_SCHEMA", description);
 }

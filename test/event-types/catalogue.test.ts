@@ -106,6 +106,7 @@ describe("the catalogue", () => {
     [{ schema: '{"type": "array"}' }, "example", "SCHEMA_MISMATCH"],
     [{ example: "{" }, "example", "INVALID_REQUEST"],
     [{ schema: '{"type": 1}' }, "schema", "INVALID_SCHEMA"],
+    [{ schema: '{"price": 1}' }, "schema", "INVALID_SCHEMA"],
     [{ description: "\0" }, "description", "INVALID_REQUEST"],
     [{ name: "eventTypes/a/b" }, "name", "INVALID_NAME"],
     [{ name: "eventTypes/%00" }, "name", "INVALID_NAME"],

@@ -131,8 +131,8 @@ test("an event type that is named like a built-in type keeps its name, and refer
   expect(stdout).toMatch(/"map": (\w+);[^]*export interface \1 \{[^]*export type Map = \1;/);
 });
 
-test("says what it skips, and what is not a schema", async () => {
+test("says what it skips, and rejects what is not a schema", async () => {
   const { code, stderr } = await generate({ "a.toml": "", "b.yml": "type: b\nschema: {openapi: 3.1.0}" });
-  expect(code).toBe(0);
-  expect(stderr).toMatch(/^Skipped .*a\.toml: its name.*\nWarning: .*b\.yml: schema: This is an OpenAPI/);
+  expect(code).toBe(2);
+  expect(stderr).toMatch(/^Skipped .*a\.toml: its name.*\n[^]*b\.yml[^]*schema: This is an OpenAPI/);
 });
