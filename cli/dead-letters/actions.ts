@@ -1,5 +1,6 @@
 import { ReplayAction } from "../../sdk/admin.ts";
 import { type Context } from "../command/admin.ts";
+import { toText } from "../command/layout.ts";
 import { type PlanOptions, runPlan } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { plural } from "../output/progress.ts";
@@ -27,18 +28,8 @@ function requireOneSelection(options: Selection, names: readonly string[]): void
     throw new UsageError("Either name the dead letters, or select them with --filter, --reason or --all.");
 }
 
-/** Says so if a replay without a reason leaves out conflicts that its filter matches. */
-async function noteConflicts({ client, options }: Context<Selection>): Promise<void> {
-  const { filter, reason } = selectionOf(options);
-  if (reason !== "") return;
-  // The token may lack the scope admin.read.
-  const found = await client.deadLetters
-    .listDeadLetters({ filter, reason: "CONFLICT", unresolved: true, pageSize: 1 })
-    .catch(() => undefined);
-  if (found?.deadLetters.length)
-    process.stderr.write(
-      "Conflicts are left out, because their replay makes new events. To replay them, use --reason CONFLICT.\n",
-    );
+function printWarnings({ warnings }: { readonly warnings: readonly string[] }): void {
+  process.stderr.write(toText(warnings));
 }
 
 /** Runs `weir dead-letters replay`. */
@@ -49,7 +40,7 @@ export async function replay(context: Context<Selection & PlanOptions>, names: s
     { names, ...selectionOf(options), dryRun: true },
     LONG_CALL,
   );
-  if (names.length === 0) await noteConflicts(context);
+  printWarnings(response);
   const { plan, skipped, truncated } = response;
   const planned = plan.flatMap(({ name, action }) => (action === ReplayAction.REPLAY ? name : []));
   const isBlocked = names.length > 0 && skipped > 0;
@@ -115,7 +106,7 @@ export async function redrive(
   const { client, options, print } = context;
   const request = { ...selectionOf(options), maxPerSecond: options.rate };
   const response = await client.deadLetters.startRedrive({ ...request, dryRun: true }, LONG_CALL);
-  await noteConflicts(context);
+  printWarnings(response);
   const isEmpty = !response.truncated && response.redrive!.counts!.replayed === 0n;
   const text = [
     describeRedrive(response.redrive!),

@@ -24,7 +24,7 @@ import {
 
 import { auditOutcome } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
-import { type Selection, readSelection } from "./selection.ts";
+import { type Selection, readSelection, warnOfConflicts } from "./selection.ts";
 import { invalidField, toConnectError } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readPage, rowTokens } from "../rpc/fields/pages.ts";
@@ -66,7 +66,8 @@ export function createRedrives(options: DeadLetterOptions): Methods {
       const { selection, maxPerSecond } = readStart(request);
       const isDry = request.dryRun ?? true;
       return withPermit(context, async () => {
-        if (isDry) return countLetters(options, selection, maxPerSecond, context);
+        const warnings = await warnOfConflicts(options, selection);
+        if (isDry) return { ...(await countLetters(options, selection, maxPerSecond, context)), warnings };
         const started = await startRedrive(db, {
           id: randomUUID(),
           group: owner.group,
@@ -77,7 +78,7 @@ export function createRedrives(options: DeadLetterOptions): Methods {
         });
         if (started.begun === undefined) throw alreadyOpen(started.open);
         auditOutcome(context, { redrive: redriveName(started.begun.id) });
-        return { redrive: toMessage(started.begun) };
+        return { redrive: toMessage(started.begun), warnings };
       });
     },
     getRedrive({ name }, context) {

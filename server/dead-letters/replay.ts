@@ -7,7 +7,7 @@ import {
   type ReplayDeadLettersResponseSchema,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { auditKey, auditOutcome } from "../audit/interceptor.ts";
-import { type Selection, readSelection, readNames } from "./selection.ts";
+import { type Selection, readSelection, readNames, warnOfConflicts } from "./selection.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { type DeadLetterOptions } from "./options.ts";
@@ -31,6 +31,7 @@ export function createReplay(options: DeadLetterOptions) {
         names.length > 0
           ? await planNamed(options, names, arrivedAt, signal)
           : await planSelected(options, selection, limit, signal);
+      const warnings = names.length > 0 ? [] : await warnOfConflicts(options, selection);
       if (!isDry && names.length > 0) rejectUnsatisfiable(plan.steps);
       const { steps, ...run } = isDry
         ? { steps: plan.steps.map(toMessage), published: 0, refused: 0 }
@@ -48,6 +49,7 @@ export function createReplay(options: DeadLetterOptions) {
         truncated,
         nextPageToken,
         dryRun: isDry,
+        warnings,
       };
     });
   };

@@ -2,11 +2,13 @@ import { DEAD_LETTER_REASONS } from "#core/dead-letters/dead-letter.ts";
 import { type DeadLetterIdentity, parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { encodePageToken } from "#core/search/page-token.ts";
+import { selectForReplay } from "#event-log/dead-letters/replay.ts";
 import {
   DEAD_LETTER_FIELDS,
   type DeadLetterCursor,
   type DeadLetterSelection,
 } from "#postgres/dead-letters/dead-letters.ts";
+import { type DeadLetterOptions } from "./options.ts";
 import { type RequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
 import { readCursor } from "../rpc/fields/pages.ts";
@@ -53,6 +55,17 @@ export function readSelection(
     canonical,
     tokenAfter: (letter) => (letter ? encodePageToken({ ...letter, requestedAt: now }, query) : ""),
   };
+}
+
+/** The warning for a replay or a redrive that leaves out conflicts which its filter matches, if it does. */
+export async function warnOfConflicts(options: DeadLetterOptions, { value }: Selection): Promise<string[]> {
+  if (value.reason !== undefined) return [];
+  const until = performance.now() + options.scanMs / 4;
+  const found = await selectForReplay(options, { ...value, reason: "CONFLICT", limit: 1, until });
+  if (found.deadLetters.length === 0 && !found.truncated) return [];
+  return [
+    "Conflicts are left out, because their replay makes new events. To replay them, repeat the call with the reason CONFLICT (--reason CONFLICT).",
+  ];
 }
 
 /** The maximum number of names in one request. */

@@ -113,7 +113,7 @@ test("a redrive without the reason sends no conflict, and the CLI says so", asyn
   await expect.poll(get, { timeout: 20_000 }).toMatchObject({ endTime: {}, counts: { replayed: 0n } });
 
   const warns = async (...args: readonly string[]) =>
-    (await run("dead-letters", ...args)).stderr.includes("use --reason CONFLICT");
+    (await run("dead-letters", ...args)).stderr.includes("--reason CONFLICT");
   expect(await warns("replay", "--all")).toBe(true);
   expect(await warns("redrive", "--filter", filter)).toBe(true);
   expect(await warns("redrive", "--filter", "source = /other")).toBe(false);

@@ -63,8 +63,14 @@ export async function expectConflictReplayed({ weir, clients }: DeliveryFixture)
   });
 
   const filter = `source = "${source}"`;
-  expect((await clients.deadLetters.replayDeadLetters({ filter })).plan).toEqual([]);
-  expect((await clients.deadLetters.startRedrive({ filter })).redrive!.counts!.replayed).toBe(0n);
+  const warnings = [expect.stringContaining("with the reason CONFLICT")];
+  expect(await clients.deadLetters.replayDeadLetters({ filter })).toMatchObject({ plan: [], warnings });
+  expect(await clients.deadLetters.startRedrive({ filter })).toMatchObject({
+    redrive: { counts: { replayed: 0n } },
+    warnings,
+  });
+  for (const request of [{ filter: "source = /other" }, { filter, reason: "CONFLICT" }, { names }])
+    expect((await clients.deadLetters.replayDeadLetters(request)).warnings).toEqual([]);
   await clients.deadLetters.replayDeadLetters({ names: [names[0]!], dryRun: false });
   await clients.deadLetters.startRedrive({ filter, reason: "CONFLICT", dryRun: false });
   const stationsOf = async (name: string) => {

@@ -782,7 +782,7 @@ export type ReplayDeadLettersResponse = Message<"weir.admin.v1.ReplayDeadLetters
   refused: number;
 
   /**
-   * Warnings about the filter. This version gives none.
+   * Says so if the request has no reason, and conflicts that its filter may match are therefore left out.
    *
    * @generated from field: repeated string warnings = 11;
    */
@@ -1212,7 +1212,7 @@ export type StartRedriveResponse = Message<"weir.admin.v1.StartRedriveResponse">
   truncated: boolean;
 
   /**
-   * Warnings about the filter. This version gives none.
+   * Says so if the request has no reason, and conflicts that its filter may match are therefore left out.
    *
    * @generated from field: repeated string warnings = 3;
    */
