@@ -78,6 +78,11 @@ const THIS_CHECKOUT_ONLY: readonly Benchmark[] = [
     load: () => import("./deliveries/run.ts"),
   },
   {
+    name: "growth",
+    measures: "Work that could grow faster than its input, at two sizes and beside a plain counterpart",
+    load: () => import("./growth/run.ts"),
+  },
+  {
     name: "ingest",
     measures: "The rate, latency and CPU time of each way to send events",
     load: () => import("./ingest/run.ts"),

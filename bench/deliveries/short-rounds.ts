@@ -1,13 +1,15 @@
+import { join } from "node:path";
+
 import { queryOnce } from "../../test/support/postgres/query.ts";
 import { startClient } from "../support/child-task.ts";
 import { cpuSince, install, type InstallOptions } from "../support/installation.ts";
+import { startPythonTask } from "../support/python.ts";
 import { listRounded } from "../support/report.ts";
 import { type Compared, printRatio } from "../support/rounds.ts";
 import { spreadOf } from "../support/statistics.ts";
 import { type Version } from "../support/versions.ts";
 import { addressOf, createBacklogs } from "./consumers.ts";
 import type { Turn, TurnResult } from "./handlers-task.ts";
-import { startPythonClient } from "./python.ts";
 
 // Measures consumers in rounds so short that the machine's speed hardly changes between them.
 
@@ -55,7 +57,8 @@ export async function startContender(
   const options = { root: version.root, ...addressOf(weir), databaseUrl: weir.outboxUrl };
   const node = stack.use(await startClient("deliveries/handlers-task.ts", options));
   const needsPython = Object.values(cases).some(({ isPython }) => isPython);
-  const python = needsPython ? stack.use(await startPythonClient(options)) : undefined;
+  const script = join(import.meta.dirname, "handlers-task.py");
+  const python = needsPython ? stack.use(await startPythonTask(script, options)) : undefined;
   const owned = stack.move();
   return {
     async measure(subscription) {

@@ -6,11 +6,16 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 
-import { type ClientTask } from "../support/child-task.ts";
-import type { TaskOptions } from "./handlers-task.ts";
+import { type ClientTask } from "./child-task.ts";
 
-/** Installs a version's Python SDK in a new virtual environment, and starts handlers-task.py in it. */
-export async function startPythonClient(options: TaskOptions): Promise<ClientTask> {
+/**
+ * Installs the Python SDK of the version at `options.root` in a new virtual environment, and starts a script in it. The
+ * script reads the options, and then each message, as a line of JSON.
+ */
+export async function startPythonTask(
+  script: string,
+  options: { readonly root: string },
+): Promise<ClientTask> {
   await using stack = new AsyncDisposableStack();
   const folder = mkdtempSync(join(tmpdir(), "weir-bench-python-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true }));
@@ -20,7 +25,7 @@ export async function startPythonClient(options: TaskOptions): Promise<ClientTas
   const packages = [join(options.root, "sdk/python"), "psycopg[binary,pool]"];
   await exec("python3", ["-m", "venv", folder]);
   await exec(python, ["-m", "pip", "install", "--no-compile", "--constraint", constraints, ...packages]);
-  const child = spawn(python, [join(import.meta.dirname, "handlers-task.py")], {
+  const child = spawn(python, [script], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   const exited = once(child, "exit");
@@ -32,7 +37,7 @@ export async function startPythonClient(options: TaskOptions): Promise<ClientTas
     async ask(message) {
       child.stdin.write(`${JSON.stringify(message)}\n`);
       const line = await lines.next();
-      if (line.done === true) throw new Error("bench/deliveries/handlers-task.py has ended.");
+      if (line.done === true) throw new Error(`${script} has ended.`);
       return JSON.parse(line.value) as unknown;
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),

@@ -1,0 +1,39 @@
+import { parseArgs } from "node:util";
+
+import { checkOutReleased } from "../../test/support/programs/released.ts";
+import { choose, positive } from "../support/options.ts";
+import { alternate, printRatio } from "../support/rounds.ts";
+import { currentVersion, versionAt } from "../support/versions.ts";
+import { type GrowthCase } from "./case.ts";
+import { PYTHON_PUBLISH } from "./python-publish.ts";
+
+const CASES: Readonly<Record<string, GrowthCase>> = {
+  python: PYTHON_PUBLISH,
+};
+
+/** Measures each case at two sizes, beside its plain counterpart. */
+export async function run(args: readonly string[]): Promise<void> {
+  const { values: flags } = parseArgs({
+    args: [...args],
+    options: { only: { type: "string" }, at: { type: "string" }, rounds: { type: "string", default: "3" } },
+  });
+  const [names, rounds] = [choose(flags.only, Object.keys(CASES)), positive(flags, "rounds")];
+  using checkout = flags.at === undefined ? undefined : await checkOutReleased(flags.at);
+  const version = await (checkout === undefined ? currentVersion() : versionAt(checkout.root));
+  for (const name of names) {
+    const chosen = CASES[name]!;
+    await using stack = new AsyncDisposableStack();
+    const prepare = await chosen.start(version, stack);
+    for (const size of [chosen.size, 10 * chosen.size]) {
+      const { measured, plain } = await alternate(rounds, await prepare(size));
+      printRatio({
+        what: `${name}: ${chosen.describe(size.toLocaleString("en"))}`,
+        unit: chosen.unit,
+        target: { atMost: 2 },
+        ours: measured,
+        theirs: plain,
+        whose: chosen.counterpart,
+      });
+    }
+  }
+}
