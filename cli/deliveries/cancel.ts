@@ -2,6 +2,7 @@ import { Option } from "commander";
 
 import { type Recovery, RecoveryMode, SubscriptionState } from "../../sdk/deliveries.ts";
 import {
+  CANCELLATION_INCOMPLETE,
   countOf,
   findRunningRecovery,
   isEmpty,
@@ -77,7 +78,9 @@ export function defineCancel(group: WeirCommand): void {
     )
     .option("--pause", "pause the subscription first. It stays paused")
     .option("--stop-recovery", "stop the subscription's running recovery first");
-  handle(withPlanOptions(command), `${WRITE_SCOPE}, and events.read to cancel many`, cancel);
+  handle(withPlanOptions(command), `${WRITE_SCOPE}, and events.read to cancel many`, cancel, {
+    1: "not confirmed, or the cancellation is incomplete because the event log cannot be reached",
+  });
 }
 
 async function cancel(context: Context<CancelOptions>, target: string): Promise<number | void> {
@@ -136,6 +139,10 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
   await printRecovery(context, started);
   if (options.yes) printPlanWarnings(plan, started);
   process.stderr.write(describeUndo(started.recovery!));
+  if (started.recovery!.incomplete) {
+    process.stderr.write(`${CANCELLATION_INCOMPLETE}\n`);
+    return 1;
+  }
   if (pauses || state !== SubscriptionState.ACTIVE)
     process.stderr.write(
       `The subscription stays ${pauses ? "paused" : nameOf(SubscriptionState, state)}. Once the deliveries are cancelled, run: weir subscriptions resume ${name}\n`,

@@ -8,6 +8,7 @@ import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connectionNotices } from "../command/connection-notices.ts";
 import { stopOnSignals } from "../command/stop.ts";
+import { UsageError } from "../command/usage-error.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput, OutputError } from "../output/output.ts";
 import { addTenantOption, type Context, handle, subscriptionName } from "./subcommand.ts";
@@ -15,7 +16,7 @@ import { addTenantOption, type Context, handle, subscriptionName } from "./subco
 interface Options {
   readonly limit: number;
   readonly follow?: true;
-  readonly ack: boolean;
+  readonly ack?: boolean;
 }
 
 /** Prints an event. Resolves with false if the reader did not take it. */
@@ -41,8 +42,10 @@ export function definePull(parent: WeirCommand): void {
         .argParser(integer(1, 1_000_000))
         .default(10),
     )
-    .addOption(
-      new Option("--follow", "keep waiting for more events, until Ctrl-C").conflicts(["limit", "ack"]),
+    .addOption(new Option("--follow", "keep waiting for more events, until Ctrl-C").conflicts("limit"))
+    .option(
+      "--ack",
+      "acknowledge also into a pipe, although its reader may stop before it has read every line",
     )
     .option("--no-ack", "let the leases expire instead, which counts as a failed attempt");
   handle(command, "the scope deliveries.pull", pull);
@@ -51,6 +54,12 @@ export function definePull(parent: WeirCommand): void {
 async function pull(context: Context<Options>, id: string): Promise<number> {
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
+  const { ack, follow: follows } = context.options;
+  if (follows && ack === false) throw new UsageError("--follow always acknowledges. Remove --no-ack.");
+  if (output.isPipe && ack === undefined)
+    throw new UsageError(
+      `The output is a pipe, so events could be acknowledged that its reader never reads. Add --ack to accept that${follows ? "" : ", or --no-ack to let them be delivered again"}, or write to a file. To take only a few events, use --limit instead of head.`,
+    );
   const signal = AbortSignal.any([stop.signal, output.closed]);
   const print: Print = async (event) => {
     try {
@@ -60,12 +69,7 @@ async function pull(context: Context<Options>, id: string): Promise<number> {
       return false;
     }
   };
-  await (context.options.follow ? follow : takeDue)(
-    context,
-    subscriptionName(id, context.options),
-    print,
-    signal,
-  );
+  await (follows ? follow : takeDue)(context, subscriptionName(id, context.options), print, signal);
   if (stop.signal.reason instanceof OutputError) throw stop.signal.reason;
   return output.end(0);
 }
@@ -124,7 +128,7 @@ async function takeDue(
     taken += deliveries.length;
     const [printed, left]: [string[], string[]] = [[], []];
     for (const { ackId, event } of deliveries) ((await print(event!)) ? printed : left).push(ackId);
-    if (printed.length > 0 && options.ack) {
+    if (printed.length > 0 && options.ack !== false) {
       const { expiredAckIds } = await withinLimits(() =>
         client.deliveries.ackDeliveries({ subscription, ackIds: printed }),
       );

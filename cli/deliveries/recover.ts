@@ -29,6 +29,7 @@ export interface Selection {
 interface RecoverOptions extends Selection, SelectionOptions, PlanOptions {
   readonly failedSince?: Timestamp;
   readonly mode: keyof typeof MODES;
+  readonly allowRepeats?: true;
 }
 
 /** The response to a request that plans or starts a recovery. */
@@ -67,6 +68,7 @@ export function defineRecover(group: WeirCommand): void {
         .choices(Object.keys(MODES))
         .default("failed"),
     )
+    .option("--allow-repeats", "let --mode missing send events again whose deliveries are no longer kept")
     .option("--dry-run", "only show the plan, even with --yes")
     .option("--yes", "start the recovery");
   handle(command, EXPOSE_SCOPES, recover);
@@ -110,7 +112,7 @@ export function howTo(action: string, { dryRun }: PlanOptions): string {
 
 async function recover(context: Context<RecoverOptions>, subscription: string): Promise<void> {
   const { client, options } = context;
-  const { since, failedSince, until, filter, mode } = options;
+  const { since, failedSince, until, filter, mode, allowRepeats = false } = options;
   const dryRun = options.dryRun ?? !options.yes;
   const selection = selectionOf(options);
   checkRange(options, selection !== undefined);
@@ -120,6 +122,7 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     failedSince,
     until,
     mode: MODES[mode],
+    allowRepeats,
   };
   function call(isPlan: boolean): Promise<RecoveryResponse> {
     const { deliveries } = client;
@@ -175,6 +178,8 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     process.stderr.write(
       "This leaves out deliveries that succeeded. To send those again too, add --mode all.\n",
     );
+  if (dryRun && mode === "missing" && !allowRepeats && plan!.recovery!.counts?.mayRepeat)
+    process.stderr.write("This may send delivered events again. Narrow the range, or add --allow-repeats.\n");
   if (dryRun && !selectsNothing)
     process.stderr.write(
       `This is a plan, and nothing was changed. ${howTo("start the recovery", options)}\n`,

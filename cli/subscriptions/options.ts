@@ -40,7 +40,7 @@ export const SETTINGS: readonly Setting[] = [
   {
     ...setting(
       "webhook.secret_url",
-      flag("--secret-url", "the URL is a credential: encrypt it, and show only its origin"),
+      flag("--secret-url", "encrypt the URL, and show only its origin (automatic if it has a token)"),
     ),
     off: "show the URL, which must be given again",
   },
@@ -267,7 +267,13 @@ export const FIXED_SETTINGS: readonly Setting[] = [
     ),
     empty,
   ),
-  setting("ordered", flag("--ordered", "deliver the events of one partition key one at a time, in order")),
+  setting(
+    "ordered",
+    flag(
+      "--ordered",
+      "deliver the events of one partition key one at a time, in order (automatic for a FIFO queue)",
+    ),
+  ),
   setting(
     "webhook.signature",
     flag("--signature <scheme>", "how webhooks are signed (default: hmac)").choices(choicesOf(Signature)),

@@ -11,7 +11,9 @@ import {
   RecoverySchema,
   RecoveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
+import { orm } from "#postgres/db/orm.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { readPurgedUntil } from "#postgres/recoveries/purges.ts";
 import {
   cancelRecovery,
   getRecovery,
@@ -40,6 +42,7 @@ import { encrypted, readPage, rowTokens } from "../rpc/fields/pages.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { failedPrecondition, found, requireDeliveries } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
+import { formatTime } from "../status/problem.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { planRecovery } from "./dry-run.ts";
 import { EARLIEST, readCancel, readRecover, readRecoverSelected, type RecoveryRequest } from "./requests.ts";
@@ -114,6 +117,19 @@ export function createRecoveryMethods(
     };
   }
 
+  /** Rejects a backfill that may send events again, because retention has removed their deliveries. */
+  async function checkRepeats(ref: SubscriptionRef, range: RecoveryRange, context: HandlerContext) {
+    const { key } = found(await findSubscription(database, ref, context.signal), ref);
+    const purgedUntil = await readPurgedUntil(orm(database.pool), key);
+    if (purgedUntil === null) return;
+    const { recovery, truncated } = await dryRun(ref, range, context);
+    if (recovery.counts!.mayRepeat > 0n || (truncated && range.since <= purgedUntil))
+      throw failedPrecondition(
+        "RECOVERY_MAY_REPEAT",
+        `This may send delivered events again, because some deliveries of events that were stored until ${formatTime(purgedUntil)} are no longer kept. Start the range after that time, or accept the repeats with allow_repeats (--allow-repeats).`,
+      );
+  }
+
   async function start(
     ref: SubscriptionRef,
     range: RecoveryRange,
@@ -147,7 +163,7 @@ export function createRecoveryMethods(
     return (await hasWaitingRetries(database, key)) ? [warnOfWaitingRetries(ref.id)] : [];
   }
 
-  function run<Request extends { readonly dryRun?: boolean | undefined }>(
+  function run<Request extends { readonly dryRun?: boolean | undefined; readonly allowRepeats?: boolean }>(
     read: (request: Request, context: HandlerContext) => RecoveryRequest,
     request: Request,
     context: HandlerContext,
@@ -158,6 +174,8 @@ export function createRecoveryMethods(
       request.dryRun === false ? { recovery: await start(ref, of, context) } : dryRun(ref, of, context);
     return withPermit(context, async () => {
       if (range.mode !== "CANCEL") {
+        if (range.mode === "MISSING" && request.dryRun === false && !request.allowRepeats)
+          await checkRepeats(ref, range, context);
         const warnings = await adviseRetryNow(ref, range);
         const response = await planOrStart(range);
         response.recovery.warnings.push(...warnings);
@@ -226,6 +244,7 @@ function toRangeFields(subscriptionId: string, range: RecoveryRange) {
     filter,
     ...(selection && { selection: toSelectionMessage(selection) }),
     until: fromOptionalMicros(until),
+    incomplete: mode === "CANCEL" && !range.logEnds,
   };
 }
 

@@ -75,8 +75,7 @@ export function warnOfCancellation(
 ): string[] {
   if (!isOperator) return [];
   return [
-    !logEnds &&
-      "The event log cannot be reached, so this covers only stored events, and some may be sent meanwhile. Pause the subscription, and cancel again before you resume it.",
+    !logEnds && "The event log cannot be reached, so this covers only stored events.",
     unstored > 0n &&
       `Accepted events that are not stored yet: ${count(unstored)}. They are not counted here, but those that match are cancelled too.`,
     "Events that still wait in an outbox are not covered. If there are any, pause the subscription, and cancel again once they are published.",

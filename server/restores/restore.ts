@@ -189,7 +189,7 @@ async function warnOfLateChanges(tx: Tx, hold: Hold): Promise<string[]> {
   const filter = lastStoredAt === null ? "" : ` --filter 'receive_time >= "${formatTime(lastStoredAt)}"'`;
   const lines = late.map(({ id, change }) => {
     const name = formatSubscriptionName(id);
-    const recover = `deliveries recover ${name} --mode missing --since ${formatTime(0n)}${filter}`;
+    const recover = `deliveries recover ${name} --mode missing --allow-repeats --since ${formatTime(0n)}${filter}`;
     return `  ${name}: ${CHANGES[change]}\n    ${weirCommand(recover)}`;
   });
   return [

@@ -80,6 +80,7 @@ export function toSubscriptionMessage(view: SubscriptionView, context: HandlerCo
     disableTime: fromOptionalMicros(subscription.disabledAt),
     health: toHealthMessage(view, context),
     condition: { code, severity: SEVERITIES[severity], title, detail: describeCondition(view) },
+    createdByOperator: subscription.createdByOperator,
     createTime: fromMicros(subscription.createdAt),
     updateTime: fromMicros(subscription.updatedAt),
     etag: etagOf(subscription),

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
@@ -220,13 +221,11 @@ export function createSubscriptionService(
       const ref = valueOf(readSubscriptionName(context, changes.name, "subscription.name"));
       const current = await find(ref, context);
       if (isOutdated(changes.etag, current)) throw etagMismatch(changes.name, "update");
-      const { read, warnings, clearedFields } = await readUpdate(
-        current,
-        changes,
-        updateMask?.paths,
-        context,
-      );
-      return { subscription: toSpecMessage(ref.id, read.spec), warnings, clearedFields };
+      const { read, before, ...notes } = await readUpdate(current, changes, updateMask?.paths, context);
+      // Stored secrets have been through JSON, which drops the members that are undefined.
+      const secrets: unknown = read.plain && JSON.parse(JSON.stringify(read.plain.secrets));
+      const changesSecrets = !isDeepStrictEqual(secrets, before?.secrets);
+      return { subscription: toSpecMessage(ref.id, read.spec), changesSecrets, ...notes };
     },
 
     async deleteSubscription({ name, validateOnly, etag }, context) {

@@ -1,5 +1,6 @@
 import { clone, getOption } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
+import { isFifoQueue } from "#core/subscriptions/urls.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
 import { type Subscription, SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { hasExpect } from "../expectations/message.ts";
@@ -40,6 +41,8 @@ export function applyUpdateMask(
     const isImmutable = getOption(field, field_behavior) === FieldBehavior.IMMUTABLE;
     // An unspecified enum value means "as it is", because it cannot change anyway.
     if (isImmutable && field.fieldKind === "enum" && !isSet) continue;
+    // A subscription to a FIFO queue is ordered without having asked for it.
+    if (path === "ordered" && !isSet && isFifoQueue(current.destination)) continue;
     const [target] = locate(merged, path);
     if (isImmutable && target.get(field) !== source.get(field)) immutable(path);
     if (isSet) target.set(field, source.get(field));

@@ -3,6 +3,7 @@ import { allowedFieldsOf } from "#core/filter/field.ts";
 import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
 import { isPush, MAX_DELAY_MS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { isFifoQueue } from "#core/subscriptions/urls.ts";
 import { type Outbound, type Plain } from "#destinations/driver.ts";
 import { driverOf } from "#destinations/index.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
@@ -39,7 +40,13 @@ export function readSubscription(
 ): ReadSubscription {
   const checks = fields.within("subscription");
   const { check, duration } = checks;
-  const { description, filter, ordered, failureEvents, destination } = message;
+  const { description, filter, failureEvents, destination } = message;
+  const ordered = message.ordered || (before === undefined && isFifoQueue(destination));
+  if (!ordered && isFifoQueue(destination) && !isFifoQueue(before!.stored.destination))
+    check(
+      "sqs.queue_url",
+      "This subscription is not ordered, so a FIFO queue would get events out of order. Create a new subscription for that queue.",
+    );
   check("description", checkNote(description));
   if (filter !== before?.stored.filter) checkFilter(filter, "filter", outbound.tenant, fields);
   const expectEveryMs = duration("expect_every", message.expectEvery, EXPECT_EVERY_RANGE) ?? null;

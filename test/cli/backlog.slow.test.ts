@@ -10,7 +10,8 @@ import {
   startDeliveryFixture,
   type TestSubscription,
 } from "../support/deliveries/fixture.ts";
-import { type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
+import { enterNewFolder, type Run, runWithEnv, startCommand } from "../support/cli/command.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 
 let fixture: DeliveryFixture;
 let env: Record<string, string>;
@@ -141,4 +142,49 @@ test("lists a leased delivery as cancelled, and repeats no relative time in the 
   await startDeliverRole(fixture.weir);
   await untilIdle(queue);
   expect((await deliveries(`list ${queue.name}`)).stdout).toContain("pending (CANCELLED)");
+});
+
+test("pulls into a pipe only with --ack or --no-ack, and into a file without them", async () => {
+  const queue = await fixture.pull();
+  await queue.publish("a", "b");
+  const pull = ["deliveries", "pull", queue.name];
+  for (const flags of [[], ["--follow"]])
+    expect(await startCommand([...pull, ...flags], { cwd: tmpdir(), env }).ended).toMatchObject({
+      code: 2,
+      stdout: "",
+      stderr: expect.stringContaining("--ack") as string,
+    });
+  expect(await queue.deliveries()).toMatchObject([{ leased: false }, { leased: false }]);
+  const piped = await startCommand([...pull, "--ack", "--limit=1"], { cwd: tmpdir(), env }).ended;
+  expect(piped.stdout).toContain('"id":"a"');
+  await queue.until("a", "DELIVERED");
+
+  const shell = '"$@" > events.jsonl && cat events.jsonl';
+  expect((await startCommand(pull, { cwd: enterNewFolder(), env, shell }).ended).stdout).toContain(
+    '"id":"b"',
+  );
+  expect(await queue.delivery("b")).toMatchObject({ state: DeliveryState.DELIVERED });
+});
+
+test("a cancellation that cannot read the event log cancels what is stored, and says that it is incomplete", async () => {
+  const queue = await fixture.pull();
+  await queue.publish("a");
+  await startDeliverRole(fixture.weir);
+  const cancel = () => deliveries(`cancel ${queue.name} --all --yes`);
+  const incomplete = { code: 1, stderr: expect.stringContaining("is incomplete") as string };
+  const rename = (from: string, to: string) =>
+    queryOnce(fixture.weir.databaseUrl, `alter table event_log.${from} rename to ${to}`);
+  await rename("partition_range", "hidden");
+  try {
+    expect(await cancel()).toMatchObject(incomplete);
+    await untilIdle(queue);
+    expect(await queue.delivery("a")).toMatchObject({ state: DeliveryState.CANCELLED });
+    // Events may be waiting in the log, although no delivery is left.
+    expect(await cancel()).toMatchObject(incomplete);
+    await untilIdle(queue);
+  } finally {
+    await rename("hidden", "partition_range");
+  }
+  expect(await recoveriesOf(queue)).toMatchObject([{ incomplete: true }, { incomplete: true }]);
+  expect(await cancel()).toMatchObject({ code: 0 });
 });

@@ -31,7 +31,7 @@ test("creates, tests, changes and moves a queue's subscription, and the audit lo
   await using second = await startStandIn();
   const created = await subscriptions(`create orders --sqs ${first.url}.fifo ${KEYS} --timeout 5s`);
   expect(created.stdout).toMatch(/SQS queue +http\S+hook.fifo\nRegion +eu-west-1\nAccess key +AKIA1\n/);
-  expect(created.stdout).toContain("the FIFO queue can get events out of order");
+  expect(created.stdout).toMatch(/^Ordered +yes$/m);
   expect((await subscriptions("update orders --max-per-second 7")).stdout).toContain(
     "timeout 5s, 50 in flight, 7 per second",
   );
@@ -72,4 +72,31 @@ test("a subscription file has a queue, whose secret comes from a variable", asyn
   expect((await subscriptions("export")).stdout).toMatch(
     /filed:\n +sqs:\n +queue_url: http\S+\n +region: eu-west-1\n +access_key_id: AKIA1\n +secret_access_key:\s+\{? ?env: /,
   );
+});
+
+test("a new subscription to a FIFO queue is ordered, and an existing one stays as it is", async () => {
+  await using queue = await startStandIn();
+  const folder = mkdtempSync(join(tmpdir(), "weir-sqs-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, "subscriptions.yaml");
+  writeFileSync(
+    file,
+    `subscriptions:\n  fifo:\n    sqs: {queue_url: "${queue.url}.fifo", region: eu-west-1, access_key_id: AKIA1, secret_access_key: {env: SECRET}}\n`,
+  );
+  const apply = () => subscriptions("apply --yes", file);
+  expect((await apply()).stderr).toContain("+ ordered: true");
+  expect((await apply()).stdout).toMatch(/^Nothing to change/);
+
+  const unorder = "update delivery.subscription set ordered = false where id = 'fifo'";
+  await queryOnce(fixture.weir.databaseUrl, unorder);
+  expect((await apply()).stdout).toMatch(/^Nothing to change/);
+  expect((await subscriptions(`update fifo --sqs ${queue.url}2.fifo`)).stdout).toContain(
+    "the FIFO queue can get events out of order",
+  );
+
+  expect((await subscriptions(`create standard --sqs ${queue.url} ${KEYS}`)).stdout).not.toContain("Ordered");
+  expect(await subscriptions(`update standard --sqs ${queue.url}.fifo`)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("Create a new subscription") as string,
+  });
 });

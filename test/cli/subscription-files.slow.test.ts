@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,6 +17,7 @@ import { type DeliveryFixture, startDeliveryFixture } from "../support/deliverie
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { type Run, runWithEnv } from "../support/cli/command.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -106,7 +107,7 @@ test("apply shows its plan, changes nothing the second time, and returns a remov
   expect(await apply(bare)).toMatchObject(NOTHING);
 });
 
-test("secrets come from variables, are sent again on request, and the signing secret stays", async () => {
+test("secrets come from variables, replace the stored ones when they change, and the signing secret stays", async () => {
   await using receiver = await startReceiver();
   await using moved = await startReceiver();
   const file = fileOf(
@@ -131,12 +132,16 @@ test("secrets come from variables, are sent again on request, and the signing se
   expect(await apply(file, { ...first, KEY: " " })).toMatchObject(needed("KEY"));
   expect(await apply(file, { ...first, SIGN: "" })).toMatchObject(needed("SIGN"));
   expect(await apply(file, first, "--yes --json")).toMatchObject({ code: 0 });
-  expect((await apply(file, second)).stdout).toMatch(/^Nothing to change\.\n.*--update-secrets/);
-  expect(await sent()).toEqual(["s3cret-1", "s3cret-1"]);
+  expect(await apply(file, first)).toMatchObject(NOTHING);
+  expect(await apply(file, { ...first, SIGN: second.SIGN })).toMatchObject(NOTHING);
+  expect((await apply(file, { ...second, URL: first.URL })).stderr).toContain("~ webhook.headers.X-Key");
+  expect(await sent()).toEqual(["s3cret-1", "s3cret-2"]);
+  await apply(file, second);
+  expect(await sent()).toEqual(["s3cret-2", "s3cret-2"]);
+  expect(await apply(file, second)).toMatchObject(NOTHING);
 
   expect(await apply(file, { ...second, KEY: "" }, "--yes --update-secrets")).toMatchObject(needed("KEY"));
   expect((await apply(file, second, "--yes --update-secrets")).stderr).toContain("~ webhook.headers.X-Key");
-  expect(await sent()).toEqual(["s3cret-2", "s3cret-2"]);
 
   const described = file.replace("hook: {", "hook: {description: New, ");
   expect(await apply(described, { URL: "", KEY: "" })).toMatchObject({
@@ -151,9 +156,69 @@ test("secrets come from variables, are sent again on request, and the signing se
   expect(await sent(moved)).toEqual(["s3cret-3", "s3cret-3"]);
 });
 
+test("apply does not undo the rotation of an extra signature's secret", async () => {
+  await using receiver = await startReceiver();
+  const name = "tenants/rotated/subscriptions/hook";
+  const extra = "extra_signature: {scheme: {provider: github}, secret: {env: EXTRA}}";
+  const file = (text: string) =>
+    fileOf("rotated", `hook: {description: ${text}, webhook: {url: '${receiver.url}', ${extra}}}`);
+  const variables = { EXTRA: "s3cret-1" };
+  async function isSignedWith(secret: string): Promise<boolean> {
+    await client.subscriptions.testSubscription({ name });
+    const { headers, body } = receiver.requests.at(-1)!;
+    const digest = createHmac("sha256", secret).update(body).digest("hex");
+    return headers["x-hub-signature-256"] === `sha256=${digest}`;
+  }
+  await apply(file("Old"), variables);
+  await client.subscriptions.rotateSecret({ name, extraSecret: "s3cret-2", overlap: {} });
+  expect(await apply(file("Old"), variables)).toMatchObject(NOTHING);
+  expect((await apply(file("New"), variables)).stdout).toBe(`Changed ${name}\n`);
+  expect(await isSignedWith("s3cret-2")).toBe(true);
+  await apply(file("New"), variables, "--yes --update-secrets");
+  expect(await isSignedWith("s3cret-1")).toBe(true);
+});
+
+test("a URL with a token is kept as a secret, unless it is stored as a visible one", async () => {
+  await using receiver = await startReceiver();
+  const { origin } = new URL(receiver.url);
+  const url = (letter: string) => `${origin}/services/T0/B0/s3cret${letter.repeat(18)}`;
+  const webhookOf = async (id: string) =>
+    (await stored("chat")).find(({ name }) => name.endsWith(id))!.destination.value;
+  const secret = { url: origin, secretUrl: true };
+  await weir(`create flag --tenant chat --webhook ${url("A")}`);
+  expect(await webhookOf("flag")).toMatchObject(secret);
+  expect(await weir(`update flag --tenant chat --webhook ${url("A")} --no-secret-url`)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("seems to contain a token") as string,
+  });
+  await weir(`create moved --tenant chat --webhook ${receiver.url}`);
+  expect(await webhookOf("moved")).toMatchObject({ url: receiver.url, secretUrl: false });
+  await weir(`update moved --tenant chat --webhook ${url("A")}`);
+  expect(await webhookOf("moved")).toMatchObject(secret);
+
+  const file = (id: string, letter: string) => fileOf("chat", `${id}: {webhook: {url: '${url(letter)}'}}`);
+  for (const letter of ["A", "B"]) {
+    expect((await apply(file("filed", letter))).stdout).toMatch(/^(Created|Changed) /);
+    expect(await apply(file("filed", letter))).toMatchObject(NOTHING);
+    expect(await webhookOf("filed")).toMatchObject(secret);
+    await client.subscriptions.testSubscription({ name: "tenants/chat/subscriptions/filed" });
+    expect(origin + receiver.requests.at(-1)!.path).toBe(url(letter));
+  }
+
+  await weir(`create earlier --tenant chat --webhook ${receiver.url}`);
+  await queryOnce(
+    fixture.weir.databaseUrl,
+    `update delivery.subscription set destination = destination || '{"url": "${url("A")}"}' where id = 'chat/earlier'`,
+  );
+  expect(await apply(file("earlier", "A"))).toMatchObject(NOTHING);
+  expect(await webhookOf("earlier")).toMatchObject({ url: url("A"), secretUrl: false });
+  expect((await weir("export --tenant chat")).stdout).toContain("SUBSCRIPTION_CHAT_EARLIER_URL");
+});
+
 test("an exported file changes nothing, and recreates the subscriptions", async () => {
   const { certificate: cert, key } = createCertificate();
-  const url = "https://127.0.0.1:1";
+  await using receiver = await startReceiver();
+  const url = `https://${new URL(receiver.url).host}`;
   const values = {
     full: {
       url: `${url}/s3cret`,
@@ -282,6 +347,20 @@ test("--prune stays within the file's owners, skips weir listen's, and says what
   expect((await apply("subscriptions: {}", {}, "--prune --dry-run")).stdout).toContain(
     `Delete ${own.name}. Unfinished deliveries to cancel: 2.\n`,
   );
+});
+
+test("--prune keeps the endpoints that a tenant made, unless that tenant runs it", async () => {
+  const { tenants } = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
+  const asTenant = { WEIR_TOKEN: (await tenants.createTenantToken({ parent: "tenants/own" })).secret };
+  await apply(fileOf("own", "ours: {pull: {}}"));
+  await weir("create theirs --pull", asTenant);
+  await weir("update theirs --tenant own --description Edited");
+  expect((await apply(fileOf("own"), {}, "--prune --yes")).stderr).toContain(
+    "Keeping tenants/own/subscriptions/theirs",
+  );
+  expect(await idsOf("own")).toEqual(["theirs"]);
+  await apply(fileOf("own"), asTenant, "--prune --yes");
+  expect(await idsOf("own")).toEqual([]);
 });
 
 test.each([

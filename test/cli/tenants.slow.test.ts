@@ -99,7 +99,7 @@ test("a tenant searches, exports, tails, pulls and listens with its token, and c
     () => expect([tail.written, receiver.eventIds()]).toEqual([expect.stringContaining("mine"), ["mine"]]),
     PATIENT,
   );
-  for (const line of ["search", "export", "get /shop mine", "deliveries pull queue"]) {
+  for (const line of ["search", "export", "get /shop mine", "deliveries pull queue --ack"]) {
     const { code, stdout } = await run(line, secret);
     expect([line, code, stdout.includes("mine"), stdout.includes("theirs")]).toEqual([line, 0, true, false]);
   }
@@ -122,7 +122,7 @@ test("weir deliveries pull waits at a tenant's limit, and acknowledges all that 
   const backlog = (): Promise<string> => outputOf("subscriptions get queue --tenant limited");
   await vi.waitFor(async () => expect(await backlog()).toMatch(/^Backlog +70\b/m), PATIENT);
 
-  const { code, stdout } = await run("deliveries pull queue --limit 70", secret);
+  const { code, stdout } = await run("deliveries pull queue --ack --limit 70", secret);
   expect([code, stdout.trimEnd().split("\n").length]).toEqual([0, 70]);
   expect(await backlog()).toMatch(/^Backlog +0\b/m);
 });

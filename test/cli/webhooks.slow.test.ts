@@ -167,7 +167,7 @@ describe("weir deliveries", () => {
       "c",
     );
     const token = await fixture.weir.token({ scope: `deliveries.pull:${id}` });
-    const { stdout } = await weir(`deliveries pull ${id} --limit 2 --token ${token}`);
+    const { stdout } = await weir(`deliveries pull ${id} --ack --limit 2 --token ${token}`);
     expect(stdout).toMatch(/^.*"id":"a".*12345678901234567890.*\n.*"id":"b".*\n$/);
     expect((await weir(`deliveries pull ${id} --no-ack`)).stdout).toContain('"id":"c"');
     expect((await queue.deliveries()).map(({ leased, endTime }) => [leased, endTime !== undefined])).toEqual([
@@ -175,13 +175,13 @@ describe("weir deliveries", () => {
       [false, true],
       [true, false],
     ]);
-    expect(await weir(`deliveries pull ${id}`)).toMatchObject({
+    expect(await weir(`deliveries pull ${id} --ack`)).toMatchObject({
       code: 0,
       stdout: "",
       stderr: expect.stringContaining("--follow") as string,
     });
 
-    const following = startCommand(["deliveries", "pull", id, "--follow"], { cwd: ROOT, env });
+    const following = startCommand(["deliveries", "pull", id, "--follow", "--ack"], { cwd: ROOT, env });
     await queue.publish({ id: "d", subject: "another key" });
     await queue.until("d", "DELIVERED");
     following.kill("SIGINT");
@@ -195,7 +195,7 @@ describe("weir deliveries", () => {
     const queue = await fixture.pull();
     await queue.publish("a");
     for (const flags of [["--follow"], []]) {
-      const pulling = startCommand(["deliveries", "pull", queue.name, ...flags], { cwd: ROOT, env });
+      const pulling = startCommand(["deliveries", "pull", queue.name, "--ack", ...flags], { cwd: ROOT, env });
       pulling.closeOutput();
       await pulling.ended;
       expect(await queue.delivery("a")).toMatchObject({ leased: false, attempts: [] });

@@ -22,6 +22,7 @@ import {
   startDeliveryFixture,
   type TestSubscription,
 } from "../support/deliveries/fixture.ts";
+import { runWithEnv } from "../support/cli/command.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 
 type Options = Exclude<MessageInitShape<typeof RecoverDeliveriesRequestSchema>, RecoverDeliveriesRequest>;
@@ -144,14 +145,24 @@ describe("a recovery", () => {
     expect(await list(page.nextPageToken)).toMatchObject({ recoveries: [first], nextPageToken: "" });
   });
 
-  it("counts separately the events whose delivery records have expired", { tags: "slow" }, async () => {
+  it("repeats events whose deliveries have expired only if that is allowed", { tags: "slow" }, async () => {
     await using receiver = await startReceiver();
     const hook = await fixture.webhook({ url: receiver.url });
     await hook.publish("old");
     await expect.poll(() => hook.deliveries()).toEqual([]);
     const counts = { created: 0n, mayRepeat: 1n };
     expect(await start(hook)).toMatchObject({ counts });
-    expect(await run(hook)).toMatchObject({ counts });
+    await expect(run(hook)).rejects.toMatchObject({ rawMessage: expect.stringContaining("allow_repeats") });
+    expect(await run(hook, { filter: "id = other" })).toMatchObject({ counts: { mayRepeat: 0n } });
+    const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
+    const recover = (...flags: string[]) =>
+      runWithEnv(env, ["deliveries", "recover", hook.name, "--mode=missing", "--since=now-1h", ...flags]);
+    expect((await recover()).stderr).toContain("--allow-repeats");
+    expect(await recover("--yes")).toMatchObject({ code: 1 });
+    const { recovery } = JSON.parse((await recover("--yes", "--allow-repeats", "--json")).stdout) as {
+      recovery: Recovery;
+    };
+    expect(await until(recovery, "COMPLETED")).toMatchObject({ counts });
     await expect.poll(() => receiver.eventIds()).toEqual(["old", "old"]);
     expect(new Set(receiver.requests.map(({ headers }) => headers["webhook-id"])).size).toBe(1);
   });

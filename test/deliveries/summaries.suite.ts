@@ -373,7 +373,7 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
     );
     await expect.poll(shown).toBe("not moving");
 
-    const { stderr } = await weir(`deliveries pull ${id} --limit 60`);
+    const { stderr } = await weir(`deliveries pull ${id} --ack --limit 60`);
     expect(stderr.match(/This acknowledges/g)).toHaveLength(1);
     // 60 deliveries in about a minute leave 40 for about 40 seconds.
     await expect.poll(shown).toMatch(/^shrinking by [\d.]+ a (second|minute), about (3[5-9]|4[0-5]) s left$/);

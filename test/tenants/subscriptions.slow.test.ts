@@ -381,8 +381,10 @@ test("the CLI works with a tenant's token, and with --tenant for the operator", 
   expect(await weir(a.token, "types list")).toMatch(new RegExp(`^${PUBLIC} +- `, "m"));
   expect(await weir(a.token, "where shop none")).not.toContain("event log");
   expect(await weir(a.token, "status")).toContain("weir tenants whoami");
-  expect(await weir(a.token, "deliveries pull main")).toContain(`"tenant":"${a.id}"`);
-  expect(await weir(operatorToken, `deliveries pull x --tenant ${a.id}`)).toContain(`"tenant":"${a.id}"`);
+  expect(await weir(a.token, "deliveries pull main --ack")).toContain(`"tenant":"${a.id}"`);
+  expect(await weir(operatorToken, `deliveries pull x --ack --tenant ${a.id}`)).toContain(
+    `"tenant":"${a.id}"`,
+  );
 });
 
 test("weir listen forwards a tenant's events with its token", async () => {

@@ -186,8 +186,8 @@ describe("moving in", () => {
     ]);
     expect(receiver.requests).toMatchObject([{ path: "/T1/hunter2?key=hunter2" }]);
 
-    expect(await fieldsOf(update(hook, {}, "secret_url"))).toEqual(["url"]);
     expect(await update(hook, { url: `${origin}/new/hunter2` })).toMatchObject({ url: origin });
+    expect(await fieldsOf(update(hook, {}, "secret_url"))).toEqual(["url"]);
     await test(hook);
     expect(receiver.requests.at(-1)!.path).toBe("/new/hunter2");
     expect(await update(hook, { url: receiver.url }, "url", "secret_url")).toMatchObject({

@@ -57,9 +57,10 @@ export async function create(
 export async function validateUpdate(
   { subscriptions }: WeirDeliveryClient,
   subscription: Subscription,
-): Promise<Outcome> {
+): Promise<Outcome & { readonly changesSecrets: boolean }> {
   const request = { subscription, updateMask: { paths: maskFor(subscription) } };
-  return toOutcome(await withinLimit(() => subscriptions.validateSubscriptionUpdate(request)));
+  const response = await withinLimit(() => subscriptions.validateSubscriptionUpdate(request));
+  return { ...toOutcome(response), changesSecrets: response.changesSecrets };
 }
 
 /** Replaces all settings of a subscription, if it still has its etag. */

@@ -44,11 +44,11 @@ export function defineFileCommands(command: WeirCommand): void {
         .argument("[file]", "the YAML file", "subscriptions.yaml")
         .option(
           "--prune",
-          "delete the other subscriptions of the owners that the file names, and cancel their deliveries",
+          "delete the other subscriptions of the owners that the file names, and cancel their deliveries. Endpoints that a tenant made stay",
         )
         .option(
           "--update-secrets",
-          "send header values, secret URLs and other credentials again, but no signing secret",
+          "send every credential again, even if it is unchanged, and replace the secrets of extra signatures",
         ),
     ),
     "the scopes subscriptions.read, subscriptions.write and events.read",
@@ -65,7 +65,13 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
     throw rejectedFile(path, locate([[["tenants"], problem]]));
   }
   const { prune, updateSecrets } = options;
-  const plan = await planChanges(client, { wanted: entries, owners, prune, updateSecrets });
+  const plan = await planChanges(client, {
+    wanted: entries,
+    owners,
+    prune,
+    updateSecrets,
+    isTenant: isTenant(options),
+  });
 
   const problems = plan.problems.map(({ parent, id, path: at, description }): Remark => {
     const entry = entries.find((each) => each.parent === parent && each.id === id)!;

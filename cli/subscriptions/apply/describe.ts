@@ -9,13 +9,14 @@ import { hasToken, includesPath, isUrl, type Path, type Setting, settingsOf, wit
 import { type Change, type Plan } from "./plan.ts";
 
 /** A plan for people. It has no secret and no hidden value. */
-export function describePlan({ changes, others, hasUncomparedSecrets }: Plan): string {
+export function describePlan({ changes, others, spared }: Plan): string {
   return toText([
     ...changes.flatMap(describeChange),
     ...(changes.length === 0 ? ["Nothing to change."] : []),
-    ...(hasUncomparedSecrets
-      ? ["Secrets were not compared, because Weir does not return them. --update-secrets sends them again."]
-      : []),
+    ...spared.map(
+      (name) =>
+        `Keeping ${name}, which the tenant may have made. To delete it, use weir subscriptions delete.`,
+    ),
     ...(others > 0
       ? [`Keeping ${plural(others, "other subscription")}. --prune deletes what is not listed.`]
       : []),

@@ -9,6 +9,7 @@ import {
 } from "@bufbuild/protobuf";
 import { DurationSchema } from "@bufbuild/protobuf/wkt";
 
+import { urlHasToken } from "../../../lib/frontend/deliveries/urls.ts";
 import { field_behavior, FieldBehavior, stored_with } from "../../../sdk/gen/weir/v1/options_pb.ts";
 import {
   Signature,
@@ -37,13 +38,12 @@ export const WEBHOOK_URL: Path = ["webhook", "url"];
 export const SECRET_URL: Path = ["webhook", "secret_url"];
 /** The signing secret, which is a field of CreateSubscriptionRequest. */
 export const SIGNING_SECRET: Path = ["secret"];
-/** Likewise a field of that request, which Weir does not return. */
+/** The secret of an extra signature, which is a signing secret too. */
+export const EXTRA_SECRET: Path = ["webhook", "extra_signature", "secret"];
+/** A field of CreateSubscriptionRequest, which Weir does not return. */
 export const START_TIME = "start_time";
 
 const IDENTITY: readonly DescField[] = [SubscriptionSchema.field.name, SubscriptionSchema.field.etag];
-const TOKEN_PARAMETER = /token|key|secret|sig|auth|pass|code/i;
-/** Like the end of a Slack or Discord URL, and unlike a UUID or a word. */
-const TOKEN_SEGMENT = /^(?=.*[a-z])(?=.*[A-Z])(?=.*\d)[\w-]{20,}$|^[A-Za-z\d]{24}$/;
 
 /** A path as messages show it. */
 export function formatPath(path: Path): string {
@@ -139,12 +139,7 @@ export function isUrl({ name }: DescField): boolean {
 
 /** Whether a setting is a URL that seems to have a credential in it, although nobody has marked it as secret. */
 export function hasToken({ field, value }: Setting): boolean {
-  const url = isUrl(field) && typeof value === "string" ? URL.parse(value) : null;
-  if (url === null) return false;
-  return (
-    [...url.searchParams.keys()].some((name) => TOKEN_PARAMETER.test(name)) ||
-    url.pathname.split("/").some((segment) => TOKEN_SEGMENT.test(segment))
-  );
+  return isUrl(field) && typeof value === "string" && urlHasToken(value);
 }
 
 function isGroup(field: DescField): boolean {

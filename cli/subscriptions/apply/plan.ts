@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isFieldSet } from "@bufbuild/protobuf";
 
+import { isFifoQueue } from "../../../lib/frontend/deliveries/urls.ts";
 import { expectationKindOf } from "../../../lib/frontend/deliveries/expectations.ts";
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
 import { WebhookSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
@@ -11,6 +12,7 @@ import { missingCredentialsIn } from "../format.ts";
 import { create, listOwned, type Outcome, remove, validateUpdate } from "./calls.ts";
 import {
   choicesIn,
+  EXTRA_SECRET,
   formatPath,
   hasBehavior,
   includesPath,
@@ -63,8 +65,8 @@ export interface Plan {
   readonly problems: readonly Problem[];
   /** How many of the owners' subscriptions stay although they are not wanted. */
   readonly others: number;
-  /** Whether a subscription that does not change has secrets, which cannot be compared. */
-  readonly hasUncomparedSecrets: boolean;
+  /** The names of the unwanted subscriptions that pruning leaves, because a tenant may have made them. */
+  readonly spared: readonly string[];
 }
 
 export interface PlanRequest {
@@ -73,7 +75,9 @@ export interface PlanRequest {
   readonly owners: readonly string[];
   /** Delete these owners' other subscriptions, apart from those of `weir listen`. */
   readonly prune?: boolean | undefined;
-  /** Change every subscription that has secrets, in order to send them again. */
+  /** The caller is a tenant, who may prune what it has made itself. */
+  readonly isTenant: boolean;
+  /** Send every secret again, including that of an extra signature. */
   readonly updateSecrets?: boolean | undefined;
 }
 
@@ -91,7 +95,6 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
 
   const changes: Change[] = [];
   const problems: Problem[] = [];
-  let hasUncomparedSecrets = false;
   for (const wanted of request.wanted) {
     const { parent, id } = wanted;
     const before = stored.get(parent)!.get(id);
@@ -107,18 +110,20 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
         : planCreation(client, wanted);
       const change = await planned.catch((error: unknown) => reportViolations(error, report));
       if (change !== undefined) changes.push(change);
-      else hasUncomparedSecrets ||= secretsOf(wanted.subscription).length > 0;
     }
     problems.push(...found);
   }
 
   const others = [...stored.values()].flatMap((owned) => [...owned.values()]);
-  if (!request.prune) return { changes, problems, others: others.length, hasUncomparedSecrets };
-  for (const other of others) {
+  if (!request.prune) return { changes, problems, others: others.length, spared: [] };
+  const { prunable = [], spared = [] } = Object.groupBy(others, ({ name, createdByOperator }) =>
+    request.isTenant || createdByOperator || !name.startsWith("tenants/") ? "prunable" : "spared",
+  );
+  for (const other of prunable) {
     const { subscription } = await remove(client, other, true);
     changes.push({ action: "delete", name: other.name, before: subscription! });
   }
-  return { changes, problems, others: 0, hasUncomparedSecrets };
+  return { changes, problems, others: 0, spared: spared.map(({ name }) => name) };
 }
 
 async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise<Change> {
@@ -134,8 +139,9 @@ async function planUpdate(
   report: Report,
 ): Promise<Change | undefined> {
   const { name, etag } = before;
-  const { unavailable = [] } = wanted;
   const was = settingsOf(before);
+  const keepsExtraSecret = !updateSecrets && hasSameExtraSignature(wanted.subscription, before);
+  const unavailable = [...(wanted.unavailable ?? []), ...(keepsExtraSecret ? [EXTRA_SECRET] : [])];
   // A secret comes back empty, or as the origin of its URL. Either keeps the stored one.
   const kept = unavailable.flatMap((path) => {
     const setting = was.get(formatPath(path));
@@ -143,7 +149,7 @@ async function planUpdate(
   });
   const settings = withValues(withStoredDefaults(wanted.subscription, before), kept);
   const subscription = { ...settings, name, etag };
-  const { after, warnings } = await validateUpdate(client, subscription);
+  const { after, warnings, changesSecrets } = await validateUpdate(client, subscription);
   const is = settingsOf(after);
 
   const [wasMissing, isMissing] = [missingPathsOf(before), missingPathsOf(after)];
@@ -164,10 +170,19 @@ async function planUpdate(
     was.size === is.size &&
     [...was].every(([key, { value }]) => isDeepStrictEqual(value, is.get(key)?.value)) &&
     wasMissing.length === isMissing.length &&
+    !changesSecrets &&
     !(updateSecrets && secretsOf(after).length > 0);
   return isSame
     ? undefined
-    : { action: "update", name, wanted: { ...wanted, subscription }, before, after, warnings };
+    : { action: "update", name, wanted: { ...wanted, subscription, unavailable }, before, after, warnings };
+}
+
+/** Whether both have an extra signature of one provider, with a secret of its own, which may have been rotated since. */
+function hasSameExtraSignature(wanted: Subscription, before: Subscription): boolean {
+  const [given, stored] = [withStoredDefaults(wanted, before), before].map(({ destination }) =>
+    destination.case === "webhook" ? destination.value.extraSignature : undefined,
+  );
+  return Boolean(given?.secret && stored?.hasSecret) && given!.scheme?.provider === stored!.scheme?.provider;
 }
 
 /** What a tenant's webhook got from the operator's defaults stays as it is, unless another value is wanted. */
@@ -225,6 +240,8 @@ function checkFixedSettings(wanted: Subscription, before: Subscription, report: 
     );
   const [was, is] = [settingsOf(before), settingsOf(wanted)];
   for (const [key, { path, field }] of new Map([...was, ...is])) {
+    // Weir makes a new subscription to a FIFO queue ordered, and an older one stays as it is.
+    if (key === "ordered" && !wanted.ordered && isFifoQueue(wanted.destination)) continue;
     const [fallback = false] = choicesIn(field).keys();
     const [stored, given] = [was, is].map((settings) => settings.get(key)?.value ?? fallback);
     if (hasBehavior(field, "IMMUTABLE") && !isDeepStrictEqual(stored, given))

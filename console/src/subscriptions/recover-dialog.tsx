@@ -9,7 +9,14 @@ import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { PlanSummary, recover, type RecoveryRequest, startingAt } from "./recovery.tsx";
+import {
+  AllowRepeats,
+  needsRepeats,
+  PlanSummary,
+  recover,
+  type RecoveryRequest,
+  startingAt,
+} from "./recovery.tsx";
 import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
 
 /** What a recovery can send. */
@@ -87,17 +94,23 @@ interface RecoveryPlanProps {
 /** Shows the server's count, starts the recovery, and opens the subscription's list of recoveries. */
 export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
   const [, navigate] = useLocation();
+  const [allowRepeats, setAllowRepeats] = useState(false);
   const name = request.subscription;
   return (
     <ConfirmDialog
       title={`Recover deliveries of ${idOf(name)}`}
       description="A worker queues these deliveries. Once sent, they cannot be recalled."
       plan={() => recover(request, true)}
-      blocked={(plan) => (isEmpty(plan) ? "There is nothing to recover." : undefined)}
+      blocked={(plan) => {
+        if (needsRepeats(plan) && !allowRepeats) return "Accept the repeats, or choose a later start.";
+        return isEmpty(plan) ? "There is nothing to recover." : undefined;
+      }}
       phrase="recover"
       action="Start recovery"
       run={() =>
-        recover(request, false).then(() => navigate(href("/subscriptions", { name, tab: "recoveries" })))
+        recover({ ...request, allowRepeats }, false).then(() =>
+          navigate(href("/subscriptions", { name, tab: "recoveries" })),
+        )
       }
       onClose={onClose}
     >
@@ -117,6 +130,7 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
               because older delivery records have expired. The webhook-id stays the same.
             </Notice>
           )}
+          <AllowRepeats plan={plan} checked={allowRepeats} onChange={setAllowRepeats} />
         </>
       )}
     </ConfirmDialog>

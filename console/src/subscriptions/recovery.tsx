@@ -1,7 +1,12 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 
 import { type DeliverySelection, type Recovery, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
-import { countOf, isEmpty, type RecoveryPlan } from "#frontend/deliveries/backlog.ts";
+import {
+  CANCELLATION_INCOMPLETE,
+  countOf,
+  isEmpty,
+  type RecoveryPlan,
+} from "#frontend/deliveries/backlog.ts";
 import { describeSelection } from "#frontend/deliveries/summary.ts";
 import { api } from "../admin/clients.ts";
 import { formatCount, formatTime } from "../lib/format.ts";
@@ -9,6 +14,7 @@ import { zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
+import { Checkbox } from "../ui/fields.tsx";
 import { Time } from "../ui/time.tsx";
 
 // How to start and describe a recovery. A cancellation is a recovery with the mode CANCEL.
@@ -20,6 +26,7 @@ export type Selection = Partial<Omit<DeliverySelection, "$typeName" | "$unknown"
 export type RecoveryRequest = Pick<Recovery, "subscription" | "mode" | "since" | "failedSince" | "until"> & {
   readonly filter?: string;
   readonly selection?: Selection | undefined;
+  readonly allowRepeats?: boolean;
 };
 
 const ACTIONS: Partial<Record<RecoveryMode, string>> = {
@@ -32,21 +39,41 @@ const ACTIONS: Partial<Record<RecoveryMode, string>> = {
 
 /** Plans or starts a recovery. */
 export function recover(
-  { filter = "", selection, failedSince, ...request }: RecoveryRequest,
+  { filter = "", selection, failedSince, allowRepeats = false, ...request }: RecoveryRequest,
   dryRun: boolean,
 ): Promise<RecoveryPlan> {
   return selection
     ? api.deliveries.recoverSelectedDeliveries({ ...request, selection, filter, dryRun })
-    : api.deliveries.recoverDeliveries({ ...request, failedSince, filter, dryRun });
+    : api.deliveries.recoverDeliveries({ ...request, failedSince, filter, allowRepeats, dryRun });
 }
 
-/** Plans or starts a cancellation. Without a filter or a time, it selects every unfinished delivery. */
-export function cancelDeliveries(
-  request: Omit<RecoveryRequest, "mode" | "failedSince" | "selection">,
+/** Plans or starts a cancellation. Without a filter or a time, it selects every unfinished delivery. Rejects if it has started, but is incomplete. */
+export async function cancelDeliveries(
+  request: Omit<RecoveryRequest, "mode" | "failedSince" | "selection" | "allowRepeats">,
   dryRun: boolean,
 ): Promise<RecoveryPlan> {
   const all = !request.filter && !request.since && !request.until;
-  return api.deliveries.cancelDeliveries({ ...request, all, dryRun });
+  const response = await api.deliveries.cancelDeliveries({ ...request, all, dryRun });
+  if (!dryRun && response.recovery?.incomplete) throw new Error(CANCELLATION_INCOMPLETE);
+  return response;
+}
+
+/** Whether a plan is certain to start only if repeats are allowed. */
+export function needsRepeats({ recovery }: RecoveryPlan): boolean {
+  return recovery?.mode === RecoveryMode.MISSING && Boolean(recovery.counts?.mayRepeat);
+}
+
+/** The choice to allow repeats, for a backfill that may need it. */
+export function AllowRepeats({
+  plan,
+  ...choice
+}: {
+  readonly plan: RecoveryPlan;
+  readonly checked: boolean;
+  readonly onChange: (checked: boolean) => void;
+}) {
+  const isOffered = needsRepeats(plan) || (plan.truncated && plan.recovery?.mode === RecoveryMode.MISSING);
+  return isOffered && <Checkbox label="Also send events that may have been delivered before" {...choice} />;
 }
 
 /** A mode with the start of its range: when a delivery failed or was cancelled, or else the time of its event. */

@@ -10,6 +10,7 @@ import {
   type WebhookOAuth,
 } from "#core/subscriptions/subscription.ts";
 import { parseTemplate } from "#core/subscriptions/template.ts";
+import { urlHasToken } from "#core/subscriptions/urls.ts";
 import { type SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
 import { Signature, type Webhook, WebhookFormat, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
@@ -87,7 +88,7 @@ export function readWebhook(
   const limits = readLimits(message, fields);
   const destination: WebhookDestination = {
     kind: "webhook",
-    url: message.secretUrl ? originOf(url) : url,
+    url: secretUrlId ? originOf(url) : url,
     secretUrlId,
     headerNames: Object.keys(message.headers),
     ...readFormat(message, tenant, check, before?.destination.template),
@@ -104,7 +105,7 @@ export function readWebhook(
   };
   const secrets = {
     ...credentials,
-    url: message.secretUrl ? url : undefined,
+    url: secretUrlId ? url : undefined,
     keys: before?.secrets.keys ?? [],
     extraKeys,
   };
@@ -168,7 +169,8 @@ function readUrl(
 ): { url: string; secretUrlId: string | undefined } {
   const stored = before?.secrets.url;
   const url = stored !== undefined && message.url === originOf(stored) ? stored : message.url;
-  if (message.secretUrl)
+  // A URL that is stored as a visible one stays visible.
+  if (message.secretUrl || (urlHasToken(url) && url !== before?.destination.url))
     return { url, secretUrlId: url === stored ? before!.destination.secretUrlId : randomUUID() };
   if (url !== message.url) check("url", "The stored URL is secret. To make it visible, enter it again.");
   return { url, secretUrlId: undefined };

@@ -27,6 +27,10 @@ export const BACKLOG_STAYS =
 /** Why to pause a subscription before a cancellation. */
 export const WHY_PAUSE = "The subscription goes on sending what is not cancelled, including new events.";
 
+/** What to say of a cancellation that could not reach the event log. Tenants read it too. */
+export const CANCELLATION_INCOMPLETE =
+  "The cancellation has started, but is incomplete: events that are still being processed can be delivered. Pause the deliveries, and repeat the cancellation before you resume them.";
+
 /** Why an undo can queue fewer deliveries than were cancelled. */
 export const UNDO_SKIPS =
   "An undo skips events that the subscription's filter no longer matches. To get those back, widen that filter first.";
@@ -81,7 +85,7 @@ export function countOf(recovery: Recovery | undefined): bigint {
 
 /** Whether a plan is certain to change nothing. */
 export function isEmpty({ recovery, truncated }: RecoveryPlan): boolean {
-  return !truncated && !recovery?.hasUnstoredEvents && countOf(recovery) === 0n;
+  return !truncated && !recovery?.hasUnstoredEvents && !recovery?.incomplete && countOf(recovery) === 0n;
 }
 
 /** A subscription's running recovery, if it has one. No cancellation can start beside it. */

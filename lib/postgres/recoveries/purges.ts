@@ -5,6 +5,15 @@ import { recoveries } from "../schema/tables/recoveries.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { contains } from "../subscriptions/cancellations.ts";
 
+/** When the newest event whose delivery retention has removed was stored. Null if there is none. */
+export async function readPurgedUntil(reader: Pick<Orm, "select">, key: number): Promise<bigint | null> {
+  const [queue] = await reader
+    .select({ purgedUntil: queues.purgedUntil })
+    .from(queues)
+    .where(eq(queues.id, key));
+  return queue?.purgedUntil ?? null;
+}
+
 /**
  * Returns a test of whether an event may have had a delivery that retention has removed. An event older than the
  * subscription can only have had one from an earlier backfill. Call it after looking for the delivery, so that a purge in
@@ -14,11 +23,7 @@ export async function readPurges(
   reader: Pick<Orm, "select" | "selectDistinct">,
   { key, createdAt }: SubscriptionRow,
 ): Promise<(event: { readonly occurredAt: bigint; readonly storedAt: bigint }) => boolean> {
-  const [queue] = await reader
-    .select({ purgedUntil: queues.purgedUntil })
-    .from(queues)
-    .where(eq(queues.id, key));
-  const purgedUntil = queue?.purgedUntil ?? null;
+  const purgedUntil = await readPurgedUntil(reader, key);
   if (purgedUntil === null) return () => false;
   const backfills = await reader
     .selectDistinct({ since: recoveries.since, until: recoveries.until })

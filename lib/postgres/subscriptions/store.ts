@@ -52,9 +52,10 @@ export async function createSubscription(
     // Not now(): the transaction may have waited for the lock, and events stored meanwhile were not fanned out to it.
     const now = sql`statement_timestamp()`;
     const disabled = disabledReason !== "" && { state: "DISABLED" as const, disabledReason, disabledAt: now };
+    const createdByOperator = owner !== undefined && restriction.tenant === undefined;
     const [row] = await orm(tx)
       .insert(subscriptions)
-      .values({ ...values, ...disabled, id, createdAt: now, updatedAt: now })
+      .values({ ...values, ...disabled, id, createdByOperator, createdAt: now, updatedAt: now })
       .returning();
     const [queue] = await orm(tx).insert(queues).values({ id: row!.key }).returning();
     watchForSilence(tx, undefined, row!);

@@ -105,7 +105,7 @@ function Form({ types, type, back, ...props }: FormProps) {
   const open = (name: string): void => navigate(endpointHref(name), { replace: true });
   const form = useSubscriptionForm({
     original,
-    draft: { ...draft, filter: filterOf(patterns, condition), ordered: original?.ordered ?? isFifo(draft) },
+    draft: { ...draft, filter: filterOf(patterns, condition) },
     setDraft,
     paths: ["description", "filter", draft.kind],
     problems,

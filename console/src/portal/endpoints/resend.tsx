@@ -7,7 +7,13 @@ import { countOf } from "#frontend/deliveries/backlog.ts";
 import { api } from "../../admin/clients.ts";
 import { Choices, OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
-import { PlanWarnings, recover, startingAt } from "../../subscriptions/recovery.tsx";
+import {
+  AllowRepeats,
+  needsRepeats,
+  PlanWarnings,
+  recover,
+  startingAt,
+} from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { FormDialog } from "../../ui/form-dialog.tsx";
@@ -156,6 +162,7 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
     staleTime: "static",
     gcTime: 0,
   });
+  const [allowRepeats, setAllowRepeats] = useState(false);
   const count = countOf(plan.data?.recovery);
   const hasWork = count > 0n || plan.data?.truncated === true;
   const isActive = state === SubscriptionState.ACTIVE;
@@ -166,7 +173,7 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
   async function send(): Promise<void> {
     // Resuming an active endpoint makes its retries due, and ends the pause that repeated failures cause.
     if (sendsWaiting) await api.subscriptions.resumeSubscription({ name });
-    if (hasWork) await recover(request, false);
+    if (hasWork) await recover({ ...request, allowRepeats }, false);
     else toast("Sending the waiting deliveries now.");
   }
   const { sends, none } = WORDS[mode];
@@ -177,7 +184,9 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
       description="An event keeps its webhook-id, so your endpoint can skip the events that it already has."
       action="Send"
       values={[]}
-      disabled={plan.data === undefined || (!hasWork && waiting === 0n)}
+      disabled={
+        plan.data === undefined || (!hasWork && waiting === 0n) || (needsRepeats(plan.data) && !allowRepeats)
+      }
       run={send}
       onSuccess={onClose}
       onBack={onBack}
@@ -208,6 +217,11 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
                   because we no longer have the deliveries of that time on record.
                 </Notice>
               )}
+              <AllowRepeats
+                plan={{ recovery, truncated }}
+                checked={allowRepeats}
+                onChange={setAllowRepeats}
+              />
             </>
           )}
         </Loaded>

@@ -40,7 +40,7 @@ function SqsFields(props: FieldsProps) {
   return (
     <>
       <QueueFields {...props} />
-      {isFifo(props.draft) && !props.draft.ordered && (
+      {!props.isNew && isFifo(props.draft) && !props.draft.ordered && (
         <Notice tone="warning">
           A FIFO queue keeps the order in which events reach it. That is the events' original order only if
           the subscription delivers in order.

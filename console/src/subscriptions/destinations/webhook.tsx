@@ -1,6 +1,7 @@
 import { type ComponentProps } from "react";
 
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { urlHasToken } from "#frontend/deliveries/urls.ts";
 import { chatTemplate } from "#frontend/deliveries/chat-templates.ts";
 import { labelOf } from "../../admin/values.tsx";
 import { Button, CopyButton } from "../../ui/button.tsx";
@@ -114,7 +115,7 @@ function WebhookFields(props: FieldsProps) {
       <UrlField fields={props} placeholder="https://example.com/webhooks" />
       <Checkbox
         label="The URL is a credential: show only its origin from now on"
-        checked={draft.secretUrl}
+        checked={draft.secretUrl || (urlHasToken(draft.url) && draft.url !== props.stored?.url)}
         onChange={(secretUrl) => change({ secretUrl })}
       />
       <div className="field-row">

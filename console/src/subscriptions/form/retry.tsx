@@ -2,6 +2,7 @@ import { type RetryPolicy } from "#gen/weir/v1/subscription_pb.ts";
 import { Checkbox, TextField } from "../../ui/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { KINDS } from "../destinations/kinds.ts";
+import { isFifo } from "../destinations/sqs.tsx";
 import type { Draft, FieldsProps } from "../destinations/draft.ts";
 import { formatExact, type Parser } from "../destinations/values.ts";
 
@@ -105,7 +106,7 @@ export function RetryFields({ draft, isNew, isForTenant, change, errorAt }: Fiel
       {isNew && (
         <Checkbox
           label="Deliver in order for each partition key (cannot be changed later)"
-          checked={draft.ordered}
+          checked={draft.ordered || isFifo(draft)}
           onChange={(ordered) => change({ ordered })}
         />
       )}

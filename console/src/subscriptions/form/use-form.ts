@@ -20,6 +20,7 @@ type ServerField =
   | "disabledReason"
   | "health"
   | "condition"
+  | "createdByOperator"
   | `${"create" | "update" | "disable"}Time`;
 
 /** The fields that a user writes. A new field of the message is among them, so the form does not compile without it. */

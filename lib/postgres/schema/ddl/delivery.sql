@@ -65,6 +65,7 @@ CREATE TABLE delivery.subscription (
     expect_every_ms bigint,
     filter_changed_at timestamp with time zone,
     failure_events boolean DEFAULT false NOT NULL,
+    created_by_operator boolean DEFAULT false NOT NULL,
     CONSTRAINT subscription_state_check CHECK ((state = ANY (ARRAY['ACTIVE'::text, 'PAUSED'::text, 'DISABLED'::text])))
 );
 COMMENT ON COLUMN delivery.subscription.id IS 'ID for the operator''s subscriptions, and TENANT/ID for a tenant''s. TENANT is not encoded, and may have slashes.';
@@ -76,6 +77,7 @@ COMMENT ON COLUMN delivery.subscription.late_after_ms IS 'A delivery that stays 
 COMMENT ON COLUMN delivery.subscription.expect_every_ms IS 'A matching event should come at least this often. Null if none is expected.';
 COMMENT ON COLUMN delivery.subscription.filter_changed_at IS 'The filter has been the same since then. Null if it has never changed.';
 COMMENT ON COLUMN delivery.subscription.failure_events IS 'Each delivery that fails queues a notice of the kind failure, which is never dropped.';
+COMMENT ON COLUMN delivery.subscription.created_by_operator IS 'The operator created it for a tenant. Weir 0.12 and earlier leave it false.';
 
 CREATE FUNCTION delivery.lock_tenant_subscriptions(tenants text[]) RETURNS SETOF delivery.subscription
     LANGUAGE plpgsql

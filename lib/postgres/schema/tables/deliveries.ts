@@ -54,6 +54,7 @@ export const subscriptions = schema.table("subscription", {
   state: text().$type<SubscriptionState>().notNull().default("ACTIVE"),
   disabledReason: text("disabled_reason"),
   disabledAt: timestampMicros("disabled_at"),
+  createdByOperator: boolean("created_by_operator").notNull().default(false),
   createdAt: defaultNow("created_at"),
   updatedAt: defaultNow("updated_at"),
   deletedAt: timestampMicros("deleted_at"),
