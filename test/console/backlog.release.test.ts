@@ -6,6 +6,7 @@ import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/deliver
 import { startDeliverRole, WITHOUT_DELIVER_ROLE } from "../support/deliveries/deliver-role.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { button, confirm, expectText, review, rows } from "../support/console/admin.ts";
+import { queryOnce } from "../support/postgres/query.ts";
 import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
 
 const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal(WITHOUT_DELIVER_ROLE);
@@ -135,4 +136,39 @@ it("a tenant discards waiting deliveries by type, and sends some of them after a
   await button(page, "Resume").click();
   await countOf(name, DeliveryState.DELIVERED).toBe(1);
   expect(receiver.eventIds()).toEqual(["3"]);
+});
+
+it("a backfill that may repeat events starts only after that is accepted, in the console and the portal", async () => {
+  await using receiver = await startReceiver();
+  const name = await addEndpoint("again", "Production", receiver.url);
+  await send("again", PLACED, "old");
+  await queryOnce(
+    suite.weir.databaseUrl,
+    `with purged as (delete from delivery.delivery where event_id = 'old' returning subscription, stored_at)
+     update delivery.queue set purged_until = stored_at from purged where queue.subscription = purged.subscription`,
+  );
+  const ACCEPT = "Also send events that may have been delivered before";
+  const latest = async () => (await operator().deliveries.listRecoveries({ parent: name })).recoveries[0];
+
+  const page = await suite.open(`subscriptions?name=${name}`);
+  await button(page, "Recover…").click();
+  await page.getByRole("radio", { name: /^Missing deliveries/ }).check();
+  await button(page, "Review plan").click();
+  await expectCount(page, 1);
+  expect(await button(page, "Start recovery").getAttribute("aria-description")).toMatch(/^Accept the/);
+  await page.getByLabel(ACCEPT).check();
+  await confirm(page, "recover", "Start recovery");
+  await expect.poll(latest).toMatchObject({ state: RecoveryState.RUNNING });
+  await operator().deliveries.cancelRecovery({ name: (await latest())!.name });
+
+  await startDeliverRole(suite.weir);
+  const portal = await openPortal("again", `endpoint?name=${name}`);
+  await button(portal, "Send missed…").click();
+  await portal.getByRole("radio", { name: "Events never sent" }).check();
+  await button(portal, "Review plan").click();
+  await expectText(portal, "may already have 1 event");
+  expect(await button(portal, "Send").isDisabled()).toBe(true);
+  await portal.getByLabel(ACCEPT).check();
+  await button(portal, "Send").click();
+  await expect.poll(() => receiver.eventIds()).toEqual(["old"]);
 });
