@@ -15,7 +15,7 @@ export interface FormatOptions {
 export const FORMAT_OPTIONS: Readonly<Record<keyof FormatOptions, Option>> = {
   format: new Option(
     "--format <format>",
-    "the request's body; json suits most receivers (initially structured)",
+    "the request's body; CloudEvents libraries need structured or binary (initially json)",
   ).choices(choicesOf(WebhookFormat)),
   template: new Option(
     "--template <json>",

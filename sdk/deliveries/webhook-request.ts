@@ -44,7 +44,7 @@ export function createWebhookEncoder(
   eventHeaders?: Readonly<Record<string, string>>,
 ): (event: Event) => WebhookRequest {
   const encode = valueOf(
-    createEncoder({ format: WEBHOOK_FORMATS[format - 1] ?? "structured", template, eventHeaders }),
+    createEncoder({ format: WEBHOOK_FORMATS[format - 1] ?? "json", template, eventHeaders }),
   );
   return ({ cloudEvent, timeText, receiveTime, position, principal }) => {
     const { headers, ...content } = valueOf(

@@ -185,13 +185,13 @@ test("a URL with a token is kept as a secret, unless it is stored as a visible o
   const webhookOf = async (id: string) =>
     (await stored("chat")).find(({ name }) => name.endsWith(id))!.destination.value;
   const secret = { url: origin, secretUrl: true };
-  await weir(`create flag --tenant chat --webhook ${url("A")}`);
+  await weir(`create flag --tenant chat --signature ed25519 --webhook ${url("A")}`);
   expect(await webhookOf("flag")).toMatchObject(secret);
   expect(await weir(`update flag --tenant chat --webhook ${url("A")} --no-secret-url`)).toMatchObject({
     code: 2,
     stderr: expect.stringContaining("seems to contain a token") as string,
   });
-  await weir(`create moved --tenant chat --webhook ${receiver.url}`);
+  await weir(`create moved --tenant chat --signature ed25519 --webhook ${receiver.url}`);
   expect(await webhookOf("moved")).toMatchObject({ url: receiver.url, secretUrl: false });
   await weir(`update moved --tenant chat --webhook ${url("A")}`);
   expect(await webhookOf("moved")).toMatchObject(secret);
@@ -205,7 +205,7 @@ test("a URL with a token is kept as a secret, unless it is stored as a visible o
     expect(origin + receiver.requests.at(-1)!.path).toBe(url(letter));
   }
 
-  await weir(`create earlier --tenant chat --webhook ${receiver.url}`);
+  await apply(fileOf("chat", `earlier: {webhook: {url: '${receiver.url}'}}`));
   await queryOnce(
     fixture.weir.databaseUrl,
     `update delivery.subscription set destination = destination || '{"url": "${url("A")}"}' where id = 'chat/earlier'`,
@@ -213,6 +213,21 @@ test("a URL with a token is kept as a secret, unless it is stored as a visible o
   expect(await apply(file("earlier", "A"))).toMatchObject(NOTHING);
   expect(await webhookOf("earlier")).toMatchObject({ url: url("A"), secretUrl: false });
   expect((await weir("export --tenant chat")).stdout).toContain("SUBSCRIPTION_CHAT_EARLIER_URL");
+});
+
+test("a new webhook is sent as application/json, and apply does not replace the stored format structured", async () => {
+  await using receiver = await startReceiver();
+  const name = "tenants/format/subscriptions/hook";
+  const file = fileOf("format", `hook: {webhook: {url: '${receiver.url}'}}`);
+  async function sentType(): Promise<unknown> {
+    await client.subscriptions.testSubscription({ name });
+    return receiver.requests.at(-1)!.headers["content-type"];
+  }
+  await apply(file);
+  expect(await sentType()).toMatch(/^application\/json/);
+  await weir(`update ${name} --format structured`);
+  expect(await apply(file)).toMatchObject(NOTHING);
+  expect(await sentType()).toMatch(/^application\/cloudevents\+json/);
 });
 
 test("an exported file changes nothing, and recreates the subscriptions", async () => {

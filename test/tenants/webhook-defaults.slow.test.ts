@@ -75,7 +75,7 @@ test("a tenant's webhook gets the defaults whoever creates it, and the operator'
     expectDefaults(receiver.requests.at(-1)!, secret);
   }
   const { webhook } = await create("", { url: URL, defaultedFields: ["format"] });
-  expect(webhook).toMatchObject({ format: WebhookFormat.STRUCTURED, userAgent: "", defaultedFields: [] });
+  expect(webhook).toMatchObject({ format: WebhookFormat.JSON, userAgent: "", defaultedFields: [] });
   expect([webhook.extraSignature, webhook.eventHeaders]).toEqual([undefined, {}]);
 });
 

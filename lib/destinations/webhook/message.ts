@@ -91,7 +91,7 @@ export function readWebhook(
     url: secretUrlId ? originOf(url) : url,
     secretUrlId,
     headerNames: Object.keys(message.headers),
-    ...readFormat(message, tenant, check, before?.destination.template),
+    ...readFormat(message, tenant, check, before?.destination),
     signature: signature ?? "hmac",
     publicKey: before?.destination.publicKey,
     ...limits,
@@ -140,22 +140,24 @@ export function readUserAgent({ userAgent }: Webhook, check: Check): string | un
   return userAgent;
 }
 
-/** @param storedTemplate the template before an update, which a change to another format drops. */
+/** @param stored the webhook before an update. A change to another format drops its template. */
 export function readFormat(
   { format: given, template }: Webhook,
   tenant: string | undefined,
   check: Check,
-  storedTemplate?: string,
+  stored?: WebhookDestination,
 ): Pick<WebhookDestination, "format" | "template"> {
-  const format = WEBHOOK_FORMATS[(given || WebhookFormat.STRUCTURED) - 1];
+  // Weir 0.12 and earlier chose "structured" by default, and the receivers of those webhooks may depend on it.
+  const fallback = stored?.format === "structured" ? WebhookFormat.STRUCTURED : WebhookFormat.JSON;
+  const format = WEBHOOK_FORMATS[(given || fallback) - 1];
   if (format === undefined) check("format", `Must be one of: ${WEBHOOK_FORMATS.join(", ")}.`);
   if (format !== "template") {
-    if (template !== "" && template !== storedTemplate)
+    if (template !== "" && template !== stored?.template)
       check(
         "template",
         "A template needs the format WEBHOOK_FORMAT_TEMPLATE. Set that, or remove the template.",
       );
-    return { format: format ?? "structured" };
+    return { format: format ?? "json" };
   }
   const parsed = parseTemplate(template, tenant);
   if (!parsed.ok) for (const { description } of parsed.violations) check("template", description);

@@ -324,7 +324,7 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
   headers: { [key: string]: string };
 
   /**
-   * How the event is encoded. Default: structured.
+   * How the event is encoded. Default: JSON. A webhook whose format is structured keeps it unless another is given.
    *
    * @generated from field: weir.v1.WebhookFormat format = 3;
    */
@@ -2176,7 +2176,7 @@ export const LaneSchema: GenEnum<Lane> = /*@__PURE__*/
  */
 export const WebhookFormat = {
   /**
-   * The default, structured.
+   * The default, JSON.
    *
    * @generated from enum value: WEBHOOK_FORMAT_UNSPECIFIED = 0;
    */
