@@ -8,7 +8,7 @@ const PREFIX = "consumers/";
 
 /** For a caller who took the consumer groups for the consumers of a subscription. */
 export const NOT_A_SUBSCRIPTION =
-  "Consumer groups are Weir's own workers, which store events. For a subscription, call GetSubscription, PauseSubscription, ResumeSubscription or StartRecovery.";
+  "Consumer groups are Weir's own workers, which store events. For a subscription, call GetSubscription, PauseSubscription, ResumeSubscription or RecoverDeliveries.";
 
 /** Returns the resource name `consumers/{group}`, with the group percent-encoded as in event names. */
 export function formatConsumerName(group: string): string {
