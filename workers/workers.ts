@@ -3,6 +3,7 @@ import { createFaultReporter } from "#postgres/consumers/fault-reporter.ts";
 import { probe, probeWrites } from "#postgres/db/health/probe.ts";
 import { listenForActivity } from "#postgres/log/progress-hints.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
+import { becomeOriginal, findPlace } from "#postgres/restores/copies.ts";
 import { listProcessFaults } from "#runtime/process-faults.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Service, withStartLimit } from "#runtime/service.ts";
@@ -56,7 +57,10 @@ export async function createWorkers(worker: WorkerProcess, startLimitMs?: number
   context.resources.use(listenForActivity(db.listener));
   const schema = createSchemaGate(db, log.scope("schema"));
   const tooLate = `PostgreSQL became unavailable during start-up, and did not return in time. To find the cause, run: ${weirCommand("doctor")}`;
-  const gates = [schema, createChoiceWatch(db, config)].map((gate) =>
+  const shares = eventLogKind(config) === "kafka" || config.outbox.outboxes.length > 0;
+  const onOriginal = async (): Promise<void> =>
+    becomeOriginal(db.probes, shares ? await findPlace(db.probes, config.database.url) : undefined);
+  const gates = [schema, createChoiceWatch(db, config, { onOriginal })].map((gate) =>
     startLimitMs === undefined ? gate : withStartLimit(gate, startLimitMs, tooLate),
   );
   // The roles stop concurrently, so one that is finishing a long statement does not delay the release of partitions.

@@ -101,7 +101,9 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
             "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
               "retention, lets the backup's API keys only publish, and lists what to review. Weir still accepts and stores events. Without Kafka, " +
               "it also has each outbox in $WEIR_OUTBOXES resend the events that the backup lacks, unless a worker is relaying it. " +
-              "If a server or worker is using the database, it says so, and in a terminal waits up to 30 seconds for your confirmation. " +
+              "With Kafka or outboxes, a database in another place than the original counts as a rehearsal's copy, unless you pass --take-over. " +
+              "Weir does not run on a copy, and its outboxes resend nothing. " +
+              "If a server or worker is using the database, the command needs --yes, or your answer in a terminal. " +
               "It is safe to run again. See docs/operating/restore.md. " +
               SETTINGS,
           )
@@ -110,12 +112,20 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
             "erase these again: the output of `weir erasures export`, or - for standard input",
           )
           .addOption(
-            new Option("--release", "end the hold, once every erasure has completed").conflicts("erased"),
+            new Option("--release", "end the hold, once every erasure has completed").conflicts([
+              "erased",
+              "takeOver",
+            ]),
           )
-          .option("--yes", "do not ask for confirmation")
+          .option(
+            "--take-over",
+            "this database replaces the original, and may use its outboxes, topics and indices",
+          )
+          .option("--yes", "place the hold even if a server or worker is using the database")
           .exitCodes({
             0: "the hold was placed, or has ended",
             1: "not confirmed, not possible in the current state, or a failure",
+            4: "the hold was placed, but an outbox has not resent its events",
           }),
     ),
     scriptCommand(

@@ -1,4 +1,5 @@
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
+import { rejectCopy } from "#postgres/restores/copies.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
@@ -113,6 +114,7 @@ export async function runStoreCommand(
     throw new OperatorError(
       `Run \`${weirCommand("migrate")}\` first, with the settings that Weir runs with now.`,
     );
+  await rejectCopy(db.pool);
   const begun = await readMove(db.pool);
   if (command === "clean") return await clean(db, begun, flags, () => withCluster(verifyAgain));
   if ((await readStoreChoice(db.pool)) !== undefined) {

@@ -1,5 +1,6 @@
 import { classify, isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { rejectCopy } from "#postgres/restores/copies.ts";
 import { describeTooOld, TOO_OLD_REMEDY } from "#postgres/schema/minimum-version.ts";
 import { type Config } from "#runtime/config.ts";
 import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
@@ -27,6 +28,8 @@ export interface ChoiceWatchOptions {
   readonly startsUnchecked?: boolean;
   /** Lets a running process outlive the switch of a move, while the database fails its reads. It is called once. */
   readonly onMoved?: (mismatch: string) => void;
+  /** Called when the database has turned out to be no copy, and again until it succeeds. */
+  readonly onOriginal?: () => Promise<void>;
 }
 
 /** Compares a process's event log and store with the installation's. */
@@ -37,17 +40,28 @@ export interface ChoiceWatch extends Service {
 
 /**
  * Ends the process if its event log or event store is not the installation's or it is below the minimum version, at the
- * start or later, or if it starts on indices with another installation's mark. It does not wait for an unavailable cluster.
+ * start or later, or if it starts on a copy of the database or on indices with another installation's mark. It does not wait for
+ * an unavailable cluster.
  */
 export function createChoiceWatch(
   db: Database,
   config: Pick<Config, "kafka" | "opensearch">,
-  { startsUnchecked = false, onMoved }: ChoiceWatchOptions = {},
+  { startsUnchecked = false, onMoved, onOriginal }: ChoiceWatchOptions = {},
 ): ChoiceWatch {
   const ready = Promise.withResolvers<void>();
   const [log, configured] = [eventLogKind(config), config.opensearch.cluster];
   let [hasStarted, hasReadLog, hasMatched, hasMoved] = [false, false, false, false];
   let isLogInDoubt = log === "kafka";
+  let isOriginal = false;
+  async function checkOriginal(): Promise<void> {
+    if (isOriginal) return;
+    await rejectCopy(db.probes);
+    // A database that takes no writes must not delay the start.
+    isOriginal = await (onOriginal?.() ?? Promise.resolve()).then(
+      () => true,
+      () => false,
+    );
+  }
   async function findLogMismatch(): Promise<string | undefined> {
     let installed = await readLogChoice(db.probes).catch((error: unknown) => {
       // A database without the table has no log either.
@@ -85,8 +99,10 @@ export function createChoiceWatch(
       const loop = { name: "Checking the installation", intervalMs: CHECK_INTERVAL_MS, signal, backOff };
       await repeat(loop, async () => {
         let isUnavailable = false;
-        const noteFailure = (error: unknown): undefined =>
-          void (isUnavailable = classify(error) === "unavailable");
+        const noteFailure = (error: unknown): undefined => {
+          if (error instanceof OperatorError) throw error;
+          isUnavailable = classify(error) === "unavailable";
+        };
         const mismatch =
           describeConflict(log, configured) ??
           (await findLogMismatch().catch(noteFailure)) ??
@@ -94,6 +110,7 @@ export function createChoiceWatch(
         const tooOld = isUnavailable ? undefined : await describeTooOld(db.probes).catch(noteFailure);
         if (tooOld !== undefined) throw new OperatorError(`${tooOld} ${TOO_OLD_REMEDY}`);
         if (mismatch !== undefined) throw new OperatorError(mismatch);
+        if (!isUnavailable) await checkOriginal().catch(noteFailure);
         if (unchecked !== undefined && (await checkMarks(db, unchecked))) unchecked = undefined;
         // Waiting would hide any other failure, such as a missing right, which the roles report.
         hasStarted ||= startsUnchecked || !isUnavailable;

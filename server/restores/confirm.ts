@@ -2,40 +2,72 @@ import { createInterface } from "node:readline";
 
 import { type Database } from "#postgres/db/pool.ts";
 import { findRunningProcesses, listProcesses } from "#postgres/db/version-gate.ts";
+import { findPlace, isCopy, readOriginal } from "#postgres/restores/copies.ts";
+import { findHold } from "#postgres/restores/hold.ts";
 import { describeDatabase } from "#postgres/schema/chosen-database.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 /** A script can run in a terminal too, and must not wait there for ever. */
 const ANSWER_WAIT_MS = 30_000;
 
-/**
- * Says so if a server or worker is using the database at `url`, because that is rarely a database which was just restored. If
- * `mayAsk` is set and there is a terminal, it then asks whether to go on. No answer counts as yes.
- *
- * @throws OperatorError if the answer is not yes.
- */
-export async function confirmIfInUse(db: Database, url: string, mayAsk: boolean): Promise<void> {
-  const processes = await findRunningProcesses(db.pool);
-  if (processes.length === 0) return;
-  process.stderr.write(
-    `The database ${await describeDatabase(db.pool, url)} is in use by ${listProcesses(processes)}.\n` +
-      "This command is for a database that was restored from a backup. It stops webhooks, pulls and tenants' access until the hold ends, and can expire tail cursors.\n",
-  );
-  if (!mayAsk || !process.stdin.isTTY || !process.stderr.isTTY) return;
-  process.stderr.write(
-    `Put it on hold? Type yes or no. Without an answer, the hold begins in ${ANSWER_WAIT_MS / 1_000} seconds: `,
-  );
-  const answer = await readAnswer();
-  if (answer === undefined) process.stderr.write("\nThere was no answer.\n");
-  else if (!/^y(es)?$/i.test(answer.trim())) throw new OperatorError("Nothing was changed.");
+/** How `weir restore` was called. */
+export interface RestoreRequest {
+  /** The database's URL. */
+  readonly url: string;
+  readonly yes: boolean;
+  readonly takeOver: boolean;
 }
 
-/** The end of the input is no answer, because a script's terminal may have no input at all. */
+/** Whether a restored database replaces the original or is only a copy, and the place to note for it. */
+interface Decision {
+  readonly isOriginal: boolean;
+  readonly place?: string | undefined;
+}
+
+/**
+ * Decides what the database is, and changes nothing. Where a rehearsal could harm the original and looks the same as a real
+ * restore, it is a copy.
+ *
+ * @throws OperatorError if a server or worker is using a database that is not on hold, unless the operator says yes.
+ */
+export async function confirmRestore(
+  db: Database,
+  { url, yes, takeOver }: RestoreRequest,
+  hasOutboxes: boolean,
+): Promise<Decision> {
+  const processes = await findRunningProcesses(db.pool);
+  if (processes.length > 0 && (await findHold(db.pool)) === undefined) {
+    process.stderr.write(
+      `The database ${await describeDatabase(db.pool, url)} is in use by ${listProcesses(processes)}.\n` +
+        "This command is for a database that was restored from a backup. It stops webhooks, pulls and tenants' access until the hold ends, and can expire tail cursors.\n",
+    );
+    if (!yes) await requireYes();
+  }
+  const original = await readOriginal(db.pool);
+  if (!original.shares && !hasOutboxes) return { isOriginal: true };
+  const place = await findPlace(db.pool, url);
+  // A process that is about to refuse a copy is connected too.
+  const isServing = processes.length > 0 && !(await isCopy(db.pool));
+  return { isOriginal: takeOver || isServing || place === original.place, place };
+}
+
+async function requireYes(): Promise<void> {
+  const canAsk = process.stdin.isTTY && process.stderr.isTTY;
+  if (canAsk) process.stderr.write("Put it on hold? Type yes or no: ");
+  const answer = canAsk ? await readAnswer() : undefined;
+  if (answer === undefined)
+    throw new OperatorError(
+      `${canAsk ? "\nThere was no answer. " : ""}Nothing was changed. To go ahead, add --yes.`,
+    );
+  if (!/^y(es)?$/i.test(answer.trim())) throw new OperatorError("Nothing was changed.");
+}
+
+/** Returns undefined if the input ends, or if nobody answers in time. */
 async function readAnswer(): Promise<string | undefined> {
   // Raw mode would suspend a command that runs in the background, as it does under `timeout`.
   using lines = createInterface({ input: process.stdin, terminal: false });
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
   using _timer = setTimeout(resolve, ANSWER_WAIT_MS, undefined);
-  lines.once("line", resolve);
+  lines.once("line", resolve).once("close", () => resolve(undefined));
   return await promise;
 }

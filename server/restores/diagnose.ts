@@ -1,17 +1,19 @@
 import { type Checks, inspect } from "#postgres/diagnose.ts";
+import { COPY, isCopy } from "#postgres/restores/copies.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 import { findSequencesBehind } from "#postgres/db/sequences.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { describeHold, HOW_TO_RELEASE } from "./describe.ts";
 
-const HAS_TABLE = `select exists (select from pg_tables where schemaname = 'admin' and tablename = 'restore') as "hasTable"`;
+const TABLES = "select array(select tablename::text from pg_tables where schemaname = 'admin') as tables";
 
 /** The checks of `weir doctor` for a database that was restored or moved. */
 export const RESTORE_CHECKS: Checks = {
   async restore(client) {
-    const { hasTable } = await inspect<{ hasTable: boolean }>(client, HAS_TABLE);
-    const hold = hasTable ? await findHold(client) : undefined;
+    const { tables } = await inspect<{ tables: string[] }>(client, TABLES);
+    if (tables.includes("original") && (await isCopy(client))) return { status: "problem", ...COPY };
+    const hold = tables.includes("restore") ? await findHold(client) : undefined;
     if (hold === undefined) return { status: "ok", message: "Nothing is on hold." };
     return { status: "note", message: describeHold(hold), remedy: HOW_TO_RELEASE };
   },

@@ -3,21 +3,28 @@ import { parseArgs } from "node:util";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
+import { findHold } from "#postgres/restores/hold.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
-import { confirmIfInUse } from "./confirm.ts";
 import { readErasedList } from "./erased-list.ts";
+import { hasOutstandingOutbox } from "./outboxes.ts";
 import { holdRestored, releaseRestored } from "./restore.ts";
 
 // `weir restore`. cli/platform/commands.ts has checked the arguments.
 
 /** Generous, because a database that was just restored has cold caches, and perhaps no statistics. */
 const STATEMENT_TIMEOUT_MS = 300_000;
+const INCOMPLETE = 4;
 
 async function run(): Promise<string> {
   const { values } = parseArgs({
-    options: { erased: { type: "string" }, release: { type: "boolean" }, yes: { type: "boolean" } },
+    options: {
+      erased: { type: "string" },
+      release: { type: "boolean" },
+      yes: { type: "boolean" },
+      "take-over": { type: "boolean" },
+    },
   });
   const config = loadConfig(["process", "database", "opensearch", "outbox", "maintenance"]);
   const { logLevel: level, logFormat: format } = config.process;
@@ -45,7 +52,15 @@ async function run(): Promise<string> {
     outboxRetentionMs: config.outbox.retentionMs,
     eventRetention: config.maintenance.retention,
   };
-  return await holdRestored(db, erased, outboxes, () => confirmIfInUse(db, config.database.url, !values.yes));
+  const request = {
+    url: config.database.url,
+    yes: values.yes === true,
+    takeOver: values["take-over"] === true,
+  };
+  const report = await holdRestored(db, erased, outboxes, request);
+  const hold = await findHold(db.pool);
+  if (hold !== undefined && hasOutstandingOutbox(hold)) process.exitCode = INCOMPLETE;
+  return report;
 }
 
 try {

@@ -28,7 +28,7 @@ export async function resendAfterRestore(
   outboxes: RestoreOutboxes | undefined,
 ): Promise<string> {
   if (outboxes === undefined || outboxes.databases.length === 0)
-    return "WEIR_OUTBOXES is not set, so no outbox resends its events. If you have outboxes, and this is not a rehearsal, set it and run this again.";
+    return "WEIR_OUTBOXES is not set, so no outbox resends its events. If you have outboxes, set it and run this again.";
   const lines = [
     `Outboxes resend what they have published since ${formatTime(hold.resendSince!)}. If the backup is older, because Weir ` +
       `has run on this database already, also run \`${weirCommand("outbox resend OUTBOX --since TIME")}\`.`,
@@ -53,8 +53,7 @@ async function resendOne(
   if ((await readOutboxStatus(outbox)).relays.length > 0)
     return hold.outboxes[outbox.id] === true
       ? "Its entries were resent before, and it is being relayed."
-      : "WARNING: It was left alone, because a worker has relayed it in the last minute. Unless this is a rehearsal, stop " +
-          "every worker, wait a minute, and run this again.";
+      : "WARNING: It was left alone, because a worker has relayed it in the last minute. Stop every worker, wait a minute, and run this again.";
   const deleted = await applyErasedList(db, hold, outbox);
   const { resent, erased, expired, deadLettered, warnings } = await resendEntries({
     db,
@@ -82,9 +81,14 @@ async function applyErasedList(db: Database, { erasure }: Hold, outbox: OutboxDa
   }
 }
 
+/** Whether an outbox has yet to resend what the backup may lack. */
+export function hasOutstandingOutbox({ outboxes }: Hold): boolean {
+  return Object.values(outboxes).includes(false);
+}
+
 /** Returns a warning if a worker that started now could publish newer events of an outbox before its lost ones. */
-export function warnBeforeStarting({ outboxes }: Hold): string[] {
-  if (Object.values(outboxes).every(Boolean)) return [];
+export function warnBeforeStarting(hold: Hold): string[] {
+  if (!hasOutstandingOutbox(hold)) return [];
   return [
     "WARNING: Start no worker yet, because not every outbox has resent its events. Follow the warning above, and run this again.",
   ];
@@ -96,7 +100,7 @@ export function warnOfOutboxes({ outboxes, resendSince }: Hold): string[] {
     .filter((id) => !outboxes[id])
     .map(
       (id) =>
-        `WARNING: ${formatOutboxName(id)} has not resent the events that the backup lacks. Unless this is a rehearsal, run ` +
+        `WARNING: ${formatOutboxName(id)} has not resent the events that the backup lacks. Run ` +
         `\`${weirCommand(`outbox resend ${id} --since ${formatTime(resendSince!)}`)}\`.`,
     );
 }

@@ -4,6 +4,7 @@ import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { findUnfinished, insertErasure } from "#postgres/erasures/erasures.ts";
+import { becomeOriginal, COPY, markAsCopy } from "#postgres/restores/copies.ts";
 import {
   fenceSenders,
   findHold,
@@ -23,6 +24,7 @@ import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { formatErasureName } from "../erasures/mappers.ts";
+import { confirmRestore, type RestoreRequest } from "./confirm.ts";
 import { describeHold, formatTime } from "./describe.ts";
 import { resendAfterRestore, warnBeforeStarting, type RestoreOutboxes, warnOfOutboxes } from "./outboxes.ts";
 
@@ -36,26 +38,35 @@ const CANCELLATIONS_UNDONE =
   "Deliveries that were cancelled after the backup are no longer cancelled, and are sent once the hold ends. Cancel them " +
   "again before that, when the outboxes have no resent entries pending. docs/operating/restore.md says how.";
 
+const AS_IN_BACKUP =
+  "These are as in the backup, even if they were revoked, deleted, changed or made private since:";
+
 const LOG_RESTORED =
   "The event log is in this database, so events that were accepted after the backup are lost, unless an outbox or their " +
   "producer sends them again. Older tail cursors have expired.";
 
+const ONLY_A_COPY =
+  "Nothing outside this database was changed: no outbox, topic or index. If this is a rehearsal, you are done.";
+
 /**
  * Puts a restored database on hold, unless it is, queues the erasure of the items, and has the outboxes resend what the
- * event log has lost. Returns the report for the operator. `beforeNewHold` can throw to leave everything as it is.
+ * event log has lost, unless {@link confirmRestore} takes the database for a copy. Returns the report for the operator.
  *
- * @throws OperatorError before anything changes, if the hold would not be kept.
+ * @throws OperatorError before anything changes, if the hold would not be kept or is not confirmed.
  */
 export async function holdRestored(
   db: Database,
   erased: readonly ErasedItem[] | undefined,
   outboxes?: RestoreOutboxes,
-  beforeNewHold?: () => Promise<void>,
+  request?: RestoreRequest,
 ): Promise<string> {
   await requireSchema(db);
-  if ((await findHold(db.pool)) === undefined) await beforeNewHold?.();
+  const ids = outboxes?.databases.map(({ id }) => id) ?? [];
+  const { isOriginal, place } =
+    request === undefined ? { isOriginal: true } : await confirmRestore(db, request, ids.length > 0);
   const { hold, hasLog } = await transaction(db, async (tx) => {
     let placed = await placeHold(tx);
+    await (isOriginal ? becomeOriginal(tx, place) : markAsCopy(tx));
     if (erased !== undefined)
       placed = await noteErasedList(
         tx,
@@ -63,10 +74,15 @@ export async function holdRestored(
         erased.length === 0 ? placed.erasure : await queueErasure(tx, erased),
       );
     if (!(await markLogRestored(tx))) return { hold: placed, hasLog: false };
-    const ids = outboxes?.databases.map(({ id }) => id) ?? [];
     return { hold: await noteOutboxes(tx, placed, ids), hasLog: true };
   });
   await fenceSenders(db);
+  const contents = [
+    describeList(hold, erased),
+    AS_IN_BACKUP,
+    (await listForReview(db)).map(describeReview).join("\n"),
+  ];
+  if (!isOriginal) return [...contents, `${COPY.message} ${ONLY_A_COPY}\n${COPY.remedy}`].join("\n\n");
   const since = await lastAuditedBefore(db, hold);
   const changes =
     since === undefined
@@ -75,10 +91,8 @@ export async function holdRestored(
   return [
     `${describeHold(hold)} Events are still accepted and stored. The API keys of the backup can only publish.`,
     ...(hasLog ? [LOG_RESTORED, await resendAfterRestore(db, hold, outboxes)] : []),
-    describeList(hold, erased),
     CANCELLATIONS_UNDONE,
-    "These are as in the backup, even if they were revoked, deleted, changed or made private since:",
-    (await listForReview(db)).map(describeReview).join("\n"),
+    ...contents,
     ...warnBeforeStarting((await findHold(db.pool)) ?? hold),
     `Next:
   1. Start the servers, but no worker yet. If you use an API key, get one that is not on hold:

@@ -74,6 +74,9 @@ async function setUp(stack: AsyncDisposableStack) {
     await original.server.stop();
     copyFileSync(original.server.logFile, join(cwd, "server.log"));
     await sh(original, `${block("pg_restore")}\n${block("weir migrate")}`, restored.url);
+    // Until it takes over, the copy stays out of the original's topics and consumer group.
+    expect(await sh(original, "weir restore", restored.url)).toContain("you are done");
+    await expect(sh(original, "weir workers", restored.url)).rejects.toMatchObject({ code: 1 });
     return sh(original, block("--erased"), restored.url);
   }
   return { restored, sh, restore };

@@ -57,9 +57,11 @@ test("with --yes, it says that the database is in use, and goes on", async () =>
   expect(await isOnHold()).toBe(true);
 });
 
-test("without a terminal, it says so on standard error, and goes on", async () => {
+test("without a terminal, it needs --yes", async () => {
   const { code, stdout, stderr } = await restore([], false).ended;
-  expect([code, stdout.includes("is in use"), stderr.includes("is in use")]).toEqual([0, false, true]);
+  expect([code, stdout, await isOnHold()]).toEqual([1, "", false]);
+  expect(stderr).toMatch(/is in use[^]*Nothing was changed. To go ahead, add --yes/);
+  expect(await restore(["--yes"], false).ended).toMatchObject({ code: 0 });
   expect(await isOnHold()).toBe(true);
 });
 
@@ -71,12 +73,12 @@ test("does not ask about a database that nothing uses", async () => {
   });
 });
 
-test("a script in a terminal goes on if nobody answers", async () => {
+test("no answer in a terminal is no yes", async () => {
   const command = restore([], true);
   command.type("");
   expect(await command.ended).toMatchObject({
-    code: 0,
+    code: 1,
     stdout: expect.stringContaining("There was no answer."),
   });
-  expect(await isOnHold()).toBe(true);
+  expect(await isOnHold()).toBe(false);
 });

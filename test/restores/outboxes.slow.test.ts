@@ -177,7 +177,7 @@ test("an entry that is 15 minutes old is a warning, unless it is in the backlog 
   expect(await late()).toHaveLength(1);
 });
 
-test("a rehearsal leaves an outbox that is being relayed alone", async () => {
+test("a restore leaves an outbox that is being relayed alone", async () => {
   await record(shop.app, { id: "live" });
   await markPublished();
   await reportRelay(outbox, "production", undefined);
@@ -199,7 +199,8 @@ test("a restore resends from shortly before the backup, and names an outbox that
     WEIR_DATABASE_URL: weir.databaseUrl,
     WEIR_OUTBOXES: `gone=${shop.relayUrl}_gone,shop=${shop.relayUrl}`,
   };
-  const { stdout } = await startCommand(["restore"], { cwd: tmpdir(), env }).ended;
+  const { code, stdout } = await startCommand(["restore", "--yes"], { cwd: tmpdir(), env }).ended;
+  expect(code).toBe(4);
   expect(stdout).toMatch(/outboxes\/gone: WARNING: It is unavailable.*\n.*outboxes\/shop: 2 pending again/);
   expect(stdout).toMatch(/cancelled after the backup.*Cancel them again/);
   expect(stdout).toMatch(/Start no worker yet.*\n\nNext:/);

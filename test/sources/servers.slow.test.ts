@@ -111,7 +111,7 @@ test("weir restore lists the sources, which keep receiving during the hold", asy
   await using weir = await start({ env: WITH_KEY });
   const source = await createSource(await clientsOf(weir), "code");
   const env = { WEIR_DATABASE_URL: weir.databaseUrl };
-  const { stdout } = await startCommand(["restore"], { cwd: tmpdir(), env }).ended;
+  const { stdout } = await startCommand(["restore", "--yes"], { cwd: tmpdir(), env }).ended;
   expect(stdout).toContain("Sources: 1\n    sources/code\n");
   expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
 });

@@ -4,6 +4,7 @@ import { isLockTimeout } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { lockForMove, switchToKafka } from "#postgres/log/move.ts";
+import { rejectCopy } from "#postgres/restores/copies.ts";
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -28,6 +29,7 @@ export async function moveLog(
 ): Promise<void> {
   const { db, say } = context;
   await requireSchema(db);
+  await rejectCopy(db.pool);
   if (await isOnKafka(db.pool)) return say(MOVED_ALREADY);
   const problems = [...(await checkStopped(context)), ...(await checkKafka(context))];
   // Without locks, which would hold up a running Weir.

@@ -1,5 +1,3 @@
-import type pg from "pg";
-
 import { chosenDatabaseVariable } from "#runtime/config.ts";
 
 import { type Tx } from "../db/tx.ts";
@@ -56,7 +54,7 @@ export async function checkChosenDatabase(db: Pick<Tx, "query">, url: string): P
 }
 
 /** Names the database that `db` is connected to at `url`, as in "weir at db.example:5432". The text has no credentials. */
-export async function describeDatabase(db: pg.Pool, url: string): Promise<string> {
+export async function describeDatabase(db: Pick<Tx, "query">, url: string): Promise<string> {
   const { rows } = await db.query<{ database: string }>({ text: "select current_database() as database" });
   return describePlace(rows[0]!.database, url);
 }

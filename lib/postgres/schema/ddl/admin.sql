@@ -2,6 +2,32 @@
 
 CREATE SCHEMA admin;
 
+CREATE FUNCTION admin.become_original(new_place text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+begin
+  if not (select relispopulated from pg_class where oid = 'admin.dump_load'::regclass) then
+    refresh materialized view admin.dump_load;
+  end if;
+  update admin.original set dump_load = id, place = coalesce(new_place, place), is_copy = false
+  from admin.dump_load as loaded
+  where is_copy or dump_load <> id or place is distinct from coalesce(new_place, place);
+end $$;
+COMMENT ON FUNCTION admin.become_original(new_place text) IS 'Makes this the installation''s own database. A null place changes none.';
+
+CREATE FUNCTION admin.is_copy() RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+declare
+  loaded uuid;
+begin
+  if (select relispopulated from pg_class where oid = 'admin.dump_load'::regclass) then
+    select id into loaded from admin.dump_load;
+  end if;
+  return exists (select from admin.original where is_copy or dump_load <> loaded);
+end $$;
+COMMENT ON FUNCTION admin.is_copy() IS 'Whether this database is a copy that has not taken over from its original.';
+
 CREATE FUNCTION admin.use_event_log(wanted text) RETURNS text
     LANGUAGE plpgsql
     AS $$
@@ -81,6 +107,11 @@ CREATE TABLE admin.database_size (
 );
 COMMENT ON TABLE admin.database_size IS 'The last and the lowest size of the database on each recent UTC day, with the settings of the worker that measured it.';
 COMMENT ON COLUMN admin.database_size.retention IS 'The retention, and the size of each table partition that it will remove. Null if events are kept forever.';
+
+CREATE MATERIALIZED VIEW admin.dump_load AS
+ SELECT gen_random_uuid() AS id
+  WITH NO DATA;
+COMMENT ON MATERIALIZED VIEW admin.dump_load IS 'One random id. Loading a dump computes another, whereas a replica and pg_upgrade keep it. After a move by logical replication it is not populated.';
 
 CREATE TABLE admin.erased_item (
     id bigint NOT NULL,
@@ -185,6 +216,18 @@ CREATE TABLE admin.ingest_heartbeat (
     CONSTRAINT ingest_heartbeat_only_row_check CHECK (only_row)
 );
 COMMENT ON TABLE admin.ingest_heartbeat IS 'When a server could last accept events, and the latest long gap between heartbeats. Written only while a subscription has expect_every_ms.';
+
+CREATE TABLE admin.original (
+    is_only boolean DEFAULT true NOT NULL,
+    dump_load uuid NOT NULL,
+    place text,
+    is_copy boolean DEFAULT false NOT NULL,
+    CONSTRAINT original_is_only_check CHECK (is_only)
+);
+COMMENT ON TABLE admin.original IS 'One row: what tells the installation''s own database from a copy of it.';
+COMMENT ON COLUMN admin.original.dump_load IS 'The id in admin.dump_load of the installation''s own database.';
+COMMENT ON COLUMN admin.original.place IS 'Where a worker that uses Kafka or an outbox last found this database. Null if none has.';
+COMMENT ON COLUMN admin.original.is_copy IS '`weir restore` took this database for a copy.';
 
 CREATE TABLE admin.outbox_check (
     outbox text NOT NULL,
@@ -413,6 +456,9 @@ ALTER TABLE ONLY admin.event_type
 ALTER TABLE ONLY admin.ingest_heartbeat
     ADD CONSTRAINT ingest_heartbeat_pkey PRIMARY KEY (only_row);
 
+ALTER TABLE ONLY admin.original
+    ADD CONSTRAINT original_pkey PRIMARY KEY (is_only);
+
 ALTER TABLE ONLY admin.outbox_check
     ADD CONSTRAINT outbox_check_pkey PRIMARY KEY (outbox);
 
@@ -473,6 +519,7 @@ COMMENT ON INDEX admin.erasure_pkey IS 'Finds an erasure by id, and lists the er
 COMMENT ON INDEX admin.event_log_pkey IS 'Allows only one row.';
 COMMENT ON INDEX admin.event_type_pkey IS 'Finds the description of an event type, and lists the descriptions.';
 COMMENT ON INDEX admin.ingest_heartbeat_pkey IS 'Keeps the table to one row.';
+COMMENT ON INDEX admin.original_pkey IS 'Allows only one row.';
 COMMENT ON INDEX admin.outbox_check_pkey IS 'Finds how far an outbox has been compared with the event log.';
 
 CREATE UNIQUE INDEX redrive_open_idx ON admin.redrive USING btree (group_id) WHERE (ended_at IS NULL);
