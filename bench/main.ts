@@ -50,6 +50,11 @@ const COMPARED_WITH_RELEASE: readonly Benchmark[] = [
     load: () => import("./pipeline/run.ts"),
   },
   {
+    name: "publish",
+    measures: "The rate of the SDK's publish with schemas and ids, and its latency with ids",
+    load: () => import("./publish/run.ts"),
+  },
+  {
     name: "small",
     measures: "Latency, CPU time, idle work and disk space at low rates",
     load: () => import("./pipeline/small.ts"),

@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { type AddressInfo } from "node:net";
@@ -34,6 +35,8 @@ export interface ServicesOptions extends Receiving {
   readonly subscription: string;
   /** Without it, events are published. */
   readonly outboxUrl: string | undefined;
+  /** Whether the producer gives each event a random id. */
+  readonly hasId?: boolean;
 }
 
 /** Events to send. The same seed gives the same schedule. */
@@ -72,6 +75,7 @@ const arrivals: ((time: number) => void)[] = [];
 /** Returns the time at which `publish` was called or COMMIT was sent. */
 async function send(index: number): Promise<number> {
   const event = {
+    ...(given.hasId && { id: randomUUID() }),
     source: "/bench",
     type: subscription,
     subject: `${index % KEYS}`,

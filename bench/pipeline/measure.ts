@@ -16,7 +16,8 @@ const SINGLE_CONNECTIONS = 32;
 const BATCH = { path: "/v1/events:batchCreate", contentType: "application/cloudevents-batch+json" } as const;
 const SINGLE = { path: "/v1/events", contentType: "application/cloudevents+json" } as const;
 
-const STORED = "select coalesce(sum(next_offset), 0) from consumer.checkpoint";
+/** The events that are stored, including those that Weir has published itself. */
+export const STORED: string = "select coalesce(sum(next_offset), 0) from consumer.checkpoint";
 /** The events that are not in the rollups or not in a row group yet, whichever are more. */
 export const UNSUMMARISED: string = `select (${STORED}) - coalesce(sum(least(next_offset, grouped_offset)), 0) from events.rollup_era`;
 /** Workers leave fewer events than this ungrouped. */
@@ -188,7 +189,8 @@ async function send(
   await pool.close();
 }
 
-async function poll(condition: () => Promise<boolean>, everyMs: number): Promise<void> {
+/** Waits for a condition. Rejects after ten minutes. */
+export async function poll(condition: () => Promise<boolean>, everyMs: number): Promise<void> {
   const deadline = Date.now() + MAX_WAIT_MS;
   while (!(await condition())) {
     if (Date.now() > deadline) throw new Error("The workers did not catch up within ten minutes.");
