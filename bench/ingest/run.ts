@@ -15,7 +15,7 @@ import { alternate, ratiosOf } from "../support/rounds.ts";
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
 import { type BenchBroker, type BenchServer, openBroker, startServer, untilReady } from "../support/weir.ts";
 
-// `npm run bench -- ingest`: the rate, latency and cost of ingest, on servers that have no PostgreSQL unless they need keys or sources.
+// `npm run bench -- ingest`: the rate, latency and cost of ingest, on servers with Kafka and without workers.
 
 const CONNECTIONS = 32;
 const BATCH = 256;

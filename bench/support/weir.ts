@@ -6,9 +6,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { SignJWT } from "jose";
 
+import { migrate } from "#event-store/setup.ts";
+
 import { type Child, describeExit, startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
-import { createServiceFolder, startLocalKafka } from "../../test/support/local-services.ts";
+import {
+  createServiceFolder,
+  startDurablePostgres,
+  startLocalKafka,
+} from "../../test/support/local-services.ts";
+import { silentLogger } from "../../test/support/logger.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
 
 /** The broker that a benchmark uses. */
@@ -37,7 +44,7 @@ export async function openBroker(): Promise<BenchBroker> {
 
 const INGEST = "weir.v1.IngestService";
 
-/** A server. By default it has no PostgreSQL, which ingest does not need. */
+/** A server without workers. */
 export interface BenchServer extends AsyncDisposable {
   readonly port: number;
   readonly pid: number;
@@ -48,7 +55,7 @@ export interface BenchServer extends AsyncDisposable {
 
 /**
  * Starts a server with its own topics and waits until `service` is ready. Disposing of it stops it and deletes the
- * topics.
+ * topics. Unless `env` names a database, it gets a PostgreSQL of its own, without which it would create no topic.
  *
  * @param root The folder with its source. Default: this checkout.
  */
@@ -64,6 +71,11 @@ export async function startServer(
   const run = randomUUID().slice(0, 8);
   const [topic, deadLetterTopic] = [`bench.events.${run}`, `bench.dlq.${run}`];
   if (service === INGEST) stack.defer(() => deleteTopics(address, [topic, deadLetterTopic]));
+  let url = env["WEIR_DATABASE_URL"];
+  if (url === undefined) {
+    url = stack.use(await startDurablePostgres()).url;
+    await migrate({ url, logger: silentLogger });
+  }
   const secret = randomBytes(32).toString("hex");
   const port = await freePort();
   const server = await startChild({
@@ -76,7 +88,7 @@ export async function startServer(
       WEIR_PORT: String(port),
       WEIR_LOG_FORMAT: "json",
       WEIR_KAFKA_BROKERS: address,
-      WEIR_DATABASE_URL: `postgres://nobody@127.0.0.1:${await freePort()}/nothing`,
+      WEIR_DATABASE_URL: url,
       WEIR_TOPIC_EVENTS: topic,
       WEIR_TOPIC_DEAD_LETTERS: deadLetterTopic,
       WEIR_JWT_ALGORITHM: "HS256",
