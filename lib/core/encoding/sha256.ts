@@ -1,33 +1,40 @@
 /** Returns the SHA-256 of a short message, in hex. It is for synchronous code in browsers, whose own digest is asynchronous. */
 export function sha256(message: Uint8Array): string {
   const { initial, rounds } = (constants ??= computeConstants());
-  const padded = new Uint8Array(Math.ceil((message.length + 9) / 64) * 64);
-  const view = new DataView(padded.buffer);
-  padded.set(message);
-  padded[message.length] = 0x80;
-  view.setBigUint64(padded.length - 8, BigInt(message.length * 8));
+  const words = Array<number>(Math.ceil((message.length + 9) / 64) * 16).fill(0);
+  for (let at = 0; at <= message.length; at += 1)
+    words[at >> 2]! |= (at < message.length ? message[at]! : 0x80) << (24 - 8 * (at & 3));
+  words[words.length - 1] = message.length * 8;
 
-  // The names are those of FIPS 180-4, section 6.2.2.
+  // The names are those of FIPS 180-4, section 6.2.2. This runs for every event with an id, so a round allocates nothing.
   let hash = initial;
-  for (let block = 0; block < padded.length; block += 64) {
-    const w = new Int32Array(64);
-    let state = hash;
+  for (let block = 0; block < words.length; block += 16) {
+    let [a, b, c, d, e, f, g, h] = hash as State;
     for (let t = 0; t < 64; t += 1) {
       w[t] =
         t < 16
-          ? view.getInt32(block + 4 * t)
+          ? words[block + t]!
           : sigma(w[t - 2]!, 17, 19, 10) + w[t - 7]! + sigma(w[t - 15]!, 7, 18, 3) + w[t - 16]!;
-      const [a, b, c, d, e, f, g, h] = state as State;
       const t1 = h + (rotr(e, 6) ^ rotr(e, 11) ^ rotr(e, 25)) + ((e & f) ^ (~e & g)) + rounds[t]! + w[t]!;
       const t2 = (rotr(a, 2) ^ rotr(a, 13) ^ rotr(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));
-      state = [(t1 + t2) | 0, a, b, c, (d + t1) | 0, e, f, g];
+      h = g;
+      g = f;
+      f = e;
+      e = (d + t1) | 0;
+      d = c;
+      c = b;
+      b = a;
+      a = (t1 + t2) | 0;
     }
-    hash = hash.map((word, at) => (word + state[at]!) >>> 0);
+    hash = [a, b, c, d, e, f, g, h].map((word, at) => (word + hash[at]!) | 0);
   }
-  return hash.map((word) => word.toString(16).padStart(8, "0")).join("");
+  return hash.map((word) => toHex(word >>> 16) + toHex(word & 0xffff)).join("");
 }
 
 type State = [number, number, number, number, number, number, number, number];
+
+/** The message schedule, which every block overwrites. */
+const w = /* @__PURE__ */ new Int32Array(64);
 
 let constants: ReturnType<typeof computeConstants> | undefined;
 
@@ -47,4 +54,9 @@ function rotr(word: number, bits: number): number {
 
 function sigma(word: number, first: number, second: number, shift: number): number {
   return rotr(word, first) ^ rotr(word, second) ^ (word >>> shift);
+}
+
+/** Formats 16 bits. A whole word would be formatted as a floating-point number, which is much slower. */
+function toHex(half: number): string {
+  return half.toString(16).padStart(4, "0");
 }
