@@ -17,7 +17,7 @@ export function stringifyData(
 ): string {
   let text: string;
   try {
-    text = JSON.stringify(data, allowBigInt ? replaceBigInt : undefined);
+    text = allowBigInt ? stringifyWithBigInts(data) : JSON.stringify(data);
   } catch (cause) {
     if ((cause as Error | undefined)?.name === "TypeError") findLosses(data, losses, allowBigInt);
     if (losses.length === 0) throw cause;
@@ -36,6 +36,15 @@ export function rejectLosses(losses: readonly string[]): void {
 export function summarize(problems: readonly string[], separator = " "): string {
   const more = problems.length > MAX_NAMED ? ` (and ${problems.length - MAX_NAMED} more)` : "";
   return problems.slice(0, MAX_NAMED).join(separator) + more;
+}
+
+function stringifyWithBigInts(data: unknown): string {
+  try {
+    // A replacer makes this several times slower, and most data has no bigint.
+    return JSON.stringify(data);
+  } catch {
+    return JSON.stringify(data, replaceBigInt);
+  }
 }
 
 function replaceBigInt(_key: string, value: unknown): unknown {

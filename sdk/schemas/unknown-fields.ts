@@ -1,3 +1,4 @@
+import { findLargeNumbers } from "./integers.ts";
 import { childPath, classOf } from "./path.ts";
 import type { StandardSchema } from "./schema.ts";
 import { readStandard } from "./standard.ts";
@@ -26,24 +27,31 @@ export function withoutUnknownFields(
   schema: StandardSchema,
   text: string,
 ): { text: string; paths: string[] } {
-  const read = (json: string): unknown => readStandard(schema, JSON.parse(json), json);
+  // Changing a suspect adds no large number, so one search for them is usually enough.
+  const hasLargeNumbers = findLargeNumbers(text).length > 0;
+  const read = (json: string): unknown => readStandard(schema, JSON.parse(json), hasLargeNumbers ? json : "");
   const output = read(text);
   // The validator may have changed its own copy.
   const input: unknown = JSON.parse(text);
   const paths = new Set<string>();
+  let remaining = text;
 
-  function hasSameOutput(suspects: readonly Suspect[], value: unknown): boolean {
+  /** Returns the text in which the suspects have this value, or undefined if that changes the output. */
+  function tryValue(suspects: readonly Suspect[], value: unknown): string | undefined {
     for (const { parent, key } of suspects) parent[key] = value;
     try {
-      const changed = read(JSON.stringify(input));
-      return isSame(output, changed, output) || isSame(output, changed, read(text));
+      const json = JSON.stringify(input);
+      const changed = read(json);
+      return isSame(output, changed, output) || isSame(output, changed, read(text)) ? json : undefined;
     } catch {
-      return false;
+      return undefined;
     }
   }
   function remove(suspects: readonly Suspect[]): boolean {
     const values = suspects.map(({ parent, key }) => parent[key]);
-    const isUnknown = hasSameOutput(suspects, UNEXPECTED) && hasSameOutput(suspects, undefined);
+    const without = tryValue(suspects, UNEXPECTED) && tryValue(suspects, undefined);
+    const isUnknown = without !== undefined;
+    if (isUnknown) remaining = without;
     for (const [at, { parent, key, path }] of suspects.entries())
       if (isUnknown) paths.add(path);
       else parent[key] = values[at];
@@ -64,7 +72,7 @@ export function withoutUnknownFields(
       if (!remove(group))
         for (const { parent, key, path } of group) findSuspects(parent[key], undefined, path, suspects);
   }
-  return { text: paths.size === 0 ? text : JSON.stringify(input), paths: [...paths] };
+  return { text: remaining, paths: [...paths] };
 }
 
 function findSuspects(input: unknown, output: unknown, path: string, found: Suspect[]): Suspect[] {
@@ -94,6 +102,7 @@ function isSame(first: unknown, changed: unknown, again: unknown, seen = new Set
 
 function membersOf(value: Container): Container {
   if (typeof value["toJSON"] === "function") return { json: value["toJSON"]() };
+  if (value.constructor === Object) return value;
   return ["Map", "Set"].includes(classOf(value))
     ? { items: Array.from(value as unknown as Set<unknown>) }
     : value;
