@@ -1,11 +1,13 @@
 import { formatConsumerName } from "#core/consumers/name.ts";
 import { listGroups } from "#postgres/consumers/checkpoints.ts";
+import { listSkipped } from "#postgres/consumers/skips.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 import { type Finding, type Report, type Summary } from "../status/finding.ts";
 import { observedState, toConsumerMessage } from "./mappers.ts";
-import { type SnapshotSources, takeSnapshot } from "./snapshot.ts";
+import { type GroupLog, type SnapshotSources, takeSnapshot } from "./snapshot.ts";
 
-/** Finds the consumer groups that are not running, or that have a live worker with an error. */
+/** Finds the consumer groups that are not running, have a live worker with an error, or have skipped events that can still be stored. */
 export async function checkConsumers(sources: SnapshotSources, signal: AbortSignal): Promise<Report> {
   const groups = [...new Set([sources.group, ...(await listGroups(sources.database))])].toSorted();
   const [findings, summaries]: [Finding[], Summary[]] = [[], []];
@@ -33,6 +35,38 @@ export async function checkConsumers(sources: SnapshotSources, signal: AbortSign
         since: control.desired === "RUNNING" ? undefined : control.changedAt,
         ...(lastError !== "" && { lastError }),
       });
+    if (group === sources.group && snapshot.log !== undefined)
+      findings.push(...(await findSkipped(sources, snapshot.log, signal)));
   }
   return { findings, summaries };
+}
+
+async function findSkipped(
+  sources: SnapshotSources,
+  { ranges }: GroupLog,
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  const firsts = new Map<number, bigint>();
+  let records = 0n;
+  for (const { partition, from, to, kind } of await listSkipped(sources.database, sources, signal)) {
+    const start = ranges.get(partition)?.start ?? to;
+    if (kind !== "RESTART" || to <= start) continue;
+    const first = from > start ? from : start;
+    records += to - first;
+    if (!firsts.has(partition)) firsts.set(partition, first);
+  }
+  if (records === 0n) return [];
+  const target = Array.from(firsts, ([partition, offset]) => `${partition}=${offset}`).join();
+  return [
+    {
+      code: "EVENTS_SKIPPED",
+      severity: "note",
+      resource: "",
+      part: "skipped events",
+      title: "A reset has skipped events",
+      detail:
+        `The event log still has records that were neither stored nor delivered: up to ${records.toLocaleString("en")}. ` +
+        `To store and deliver them, run: ${weirCommand(`consumers restart ${sources.group} --to ${target}`)}`,
+    },
+  ];
 }

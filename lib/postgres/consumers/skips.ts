@@ -3,6 +3,8 @@ import { type EventWriter } from "#core/store/writer.ts";
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { findUnaccounted, type ConsumedRange } from "../accounting/log-audit.ts";
 import { toMultirange } from "../retention/expired-ranges.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** A partition and the group that reads it. */
@@ -25,6 +27,31 @@ export interface Skip<K extends SkipKind = SkipKind> {
   /** Exclusive, and greater than `from`. */
   readonly to: bigint;
   readonly kind: K;
+}
+
+/** Records that a group has passed without reading them. A reset to before them stores them, if the log still has them. */
+export interface SkippedRange extends Skip<"RESTART" | "ELSEWHERE"> {
+  readonly partition: number;
+  /** The group was moved back, and has not reached the end of the range again. */
+  readonly isAhead: boolean;
+}
+
+// The subquery keeps the planner to skip_unread_idx, because there can be millions of NO_RECORD skips.
+const SKIPPED = `
+select partition, from_offset as from, to_offset as to, kind, (next_offset < to_offset) is true as "isAhead"
+from (select * from consumer.skip where group_id = $1 and kind in ('RESTART', 'ELSEWHERE') offset 0) as skip
+join consumer.checkpoint using (group_id, topic, partition)
+where topic = $2 and recorded_at >= log_since order by partition, from_offset`;
+
+/** Lists a group's skipped ranges in the current log of a topic, by partition and offset. */
+export async function listSkipped(
+  db: Database,
+  { group, topic }: Pick<GroupPartition, "group" | "topic">,
+  signal?: AbortSignal,
+): Promise<readonly SkippedRange[]> {
+  type Row = Omit<SkippedRange, "from" | "to"> & Record<"from" | "to", string>;
+  const rows = await read<Row>(db, { name: "skips.list", text: SKIPPED, values: [group, topic] }, signal);
+  return rows.map((row) => ({ ...row, from: BigInt(row.from), to: BigInt(row.to) }));
 }
 
 // Writing a range again, after an unknown commit or with different batch boundaries, extends the existing row. A row
