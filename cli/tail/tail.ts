@@ -22,6 +22,8 @@ interface Options extends ConnectionOptions {
   readonly json?: true;
 }
 
+const BEHIND = "Storing is behind, so new events appear late. To see why, run: weir status\n";
+
 /** Defines `weir tail`. */
 export function define(command: WeirCommand): void {
   command
@@ -71,6 +73,7 @@ async function tail(options: Options, filter = ""): Promise<number> {
   /** While an event is being written, `events.cursor` is already past it. */
   let isWriting = false;
   let hasFailed = false;
+  let wasBehind = false;
   const events = client.tail({
     filter,
     cursor,
@@ -86,6 +89,10 @@ async function tail(options: Options, filter = ""): Promise<number> {
       if (hasFailed && events.cursor === undefined && from === undefined) printLateStart(options);
       // The tail sets its cursor just after this callback returns.
       queueMicrotask(() => resumePoint.advance(events.cursor));
+    },
+    onStoringBehind(isBehind) {
+      if (isBehind !== wasBehind) process.stderr.write(isBehind ? BEHIND : "Storing has caught up.\n");
+      wasBehind = isBehind;
     },
     signal: AbortSignal.any([stop.signal, output.closed]),
   });

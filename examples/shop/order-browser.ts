@@ -38,6 +38,7 @@ const events = weir.tail({
   withData: true,
   onOpen: () => showStatus("Live"),
   onLost: () => showStatus("Reconnecting…"),
+  onStoringBehind: (isBehind) => showStatus(isBehind ? "Delayed" : "Live"),
 });
 try {
   for await (const { type, data } of events) {

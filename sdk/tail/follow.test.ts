@@ -105,6 +105,23 @@ async function whileTimePasses<T>(promise: Promise<T>): Promise<T> {
 const broken = new ConnectError("the connection broke", Code.Unavailable);
 
 describe("a tail", () => {
+  test("reports that storing is behind, until a heartbeat or a new stream says otherwise", async () => {
+    const behind = create(TailEventsResponseSchema, {
+      message: { case: "heartbeat", value: { cursor: "c0", storingBehind: true } },
+    });
+    const reports: boolean[] = [];
+    const { tail } = createTestTail(
+      [
+        [opened(), heartbeat("c0"), behind, batch("c1", "0.1"), broken],
+        [opened("c1"), behind, heartbeat("c1"), heartbeat("c1"), behind, broken],
+        [opened("c1"), batch("c2", "0.2")],
+      ],
+      { onStoringBehind: (isBehind) => reports.push(isBehind) },
+    );
+    await read(tail, 2);
+    expect(reports).toEqual([true, true, false, true, false]);
+  });
+
   test("sends its options, and allows gaps only if onGap is set", async () => {
     const fromTime = new Date(1_500);
     const one = createTestTail([[batch("c1", "0.1")]], {

@@ -42,13 +42,18 @@ export interface TailOptions {
   /**
    * Set this callback for live views. If it is set and the loop falls far behind, the tail skips to the newest events
    * and reports the gap here before yielding the next event. Without the callback, the loop gets every event, however
-   * late.
+   * late, or throws a {@link TailError} if it cannot.
    */
   readonly onGap?: ((gap: TailGap) => void) | undefined;
   /** Called when the stream opens, and after every reconnect. */
   readonly onOpen?: (() => void) | undefined;
   /** Called when the stream breaks or cannot be opened. The tail keeps retrying indefinitely. */
   readonly onLost?: ((error: WeirError) => void) | undefined;
+  /**
+   * Called with true at each heartbeat while accepted events have been waiting to be stored for more than a few seconds,
+   * so that the tail is connected but not up to date. Called once with false when Weir has caught up.
+   */
+  readonly onStoringBehind?: ((isBehind: boolean) => void) | undefined;
   /**
    * The heartbeat interval in milliseconds: 1,000 to 60,000, default 15,000. The connection counts as lost after twice
    * this interval plus two seconds of silence.
@@ -68,6 +73,7 @@ export const TAIL_KEYS: readonly string[] = [
   "onGap",
   "onOpen",
   "onLost",
+  "onStoringBehind",
   "heartbeatMs",
 ];
 
@@ -103,6 +109,7 @@ export function createTail(
   let message: Pick<TailBatch, "events"> & Pick<Tail, "cursor"> = { events: [], cursor: options.cursor };
   let delivered = 0;
   let hasOpened = false;
+  let wasBehind = false;
   let previousCursor = options.cursor;
   const cursor = (): string | undefined =>
     delivered === message.events.length
@@ -142,6 +149,7 @@ export function createTail(
     try {
       while (!signal.aborted) {
         const stream = readTailStream(service, startingAt(cursor(), request), { silenceMs, signal });
+        let isBehind = false;
         for await (const { case: kind, value } of stream) {
           if (kind === "end") {
             await waitToReconnect(value);
@@ -151,6 +159,12 @@ export function createTail(
           hasOpened = true;
           if (kind === "opened") onOpen?.();
           else failures = 0;
+          if (kind === "heartbeat") isBehind = value.storingBehind;
+          // A stream that opens while storing is behind says so in its second message.
+          if (isBehind ? kind === "heartbeat" : wasBehind && kind !== "opened") {
+            wasBehind = isBehind;
+            options.onStoringBehind?.(isBehind);
+          }
           if (kind === "gap") onGap?.(value);
           advanceTo(kind === "batch" ? value.events : [], value?.cursor);
           for (const event of message.events) {

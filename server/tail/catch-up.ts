@@ -11,7 +11,7 @@ import { readStored, type StoredTopic } from "./stored.ts";
 
 /** Dependencies of {@link createCatchUp}. */
 export interface CatchUpOptions extends StoredTopic {
-  readonly reader: Pick<TailReader, "erasureVersion">;
+  readonly reader: Pick<TailReader, "version">;
   /** Limits concurrent reads. */
   readonly semaphore: SharedSemaphore;
   readonly telemetry: Pick<Telemetry, "count">;
@@ -31,10 +31,14 @@ export type CatchUpRead =
 export interface CatchUp {
   /**
    * Reads the next chunk from `from` towards `to`. The chunk is cached for this tail, so that the tail can continue in
-   * it without holding it or reading it again.
+   * it without holding it or reading it again. What retention removes below the tail's `promisedFrom` does not count as expired.
    */
   read(
-    tail: { readonly share: Share; readonly work?: WorkMeter | undefined },
+    tail: {
+      readonly share: Share;
+      readonly work?: WorkMeter | undefined;
+      readonly promisedFrom?: LogOffsets | undefined;
+    },
     from: LogOffsets,
     to: TailPosition,
     signal: AbortSignal,
@@ -84,7 +88,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
     },
     async read(tail, from, to, signal) {
       // After a failover or a restore, the same offsets can have other events.
-      const version = `${options.reader.erasureVersion} ${to.since}`;
+      const version = `${options.reader.version.id} ${to.since}`;
       for (const [key, entry] of cache) if (entry.version !== version) cache.delete(key);
       const known = cache.get(tail)?.chunk;
       cache.delete(tail);
@@ -107,7 +111,8 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
         telemetry.count("weir.tail.reads", { by: "catch_up" });
         // Check after the read, to detect anything that retention removed before it.
         const { offsets: first } = await log.logFloor(topic, signal);
-        if (!hasReached(from, first)) return { outcome: "expired", oldest: furthest(from, first) };
+        const promised = furthest(from, tail.promisedFrom ?? from);
+        if (!hasReached(promised, first)) return { outcome: "expired", oldest: furthest(from, first) };
         const chunk = createChunk(from, read);
         if (canCache && chunk.events.length > 0)
           cache.set(tail, { chunk, usedAt: performance.now(), version });

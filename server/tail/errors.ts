@@ -10,10 +10,12 @@ const WHY_EXPIRED = {
   RETENTION: "Retention has removed events after this position.",
   ANOTHER_LOG:
     "The event log was recreated, restored, or lost its newest events in a failover after this cursor was issued, so events may have been missed.",
+  RESET:
+    "A reset of the consumer group has stored events that this tail had already passed, because an earlier reset skipped them. They follow oldest_cursor, and so may events that the tail has sent.",
   MOVED: "The event log moved to Kafka after this cursor was issued.",
 };
 
-/** The error for a position that retention has removed, or that belongs to a topic that was since recreated or moved. */
+/** The error for a position that retention has removed, that belongs to a topic that was since recreated or moved, or that has missed events. */
 export function cursorExpired(oldestCursor: string, why: keyof typeof WHY_EXPIRED): ConnectError {
   return toConnectError({
     code: Code.OutOfRange,

@@ -1,5 +1,5 @@
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
-import { erasureVersion } from "#postgres/erasures/erasures.ts";
+import { readStoredVersion } from "#postgres/log/version.ts";
 import { openPool, READING, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTailReader } from "./reader.ts";
@@ -18,7 +18,8 @@ export function tailFeature(context: ServerContext): FeatureParts {
     progress: context.progress,
     topic,
     hasReplica,
-    readErasureVersion: () => erasureVersion(context.progressDatabase),
+    readVersion: () => readStoredVersion(context.progressDatabase, context.persist),
+    readRanges: () => context.eventLog.admin.logRanges(topic),
     ringBytes: config.tail.ringBytes,
     telemetry,
     log: context.log.scope("tail"),

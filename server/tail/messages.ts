@@ -8,6 +8,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { fromMillis, shownTo } from "../rpc/mappers.ts";
 import { type WorkMeter } from "../tenants/work.ts";
 import { type CursorOf } from "./cursors.ts";
+import { watchLateEvents } from "./late-events.ts";
 import { distance, furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorExpired } from "./errors.ts";
@@ -20,7 +21,9 @@ export type TailMessage = MessageInitShape<typeof TailEventsResponseSchema>;
 
 /** Dependencies of {@link tailMessages}. */
 export interface TailMessagesOptions {
-  readonly reader: Pick<TailReader, "ring" | "logs">;
+  /** A log that has ended has only `ring` and `logs`. */
+  readonly reader: Pick<TailReader, "ring" | "logs"> &
+    Partial<Pick<TailReader, "version" | "isStoringBehind">>;
   readonly catchUp: Pick<CatchUp, "read">;
   readonly cursorOf: CursorOf;
   /** Paces the reads from the database, which are of everyone's events. */
@@ -60,18 +63,15 @@ export async function* tailMessages(
   while (!hasEnded);
 }
 
-function heartbeatAt(cursor: string): TailMessage {
-  return { message: { case: "heartbeat", value: { cursor, time: fromMillis(Date.now()) } } };
-}
-
 function createTail(
   { reader, catchUp, cursorOf, work, telemetry }: TailMessagesOptions,
   { from, form, matching, viewer, start, skips, heartbeatMs, until }: OpenedTail,
   signal: AbortSignal,
   onEnd: () => void,
 ): () => Promise<TailMessage> {
-  const self = { share: viewer.share, work };
   const { ring } = reader;
+  // `last` promises only the events that still exist. They can precede one that retention has removed.
+  const self = { share: viewer.share, work, promisedFrom: start.at === "last" ? ring.end : undefined };
   let { offsets, since } = from;
   // The number of the next chunk in the ring (undefined if the tail is outside the ring) and its first unread event.
   let chunkNumber: number | undefined;
@@ -85,7 +85,18 @@ function createTail(
   // Such a reader has no positions to append to a cursor, so each of its events is sent with a cursor of its own.
   let unsent: { readonly event: Event; readonly cursor: string }[] = [];
 
+  // What the client was last told.
+  let storingBehind = false;
+  const findLateEvents = watchLateEvents(reader.version?.skipped ?? []);
+
   const cursor = (): string => cursorOf({ offsets, since });
+
+  function heartbeatAt(at: string): TailMessage {
+    storingBehind = reader.isStoringBehind ?? false;
+    return {
+      message: { case: "heartbeat", value: { cursor: at, time: fromMillis(Date.now()), storingBehind } },
+    };
+  }
 
   /**
    * Takes the next batch from a chunk and advances past it. `rest` is the index to continue at, or undefined if the
@@ -161,6 +172,19 @@ function createTail(
     return heartbeatAt(cursor());
   }
 
+  /** The message about a change that the client must know of, if there is any. Throws if it cannot be sent as a gap. */
+  function fromChanges(): TailMessage | undefined {
+    if (since !== reader.logs.since) return onLogReset();
+    const missedFrom = reader.version && findLateEvents(reader.version.skipped, offsets);
+    if (missedFrom !== undefined) {
+      const fromCursor = cursorOf({ offsets: missedFrom, since });
+      if (!skips) throw cursorExpired(fromCursor, "RESET");
+      telemetry.count("weir.tail.gaps", { reason: "RESET" });
+      return { message: { case: "gap", value: { cursor: cursor(), reason: "RESET", fromCursor } } };
+    }
+    return reader.isStoringBehind === !storingBehind ? heartbeatAt(cursor()) : undefined;
+  }
+
   /** The next batch from the ring, or undefined if there is nothing new or the tail is too far behind. */
   function fromRing(): TailMessage | undefined {
     for (;;) {
@@ -211,7 +235,7 @@ function createTail(
     for (;;) {
       signal.throwIfAborted();
       if (!isOperator) visibility = await viewer.currentVisibility();
-      const live = fromUnsent() ?? (since === reader.logs.since ? undefined : onLogReset()) ?? fromRing();
+      const live = fromUnsent() ?? fromChanges() ?? fromRing();
       if (live !== undefined) return live;
       if (until !== undefined && hasReached(offsets, until.offsets)) {
         onEnd();

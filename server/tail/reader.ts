@@ -3,24 +3,31 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type LogProgress } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Progress } from "#postgres/log/progress.ts";
+import { type StoredVersion } from "#postgres/log/version.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+import { watchBacklog } from "./backlog.ts";
 import { hasReached, type LogHistory } from "./offsets.ts";
 import { createRing, type Ring } from "./ring.ts";
 import { createChunk } from "./chunk.ts";
 import { type LiveLog } from "./stored.ts";
 
-/** Reads new events into the ring. All tails in a process share one reader. */
+/**
+ * Reads new events into the ring. All tails in a process share one reader. A chunk is valid only while `logs.since` and
+ * `version.id` are what they were before it was read, so the ring is emptied when either changes.
+ */
 export interface TailReader {
   readonly ring: Ring;
   /** The history of the log whose events are in the ring. */
   readonly logs: LogHistory;
   /** The number of open tails. */
   readonly tails: number;
-  /** Changes when an erasure has outdated the events that were read before. */
-  readonly erasureVersion: string;
-  /** Empties the ring if something has been erased. While there are tails, this also happens by itself. Never rejects. */
-  checkErasures(): Promise<void>;
+  /** The version of the events in the ring. */
+  readonly version: StoredVersion;
+  /** Whether accepted events have been waiting to be stored for more than a few seconds. A change wakes the ring's waiters. */
+  readonly isStoringBehind: boolean;
+  /** Brings `version` up to date with every change before this call. While there are tails, this also happens by itself. Never rejects. */
+  checkVersion(): Promise<void>;
   /**
    * Keeps the reader running until the result is disposed. With no followers, it reads nothing and empties the ring.
    */
@@ -34,8 +41,10 @@ export interface TailReaderOptions {
   readonly topic: string;
   /** The progress comes from a read replica, or from several behind a load balancer. */
   readonly hasReplica?: boolean;
-  /** Returns a value that changes with every erasure, from the same database as the store reads. */
-  readonly readErasureVersion: () => Promise<string>;
+  /** Must read from the same database as the store. */
+  readonly readVersion: () => Promise<StoredVersion>;
+  /** Reads the offset ranges of the topic in the event log. */
+  readonly readRanges: Parameters<typeof watchBacklog>[0];
   /** The ring's capacity in bytes. */
   readonly ringBytes: number;
   readonly telemetry: Pick<Telemetry, "count">;
@@ -44,6 +53,7 @@ export interface TailReaderOptions {
 
 /** The approximate size limit of one read. */
 const READ_BYTES = 4 * 1024 * 1024;
+const UNKNOWN: StoredVersion = { id: "", generation: 1, skipped: [] };
 
 /** Reads each new event once, as soon as the checkpoint has passed it, with one read for all partitions. */
 export function createTailReader(options: TailReaderOptions): TailReader {
@@ -55,20 +65,36 @@ export function createTailReader(options: TailReaderOptions): TailReader {
   let reading: Disposable | undefined;
   let logs: TailReader["logs"] = { began: new Map(), since: 0 };
   let isFailing = false;
-  let erasureVersion = "";
-  let checking: Promise<void> | undefined;
-  let checkTimer: NodeJS.Timeout | undefined;
+  let version = UNKNOWN;
+  let isStoringBehind = false;
+  let checking: Promise<void> = Promise.resolve();
+  let nextCheck: Promise<void> | undefined;
 
-  async function checkErasures(): Promise<void> {
-    // While the database is unavailable, nothing is erased either.
-    const version = await options.readErasureVersion().catch(() => erasureVersion);
-    if (version === erasureVersion) return;
-    erasureVersion = version;
-    // A new map, so that a read under way is discarded too.
-    if (ring.end !== undefined) ring.begin(new Map(ring.end));
+  async function check(): Promise<void> {
+    nextCheck = undefined;
+    // While the database is unavailable, nothing changes either.
+    const found = await options.readVersion().catch(() => version);
+    if (found.id === version.id) return;
+    version = found;
+    if (ring.end !== undefined) ring.begin(ring.end);
   }
 
-  const checkOnce = (): Promise<void> => (checking ??= checkErasures().finally(() => (checking = undefined)));
+  // A check that is under way may have missed the latest change, so callers share the one after it.
+  const checkVersion = (): Promise<void> => (nextCheck ??= checking = checking.then(check));
+
+  function onBacklog(isBehind: boolean): void {
+    if (isBehind !== isStoringBehind) ring.wake();
+    isStoringBehind = isBehind;
+  }
+
+  function start(): Disposable {
+    const stack = new DisposableStack();
+    stack.use(progress.follow(onProgress));
+    stack.use(setInterval(() => void checkVersion(), MAX_STALE_MS).unref());
+    const { signal } = stack.adopt(new AbortController(), (watching) => watching.abort());
+    void watchBacklog(options.readRanges, () => target, onBacklog, signal);
+    return stack;
+  }
 
   function onProgress({ passed, ...history }: LogProgress): void {
     // This replica has yet to learn what another has reported, and may have events that a failover has lost.
@@ -87,21 +113,22 @@ export function createTailReader(options: TailReaderOptions): TailReader {
     const subscription = (reading = following);
     try {
       while (following === subscription && ring.end !== undefined && !hasReached(ring.end, target)) {
-        const from = ring.end;
-        const chunk = await store.readLog(topic, {
-          visibility: ALL_EVENTS,
-          from,
-          to: target,
-          since: logs.since,
-          bytes: READ_BYTES,
-        });
+        const [from, to, { since, generation = 1 }] = [ring.end, target, logs];
+        // Tails must know of a skipped range before they pass it, to notice if it is stored later.
+        if (generation !== version.generation) await checkVersion();
+        const readAt = version;
+        const query = { visibility: ALL_EVENTS, from, to, since, bytes: READ_BYTES };
+        const chunk = await store.readLog(topic, query);
         telemetry.count("weir.tail.reads", { by: "reader" });
         if (isFailing) log.info("Reading new events for tails has recovered");
         isFailing = false;
         // The replica is behind the one that reported the target. The next progress update tries again.
         if (hasReached(from, chunk.next)) break;
         // Discard the result if the ring was cleared or reset during the read.
-        if (following === subscription && ring.end === from) ring.push(createChunk(from, chunk));
+        if (following !== subscription || ring.end !== from) continue;
+        ring.push(createChunk(from, chunk));
+        // Reading an outdated chunk again might never end, because each batch after a rewind is a new version.
+        if (version !== readAt) ring.begin(chunk.next);
       }
     } catch (error) {
       // Every progress hint retries, dozens of times a second, so log only the first failure.
@@ -117,18 +144,20 @@ export function createTailReader(options: TailReaderOptions): TailReader {
     get logs() {
       return logs;
     },
-    get erasureVersion() {
-      return erasureVersion;
+    get version() {
+      return version;
     },
-    checkErasures: checkOnce,
+    get isStoringBehind() {
+      return isStoringBehind;
+    },
+    checkVersion,
     get tails() {
       return tails;
     },
     follow() {
       let isFollowing = true;
       tails += 1;
-      following ??= progress.follow(onProgress);
-      checkTimer ??= setInterval(() => void checkOnce(), MAX_STALE_MS).unref();
+      following ??= start();
       return {
         [Symbol.dispose]() {
           if (!isFollowing) return;
@@ -137,8 +166,8 @@ export function createTailReader(options: TailReaderOptions): TailReader {
           if (tails > 0) return;
           following?.[Symbol.dispose]();
           following = undefined;
-          clearInterval(checkTimer);
-          checkTimer = undefined;
+          version = UNKNOWN;
+          isStoringBehind = false;
           target = new Map();
           ring.clear();
         },

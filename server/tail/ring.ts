@@ -23,6 +23,8 @@ export interface Ring {
    * later ones may include events that the tail has already seen. Returns undefined if the chunk was evicted.
    */
   numberFor(offsets: LogOffsets): number | undefined;
+  /** Ends every wait. */
+  wake(): void;
   /** Resolves when the ring changes, after `ms` milliseconds, or when the signal is aborted. */
   wait(ms: number, signal: AbortSignal): Promise<void>;
 }
@@ -70,6 +72,7 @@ export function createRing(capacity: number): Ring {
       wake();
     },
     clear,
+    wake,
     get: (number) => chunks[number - first],
     numberFor(offsets) {
       if (end === undefined) return undefined;

@@ -63,7 +63,7 @@ export function createTailService(
         const withoutData = request.withPreview ? "preview" : "summary";
         const form = !query.withData ? withoutData : wantsJson(context) ? "json" : "data";
         const { cursor, earlier, from } = await openTail(parts, { ...query, form }, signal);
-        await reader.checkErasures();
+        await reader.checkVersion();
         yield { message: { case: "opened", value: { cursor } } };
         yield* earlier;
         yield* tailMessages(parts, { ...query, from, form }, signal);

@@ -72,10 +72,9 @@ export async function findStart(
     start.at === "cursor"
       ? { offsets: start.position.offsets }
       : await search(options, query, ring.end, now, signal);
+  if (start.at === "last") return { offsets, since, lacking };
   const floor = await options.catchUp.floor();
   const oldest = furthest(offsets, floor.offsets);
-  // `last` only promises events that still exist, so retention is not an error.
-  if (start.at === "last") return { offsets: oldest, since, lacking };
   if (start.at === "moved" && start.expiredCursor !== undefined) return { offsets: oldest, since };
   const isExpired =
     !hasReached(offsets, floor.offsets) ||

@@ -3,7 +3,7 @@ import { text } from "node:stream/consumers";
 import { type Page } from "playwright-core";
 import { beforeEach, describe, expect, test } from "vitest";
 
-import { parseCloudEvent, Stage } from "../../sdk/index.ts";
+import { createWeirClient, parseCloudEvent, Stage } from "../../sdk/index.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { createClients } from "../support/server/clients.ts";
 import { button } from "../support/console/admin.ts";
@@ -299,4 +299,23 @@ test("the live tail holds still while it is read, and misses nothing across a se
   await page.getByText("Reconnected.").waitFor();
   await screenshot(page, "events-live");
   await expectAccessible(page);
+});
+
+test("the live tail says so while storing is behind", async () => {
+  const weir = createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token() });
+  const { consumers } = await weir.admin();
+  const name = `consumers/${suite.weir.group}`;
+  const page = await openEvents({ filter: 'source = "/delayed"' });
+  await page.getByRole("switch", { name: "Live" }).click();
+  const status = page.getByTestId("tail-status");
+  await status.getByText("Connected").waitFor();
+  await consumers.pauseConsumer({ name });
+  try {
+    await weir.publish({ source: "/delayed", type: "com.example.test" });
+    await status.getByText("Delayed").waitFor({ timeout: 30_000 });
+    expect(await page.getByText("Storing is behind").count()).toBe(1);
+  } finally {
+    await consumers.resumeConsumer({ name });
+  }
+  await status.getByText("Connected").waitFor({ timeout: 30_000 });
 });

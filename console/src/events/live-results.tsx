@@ -14,6 +14,7 @@ import { type View } from "./view.ts";
 const STATUS = {
   connecting: { tone: "neutral", label: "Connecting" },
   live: { tone: "success", label: "Connected" },
+  behind: { tone: "warning", label: "Delayed" },
   reconnecting: { tone: "warning", label: "Reconnecting" },
   failed: { tone: "danger", label: "Stopped" },
 } as const;
@@ -61,7 +62,8 @@ export function LiveResults({ view: { filter, columns }, title, controls }: Live
     scroller.current?.scrollTo({ top: 0 });
   };
 
-  const { tone, label } = STATUS[latest.status];
+  const status = latest.status === "live" && latest.isBehind ? "behind" : latest.status;
+  const { tone, label } = STATUS[status];
   const description = (
     <span className="row" data-testid="tail-status" data-received={latest.received}>
       <span role="status" title={latest.error === undefined ? undefined : messageOf(latest.error)}>
@@ -99,6 +101,7 @@ export function LiveResults({ view: { filter, columns }, title, controls }: Live
       {latest.status === "reconnecting" && shown.rows.length === 0 && (
         <Notice tone="warning">{messageOf(latest.error)}</Notice>
       )}
+      {status === "behind" && <Notice tone="warning">Storing is behind, so new events appear late.</Notice>}
       <div
         className="tail-rows"
         onPointerEnter={() => setPointing(true)}

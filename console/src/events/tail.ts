@@ -12,6 +12,8 @@ export interface TailState {
   readonly rows: readonly Row[];
   readonly received: number;
   readonly status: "connecting" | "live" | "reconnecting" | "failed";
+  /** Accepted events are waiting to be stored. */
+  readonly isBehind?: boolean;
   readonly error?: unknown;
 }
 
@@ -36,14 +38,15 @@ interface TailOptions {
 /** Follows matching events until the signal aborts or the tail fails. Never rejects. */
 export async function followEvents({ filter, paths, signal, onUpdate }: TailOptions): Promise<void> {
   const rows: Row[] = [];
-  let { received, status, error } = CONNECTING;
+  let { received, status, isBehind = false, error } = CONNECTING;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let token = "";
 
   const changed = (): void => {
     timer ??= setTimeout(() => {
       timer = undefined;
-      if (!signal.aborted) onUpdate({ rows: rows.slice(-MAX_TAIL_ROWS).reverse(), received, status, error });
+      if (!signal.aborted)
+        onUpdate({ rows: rows.slice(-MAX_TAIL_ROWS).reverse(), received, status, isBehind, error });
     }, UPDATE_INTERVAL_MS);
   };
   const add = (row: Row): void => {
@@ -71,6 +74,10 @@ export async function followEvents({ filter, paths, signal, onUpdate }: TailOpti
       [status, error] = ["live", undefined];
       changed();
     },
+    onStoringBehind(value) {
+      isBehind = value;
+      changed();
+    },
     onLost({ code, message }) {
       if (code === Code.Unauthenticated) expireSession(token, message);
       [status, error] = ["reconnecting", message];
@@ -93,5 +100,6 @@ function describeGap({ reason, missed }: TailGap): string {
   // A tenant is not told the number.
   const skipped = Number(missed) > 0 ? plural(missed, "record") : "some events";
   if (reason === "LAG") return `Skipped ${skipped} to catch up. Search to see them.`;
+  if (reason === "RESET") return "Events that a reset had skipped have been stored. Search to see them.";
   return "Events may be missing here, because retention removed them, or the event log was restored or failed over.";
 }

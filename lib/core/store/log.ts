@@ -164,6 +164,8 @@ export interface LogProgress {
   readonly serverChanges?: readonly ServerChange[];
   /** No earlier than any time in `began` and `serverChanges`, or than the database's creation. It changes when they do. */
   readonly since: number;
+  /** The highest generation of the checkpoints. It changes when the group's offsets are reset. */
+  readonly generation?: number;
 }
 
 /** A restart, switchover or failover of the database. */

@@ -5,7 +5,6 @@ import { announceJob } from "../db/jobs.ts";
 import { createLeases, keepLease } from "../db/lease.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { erasures } from "../schema/tables/erasures.ts";
 import { addItems } from "./list.ts";
@@ -143,13 +142,6 @@ export function listErasures(
     .where(and(IS_LISTED, isOlder))
     .orderBy(desc(erasures.id))
     .limit(limit);
-}
-
-/** A value that changes whenever something has been erased; "" if nothing ever was. */
-export async function erasureVersion(db: Database): Promise<string> {
-  const text = "select coalesce(max(erased_at)::text, '') as version from admin.erasure";
-  const [row] = await read<{ version: string }>(db, { name: "erasures.version", text });
-  return row!.version;
 }
 
 /** The ids of the oldest erasures that have work left. */

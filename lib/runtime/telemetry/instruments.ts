@@ -56,7 +56,7 @@ export interface Counters extends DeliveryCounters, OutboxCounters {
   "weir.store.retention.rows": { readonly table: "dead_letter" | "replay" | "skip" | "audit_entry" };
   "weir.tail.events": { readonly source: "ring" | "store" };
   "weir.tail.reads": { readonly by: "reader" | "catch_up" };
-  "weir.tail.gaps": { readonly reason: "LAG" | "EXPIRED" };
+  "weir.tail.gaps": { readonly reason: "LAG" | "EXPIRED" | "RESET" };
   "weir.trace.spans": { readonly outcome: "exported" | "failed" | "dropped" };
 }
 
@@ -205,8 +205,8 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
   "weir.tail.gaps": {
     unit: "{gap}",
-    help: "Times a tail skipped ahead, as its request allowed. LAG: it was too far behind; EXPIRED: retention had removed the events, or the event log was replaced or had lost events.",
-    labels: { reason: ["LAG", "EXPIRED"] },
+    help: "Gaps that tails reported, as their requests allowed. LAG: the tail was too far behind; EXPIRED: retention had removed the events, or the event log was replaced or had lost events; RESET: a reset of offsets stored events behind the tail.",
+    labels: { reason: ["LAG", "EXPIRED", "RESET"] },
   },
   "weir.trace.spans": {
     unit: "{span}",

@@ -26,7 +26,11 @@ export function tailParts(
   const shared = {
     ...source,
     store,
-    reader: { ring, logs: { began: new Map<number, number>(), since: 0 }, erasureVersion: "" },
+    reader: {
+      ring,
+      logs: { began: new Map<number, number>(), since: 0 },
+      version: { id: "", generation: 1, skipped: [] },
+    },
     semaphore: createSharedSemaphore({ concurrency: 4, queue: 4, waitMs: 30_000 }, false),
     telemetry: createTelemetry(silentLogger),
   };

@@ -8,7 +8,7 @@ import { read } from "#postgres/db/read.ts";
 // high-water mark at that time. A log in this database begins anew when it is restored, because it then reuses offsets.
 const PROGRESS = `
 select partition, greatest(high_water, ended) as passed, floor(extract(epoch from greatest(log_since, created, restored)) * 1000)::float8 as began,
-  case when changed <> $3 then (
+  coalesce(generation, 1)::float8 as generation, case when changed <> $3 then (
     select coalesce(jsonb_agg(jsonb_build_array(floor(extract(epoch from changed_at) * 1000), passed) order by changed_at), '[]')
     from event_log.server_change
   ) end as changes
@@ -28,6 +28,7 @@ interface ProgressRow {
   readonly partition: number | null;
   readonly passed: string | null;
   readonly began: number;
+  readonly generation: number;
   /** Null if the latest change is the one that the caller knows. */
   readonly changes: readonly (readonly [at: number, passed: Readonly<Record<string, string>>])[] | null;
 }
@@ -55,7 +56,8 @@ export async function logProgress(
     began.set(row.partition, row.began);
   }
   const since = Math.max(...rows.map((row) => row.began));
-  if (!isInDatabase) return { passed, began, since };
+  const generation = Math.max(...rows.map((row) => row.generation));
+  if (!isInDatabase) return { passed, began, since, generation };
   const serverChanges =
     rows[0]!.changes?.map(([at, offsets]) => ({
       at,
@@ -65,5 +67,11 @@ export async function logProgress(
     })) ?? known;
   knownChanges.set(db.pool, serverChanges);
   // The extra millisecond tells these cursors from those of Weir 0.11. See `validOffsets`.
-  return { passed, began, serverChanges, since: Math.max(since + 1, serverChanges.at(-1)?.at ?? 0) };
+  return {
+    passed,
+    began,
+    serverChanges,
+    generation,
+    since: Math.max(since + 1, serverChanges.at(-1)?.at ?? 0),
+  };
 }

@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/tail.proto.
  */
 export const file_weir_v1_tail: GenFile = /*@__PURE__*/
-  fileDesc("ChJ3ZWlyL3YxL3RhaWwucHJvdG8SB3dlaXIudjEilgIKEVRhaWxFdmVudHNSZXF1ZXN0Eg4KBmZpbHRlchgBIAEoCRIQCgZjdXJzb3IYAiABKAlIABIVCgtmcm9tX2xhdGVzdBgDIAEoCEgAEi8KCWZyb21fdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIOCgRsYXN0GAUgASgFSAASHgoGb25fbGFnGAYgASgOMg4ud2Vpci52MS5PbkxhZxI1ChJoZWFydGJlYXRfaW50ZXJ2YWwYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJd2l0aF9kYXRhGAggASgIEhQKDHdpdGhfcHJldmlldxgJIAEoCEIHCgVzdGFydCK5AQoSVGFpbEV2ZW50c1Jlc3BvbnNlEiUKBm9wZW5lZBgBIAEoCzITLndlaXIudjEuVGFpbE9wZW5lZEgAEiMKBWJhdGNoGAIgASgLMhIud2Vpci52MS5UYWlsQmF0Y2hIABIrCgloZWFydGJlYXQYAyABKAsyFi53ZWlyLnYxLlRhaWxIZWFydGJlYXRIABIfCgNnYXAYBCABKAsyEC53ZWlyLnYxLlRhaWxHYXBIAEIJCgdtZXNzYWdlIhwKClRhaWxPcGVuZWQSDgoGY3Vyc29yGAEgASgJIjsKCVRhaWxCYXRjaBIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50Eg4KBmN1cnNvchgCIAEoCSJJCg1UYWlsSGVhcnRiZWF0Eg4KBmN1cnNvchgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJOCgdUYWlsR2FwEg4KBm1pc3NlZBgBIAEoAxIOCgZjdXJzb3IYAiABKAkSDgoGcmVhc29uGAMgASgJEhMKC2Zyb21fY3Vyc29yGAQgASgJKkUKBU9uTGFnEhYKEk9OX0xBR19VTlNQRUNJRklFRBAAEhMKD09OX0xBR19DQVRDSF9VUBABEg8KC09OX0xBR19TS0lQEAIycwoLVGFpbFNlcnZpY2USZAoKVGFpbEV2ZW50cxIaLndlaXIudjEuVGFpbEV2ZW50c1JlcXVlc3QaGy53ZWlyLnYxLlRhaWxFdmVudHNSZXNwb25zZSIbiucYC2V2ZW50cy5yZWFkkOcYAdjnGAHg5xgBMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChJ3ZWlyL3YxL3RhaWwucHJvdG8SB3dlaXIudjEilgIKEVRhaWxFdmVudHNSZXF1ZXN0Eg4KBmZpbHRlchgBIAEoCRIQCgZjdXJzb3IYAiABKAlIABIVCgtmcm9tX2xhdGVzdBgDIAEoCEgAEi8KCWZyb21fdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIOCgRsYXN0GAUgASgFSAASHgoGb25fbGFnGAYgASgOMg4ud2Vpci52MS5PbkxhZxI1ChJoZWFydGJlYXRfaW50ZXJ2YWwYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJd2l0aF9kYXRhGAggASgIEhQKDHdpdGhfcHJldmlldxgJIAEoCEIHCgVzdGFydCK5AQoSVGFpbEV2ZW50c1Jlc3BvbnNlEiUKBm9wZW5lZBgBIAEoCzITLndlaXIudjEuVGFpbE9wZW5lZEgAEiMKBWJhdGNoGAIgASgLMhIud2Vpci52MS5UYWlsQmF0Y2hIABIrCgloZWFydGJlYXQYAyABKAsyFi53ZWlyLnYxLlRhaWxIZWFydGJlYXRIABIfCgNnYXAYBCABKAsyEC53ZWlyLnYxLlRhaWxHYXBIAEIJCgdtZXNzYWdlIhwKClRhaWxPcGVuZWQSDgoGY3Vyc29yGAEgASgJIjsKCVRhaWxCYXRjaBIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50Eg4KBmN1cnNvchgCIAEoCSJhCg1UYWlsSGVhcnRiZWF0Eg4KBmN1cnNvchgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5zdG9yaW5nX2JlaGluZBgDIAEoCCJOCgdUYWlsR2FwEg4KBm1pc3NlZBgBIAEoAxIOCgZjdXJzb3IYAiABKAkSDgoGcmVhc29uGAMgASgJEhMKC2Zyb21fY3Vyc29yGAQgASgJKkUKBU9uTGFnEhYKEk9OX0xBR19VTlNQRUNJRklFRBAAEhMKD09OX0xBR19DQVRDSF9VUBABEg8KC09OX0xBR19TS0lQEAIycwoLVGFpbFNlcnZpY2USZAoKVGFpbEV2ZW50cxIaLndlaXIudjEuVGFpbEV2ZW50c1JlcXVlc3QaGy53ZWlyLnYxLlRhaWxFdmVudHNSZXNwb25zZSIbiucYC2V2ZW50cy5yZWFkkOcYAdjnGAHg5xgBMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * Request for TailEvents.
@@ -140,7 +140,7 @@ export type TailEventsResponse = Message<"weir.v1.TailEventsResponse"> & {
     case: "batch";
   } | {
     /**
-     * Sent when there has been nothing else to send.
+     * Sent when there has been nothing else to send, and when storing_behind changes.
      *
      * @generated from field: weir.v1.TailHeartbeat heartbeat = 3;
      */
@@ -233,6 +233,14 @@ export type TailHeartbeat = Message<"weir.v1.TailHeartbeat"> & {
    * @generated from field: google.protobuf.Timestamp time = 2;
    */
   time?: Timestamp | undefined;
+
+  /**
+   * Accepted events have been waiting to be stored for more than a few seconds, so the stream is not up to date. They
+   * need not match the filter. It is false until a heartbeat of this stream says otherwise.
+   *
+   * @generated from field: bool storing_behind = 3;
+   */
+  storingBehind: boolean;
 };
 
 /**
@@ -264,14 +272,16 @@ export type TailGap = Message<"weir.v1.TailGap"> & {
 
   /**
    * "LAG" if the client fell behind. "EXPIRED" if retention removed events or the topic was recreated, restored or
-   * moved, or lost events in a failover. Only retention and a move have a known number of missed events.
+   * moved, or lost events in a failover. "RESET" if a reset of the consumer group has stored events that the stream
+   * had already passed. Only lag, retention and a move have a known number of missed events.
    *
    * @generated from field: string reason = 3;
    */
   reason: string;
 
   /**
-   * The start of the gap. Use it as a cursor to read the skipped events, if they still exist.
+   * The start of the gap. Use it as a cursor to read the skipped events, if they still exist. After "RESET",
+   * events that the stream has sent may follow it too.
    *
    * @generated from field: string from_cursor = 4;
    */
@@ -354,7 +364,8 @@ export const TailService: GenService<{
    *   (INVALID_CURSOR), or another field is out of range (INVALID_REQUEST).
    * - OUT_OF_RANGE (CURSOR_EXPIRED) if retention has removed events after the cursor or time, or if the topic was
    *   recreated, restored or moved to Kafka, or if a failover has lost events before the cursor. This can also end an
-   *   open stream. The metadata has the oldest valid cursor as oldest_cursor. With ON_LAG_SKIP, a gap is sent instead.
+   *   open stream, and so can a reset of the consumer group that stores skipped events behind the stream. The metadata
+   *   has the cursor to continue from as oldest_cursor. With ON_LAG_SKIP, a gap is sent instead.
    * - UNAVAILABLE, with RetryInfo, if too many tails are open or starting (TAIL_CAPACITY), too many streams of any kind
    *   are open (STREAM_CAPACITY), or PostgreSQL is unavailable or behind the cursor when the stream opens
    *   (DATABASE_UNAVAILABLE).
