@@ -6,8 +6,10 @@ import { alternate, printRatio } from "../support/rounds.ts";
 import { currentVersion, versionAt } from "../support/versions.ts";
 import { type GrowthCase } from "./case.ts";
 import { PYTHON_PUBLISH } from "./python-publish.ts";
+import { REDRIVE_AFTER_ERASURE } from "./redrive.ts";
 
 const CASES: Readonly<Record<string, GrowthCase>> = {
+  redrive: REDRIVE_AFTER_ERASURE,
   python: PYTHON_PUBLISH,
 };
 

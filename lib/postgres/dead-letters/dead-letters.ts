@@ -13,7 +13,7 @@ import { read } from "../db/read.ts";
 import { microsSql } from "../db/encoding/columns.ts";
 import { compileFilter } from "../filter/compile.ts";
 import { NAMED, namesAsArrays } from "./names.ts";
-import { IS_UNRESOLVED } from "./resolution.ts";
+import { IS_NOT_ERASED, IS_UNRESOLVED } from "./resolution.ts";
 
 /** Only UNRESOLVED needs attention. SUPERSEDED means that another dead letter of the same record has taken its place. */
 export type DeadLetterState = "UNRESOLVED" | "REPLAYED" | "DISMISSED" | "SUPERSEDED";
@@ -180,7 +180,7 @@ export function scanStatement(selection: DeadLetterSelection, chunk: number): pg
   const parameters = createParameters();
   const { bind } = parameters;
   const limit = bind(chunk, "int");
-  const deadLetters = `${SELECT_DEAD_LETTERS} where erased_at is null and group_id = ${bind(selection.group, "text")}`;
+  const deadLetters = `${SELECT_DEAD_LETTERS} where ${IS_NOT_ERASED} and group_id = ${bind(selection.group, "text")}`;
   const sources = [
     reason === undefined ? deadLetters : `${deadLetters} and reason = ${bind(reason, "text")}`,
   ];
@@ -239,7 +239,7 @@ export async function findDeadLetters(
 ): Promise<readonly IndexedDeadLetter[]> {
   const select = `select ${COLUMNS} from`;
   const deadLetter = `${SELECT_DEAD_LETTERS} join ${NAMED} on group_id = g and topic = t and partition = p and "offset" = o
-    where ${withErased} or erased_at is null`;
+    where ${withErased} or ${IS_NOT_ERASED}`;
   const foreign = `${SELECT_FOREIGN} join ${NAMED} on g = '' and topic = t and partition = p and "offset" = o`;
   const rows = await read<DeadLetterRow>(db, {
     text: `${select} (${deadLetter} union all ${foreign}) as found`,

@@ -5,6 +5,7 @@ import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type DeadLetterState, type IndexedDeadLetter } from "./dead-letters.ts";
 import { NAME_COLUMNS } from "./names.ts";
+import { IS_NOT_ERASED } from "./resolution.ts";
 
 /** A dead letter with its replay count and state at the time the replay was planned. */
 export interface PlannedDeadLetter extends DeadLetterIdentity {
@@ -21,12 +22,17 @@ const PLANNED = bulkRows<PlannedDeadLetter>({
   state: ["text", (row) => row.state],
 });
 
+// The lateral join looks up each row by its key. With a plain join, stale statistics can make PostgreSQL compare every row of
+// the table with every planned one. The statement is not prepared, because a plan for a small table would scan it for each row.
 const LOCK = `
-select planned.n from ${PLANNED.unnest} with ordinality as planned (${PLANNED.names}, n)
-join consumer.dead_letter as d
-  on d.group_id = g and d.topic = t and d.partition = p and d."offset" = o and d.replays = r and d.erased_at is null
-  and (d.resolved_at is null or state <> 'UNRESOLVED')
-order by group_id, topic, partition, "offset" for update of d`;
+select n from (
+  select * from ${PLANNED.unnest} with ordinality as planned (${PLANNED.names}, n) order by g collate "C", t collate "C", p, o
+) as planned, lateral (
+  select from consumer.dead_letter
+  where group_id = g and topic = t and partition = p and "offset" = o and replays = r and ${IS_NOT_ERASED}
+    and (resolved_at is null or state <> 'UNRESOLVED')
+  for update
+) as locked`;
 
 /**
  * Locks dead letters until the transaction ends, and returns those that have not been replayed or resolved since they were planned.
@@ -41,7 +47,6 @@ export async function lockUnreplayed<T extends PlannedDeadLetter>(
     text: `set local lock_timeout = '${LOCK_TIMEOUT}'; set local idle_in_transaction_session_timeout = '${PUBLISH_TIMEOUT}'`,
   });
   const { rows } = await tx.query<{ n: string }>({
-    name: "dead-letters.lock",
     text: LOCK,
     values: PLANNED.values(deadLetters),
   });

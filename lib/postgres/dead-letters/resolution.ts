@@ -11,6 +11,12 @@ import { NAME_COLUMNS, NAMED, namesAsArrays } from "./names.ts";
 /** SQL condition: a row of consumer.dead_letter needs attention. */
 export const IS_UNRESOLVED = "(replayed_at is null and resolved_at is null)";
 
+/**
+ * SQL condition: a row of consumer.dead_letter was not erased. The planner assumes that nearly all rows match it, whereas it
+ * expects none to match `erased_at is null` if all were erased when the table was analysed.
+ */
+export const IS_NOT_ERASED = "num_nulls(erased_at) <> 0";
+
 // Locks rows in the same order as a replay, so that the two cannot deadlock.
 const DISMISS = `
 update consumer.dead_letter set resolved_at = now(), resolved_by = $5, resolve_note = nullif($6, '')

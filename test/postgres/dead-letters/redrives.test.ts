@@ -1,7 +1,15 @@
 import { randomUUID } from "node:crypto";
 
+import type pg from "pg";
 import { expect, test } from "vitest";
 
+import { transaction } from "#postgres/db/tx.ts";
+import {
+  markReplayedStatement,
+  scanStatement,
+  selectDeadLetters,
+} from "#postgres/dead-letters/dead-letters.ts";
+import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import {
   claimRedrive,
   controlRedrive,
@@ -16,6 +24,7 @@ import {
 } from "#postgres/dead-letters/redrives.ts";
 
 import { useDatabase } from "../../support/postgres/fixture.ts";
+import { plansOf } from "../../support/postgres/plans.ts";
 
 const suite = useDatabase();
 
@@ -189,4 +198,49 @@ test("resuming a redrive during its backoff lets it be retried at once", async (
   // Resuming again does not take the lease from its owner.
   await controlRedrive(suite.db, redrive.group, redrive.id, "RUNNING");
   expect(await claim(redrive, "one")).toBeUndefined();
+});
+
+test("a chunk reads only its own rows, although every dead letter was erased when the table was analysed", async () => {
+  const { db } = suite;
+  const insert = (from: number, to: number, erasedAt: string): string => `
+    insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, group_id, topic, letter_topic, reason,
+      detail, erased_at, resolved_at)
+    select now() - n * interval '1 ms', now(), n, 0, 0, 'stale', 'events', 'dlq', 'MALFORMED', '', ${erasedAt}, ${erasedAt}
+    from generate_series(${from}, ${to}) as n`;
+  await db.pool
+    .query(`alter table consumer.dead_letter set (autovacuum_enabled = off); truncate consumer.dead_letter;
+    ${insert(1, 100, "now()")}; analyze consumer.dead_letter; ${insert(101, 10_000, "null")}`);
+  const chunk = 50;
+  const selection = {
+    group: "stale",
+    letterTopic: undefined,
+    order: "oldest",
+    reason: undefined,
+    filter: undefined,
+    now: 0,
+    unresolved: true,
+    after: undefined,
+    limit: chunk,
+    until: Infinity,
+  } as const;
+  const { deadLetters } = await selectDeadLetters(db, selection);
+  const locking: pg.QueryConfig[] = [];
+  const locked = await transaction(db, (tx) => {
+    const query = (statement: pg.QueryConfig) => (locking.push(statement), tx.query(statement));
+    return lockUnreplayed({ ...tx, query } as typeof tx, deadLetters);
+  });
+  expect(locked.size).toBe(chunk);
+  const marks = deadLetters.map((deadLetter) => ({ deadLetter, attempt: 1, position: deadLetter }));
+  const statements = {
+    select: scanStatement(selection, chunk),
+    lock: locking.at(-1)!,
+    mark: markReplayedStatement(marks, { principal: "alice", cause: "test" }),
+  };
+  for (const [name, statement] of Object.entries(statements)) {
+    const rows = (await plansOf(db, [statement]))
+      .filter((node) => node["Relation Name"] === "dead_letter")
+      .map((node) => (node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0)) * node["Actual Loops"])
+      .reduce((sum, each) => sum + each);
+    expect.soft(rows, name).toBeLessThanOrEqual(2 * chunk);
+  }
 });
