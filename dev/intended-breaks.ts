@@ -21,4 +21,8 @@ export const INTENDED_BREAKS: readonly IntendedBreak[] = [
     step: "If your code names `CIRCUIT_STATE_HALF_OPEN`",
     api: ['Previously present enum value "3" on enum "CircuitState" was deleted.'],
   },
+  {
+    step: "If your code reads a dead letter's `expire_time`",
+    api: ['Previously present field "22" with name "expire_time" on message "DeadLetter" was deleted.'],
+  },
 ];

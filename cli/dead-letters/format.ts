@@ -14,7 +14,6 @@ import { formatCount } from "../output/progress.ts";
 
 /** Formats dead letters as a table. */
 export function describeDeadLetters(letters: readonly DeadLetter[], ifEmpty: string): string {
-  const anyExpires = letters.some(({ expireTime }) => expireTime !== undefined);
   const rows = letters.map((letter) => [
     letter.name,
     stateOf(letter),
@@ -23,10 +22,9 @@ export function describeDeadLetters(letters: readonly DeadLetter[], ifEmpty: str
     letter.reason || "-",
     excerpt(letter.source) || "-",
     excerpt(letter.id) || "-",
-    ...(anyExpires ? [time(letter.expireTime) || "-"] : []),
   ]);
   const headers = ["DEAD LETTER ", "STATE ", "TIME ", "FAILURES", "REASON ", "SOURCE ", "ID "];
-  return table(anyExpires ? [...headers, "EXPIRES "] : headers, rows, ifEmpty);
+  return table(headers, rows, ifEmpty);
 }
 
 /** Formats a dead letter with its record's headers and value. */
@@ -38,7 +36,6 @@ export function describeDeadLetter(letter: DeadLetter): string {
     ["Reason", letter.reason],
     ["Problem", letter.detail],
     ["Time", time(letter.time)],
-    ["Expires", time(letter.expireTime)],
     ["Failures", letter.origin.case === "log" && String(letter.attempt + 1)],
     ["Replayed", time(replayTime)],
     ["Dismissed", dismissal && `${time(dismissal.time)} by ${dismissal.principal}`],

@@ -331,15 +331,6 @@ export interface Admin {
     options?: { readonly confirmLeader: boolean },
   ): Promise<FetchedRecords | undefined>;
   /**
-   * Returns the first copies of unresolved dead letters in the offset range [from, to): about 1 MiB, but at least one if there
-   * is any. A copy exists before its record is deleted. Absent if the log makes no copies.
-   */
-  readonly readCopies?: (
-    partition: TopicPartition,
-    from: bigint,
-    to: bigint,
-  ) => Promise<readonly ReceivedRecord[]>;
-  /**
    * The readiness check, limited to 2 s. Returns undefined if the log responds and every partition accepts writes.
    * Otherwise returns the reason.
    */

@@ -24,8 +24,6 @@ export interface Topic extends TopicLayout {
   readonly isRetentionExplicit: boolean;
   /** How long the log in PostgreSQL keeps a record that the group has skipped, if that is longer than the retention. */
   readonly skippedRetentionMs?: number;
-  /** Whether unresolved dead letters outlive the retention, as copies. */
-  readonly keepsUnresolved?: boolean;
 }
 
 /** Returns the events and dead-letter topics of the log that a configuration means. */
@@ -42,8 +40,7 @@ export function topicsOf(
  * waiting, so by default only a skipped record, which has no other copy, stays as long as in Kafka.
  */
 export function postgresTopicTable(settings: TopicsConfig): readonly [events: Topic, deadLetters: Topic] {
-  const [events, letters] = topicTable(settings);
-  const deadLetters = { ...letters, keepsUnresolved: !letters.isRetentionExplicit };
+  const [events, deadLetters] = topicTable(settings);
   if (events.isRetentionExplicit) return [events, deadLetters];
   return [{ ...events, retentionMs: DAY_MS, skippedRetentionMs: events.retentionMs }, deadLetters];
 }

@@ -1,7 +1,6 @@
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { createReadRetention } from "./expiry.ts";
 import { createDeadLetterAdmin } from "./service.ts";
 
 /** Lets operators inspect and replay dead letters. */
@@ -15,7 +14,6 @@ export function deadLettersFeature(context: ServerContext): FeatureParts {
     owner: { ...context.persist, partitions, maxMessageBytes },
     retentionMs,
     letters: context.deadLettersTopic,
-    readRetention: createReadRetention(context.eventLog),
     scanMs: context.config.admin.deadLetterScanMs,
     withPermit: context.adminLimiter,
     log: context.log.scope("dead letters"),

@@ -1,7 +1,6 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { formatEventName } from "#core/event-name.ts";
 import {
   type DeadLetter as DeadLetterMessage,
@@ -15,17 +14,11 @@ import { fromMicros } from "../rpc/mappers.ts";
 /** The parts of a record that a dead letter keeps. */
 export type RecordParts = Pick<DeadLetter, "key" | "value" | "headers">;
 
-/** Converts a dead letter to its protobuf message, with its deadline if a retention is given, and its record if that is. */
-export function toDeadLetterMessage(
-  letter: IndexedDeadLetter,
-  retentionMs?: number,
-  record?: RecordParts,
-): DeadLetterMessage {
+/** Converts a dead letter to its protobuf message, with its record if that is given. */
+export function toDeadLetterMessage(letter: IndexedDeadLetter, record?: RecordParts): DeadLetterMessage {
   const { topic, partition, offset, group, state, dismissal } = letter;
   const { source, id, type, subject } = letter.attributes ?? {};
   const position = { topic, partition, offset };
-  const writtenAt = Number((letter.rewriteTime ?? letter.time) / 1_000n);
-  const expires = state === "UNRESOLVED" && retentionMs !== undefined;
   return create(DeadLetterSchema, {
     name: formatDeadLetterName(letter),
     reason: letter.reason,
@@ -48,7 +41,6 @@ export function toDeadLetterMessage(
     subject: subject ?? "",
     state: DeadLetterState[state ?? "UNSPECIFIED"],
     ...(dismissal && { dismissal: { ...dismissal, time: fromMicros(dismissal.time) } }),
-    ...(expires && { expireTime: fromMicros(toMicrosWithin(writtenAt + retentionMs)) }),
     principal: letter.principal,
     ...(record && { record: toDeadRecord(record) }),
   });

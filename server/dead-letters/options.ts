@@ -2,7 +2,6 @@ import { type ReplayOptions } from "#event-log/dead-letters/replay.ts";
 import { type Producer } from "#event-log/log.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { type ReadRetention } from "./expiry.ts";
 
 /** What the methods of DeadLetterAdminService work with. */
 export interface DeadLetterOptions extends ReplayOptions {
@@ -10,7 +9,6 @@ export interface DeadLetterOptions extends ReplayOptions {
   readonly producer: Producer;
   /** How long one call may scan the index, in milliseconds. */
   readonly scanMs: number;
-  readonly readRetention: ReadRetention;
   readonly withPermit: AdminLimiter;
   readonly log: Logger;
 }

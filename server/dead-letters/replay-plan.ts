@@ -1,5 +1,6 @@
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { inReplayOrder, planByIndex, planReplay, type ReplayPlan } from "#core/dead-letters/replay.ts";
+import { orCopy } from "#event-log/dead-letters/copies.ts";
 import { type LogStarts, readDeadLetter } from "#event-log/dead-letters/reader.ts";
 import { selectForReplay } from "#event-log/dead-letters/replay.ts";
 import { findDeadLetters, type IndexedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
@@ -108,7 +109,7 @@ async function planLetters(
       if (steps.length > 0 && performance.now() >= until) break;
       // A dead letter can be 16 MiB, so it is not kept in memory, but read again for publishing.
       const read = await readDeadLetter(options.admin, options.letters, letter, starts);
-      plan = planReplay(letter, read, options.owner);
+      plan = planReplay(letter, await orCopy(options.db.pool, letter, read), options.owner);
     }
     steps.push({ name: formatDeadLetterName(letter), letter, plan });
   }

@@ -162,7 +162,7 @@ async function publish(
   } catch (error) {
     const failure = toReadError(error, undefined, "");
     if (failure === undefined) throw error;
-    const why = `Nothing was published, because its idempotency key could not be looked up: ${failure.rawMessage}`;
+    const why = `Nothing was published, because its copy or its idempotency key could not be looked up: ${failure.rawMessage}`;
     return { message: { outcome: ReplayOutcome.NOT_REACHED, why }, stop: "DATABASE_UNAVAILABLE" };
   }
   if (plan.action !== "REPLAY") {

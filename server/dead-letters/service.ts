@@ -3,6 +3,7 @@ import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
+import { orCopy } from "#event-log/dead-letters/copies.ts";
 import { readDeadLetter } from "#event-log/dead-letters/reader.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
@@ -26,7 +27,7 @@ import { createResolve } from "./resolve.ts";
 
 /**
  * Implements weir.admin.v1.DeadLetterAdminService. The index is in PostgreSQL and the dead letters themselves are in
- * the log.
+ * the log, with a copy in PostgreSQL while they are unresolved.
  */
 export function createDeadLetterAdmin(
   options: DeadLetterOptions,
@@ -52,9 +53,8 @@ export function createDeadLetterAdmin(
           limit,
           until,
         });
-        const { retentionMs } = await options.readRetention();
         return {
-          deadLetters: page.deadLetters.map((letter) => toDeadLetterMessage(letter, retentionMs)),
+          deadLetters: page.deadLetters.map((letter) => toDeadLetterMessage(letter)),
           scanned: BigInt(page.scanned),
           truncated: page.truncated,
           nextPageToken: selection.tokenAfter(page.next),
@@ -69,8 +69,7 @@ export function createDeadLetterAdmin(
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(options, letter);
         if (typeof record === "string") throw goneFromTopic(letter, record);
-        const { retentionMs } = await options.readRetention();
-        return { deadLetter: toDeadLetterMessage(letter, retentionMs, record) };
+        return { deadLetter: toDeadLetterMessage(letter, record) };
       });
     },
 
@@ -135,12 +134,12 @@ async function countRecords(admin: Pick<Admin, "logRanges">, topic: string): Pro
 
 /** Returns a dead letter's record, or the reason why it is unavailable. */
 async function recordOf(
-  { admin, letters: topic }: DeadLetterOptions,
+  { db, admin, letters: topic }: DeadLetterOptions,
   letter: IndexedDeadLetter,
 ): Promise<RecordParts | string> {
   const gone = `it is no longer in the topic ${topic.name}`;
   if (letter.group === "") return (await admin.readAt(letter, letter.offset)) ?? gone;
-  const read = await readDeadLetter(admin, topic, letter);
+  const read = await orCopy(db.pool, letter, await readDeadLetter(admin, topic, letter));
   if (read === undefined) return gone;
   if (!read.ok) return `it cannot be decoded: ${read.violations[0].description}`;
   return matchesIndexedRecord(read.value, letter)

@@ -101,6 +101,7 @@ export async function countMatchingDeadLetters(
   do {
     signal.throwIfAborted();
     const page = await judgeDeadLetters(
+      database,
       reader,
       query,
       await selectAllDeadLetters(database, of, after),

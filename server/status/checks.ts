@@ -3,7 +3,6 @@ import { checkConsumers } from "../consumers/check.ts";
 import { logTimeoutMs } from "../consumers/snapshot.ts";
 import { type ServerContext } from "../context.ts";
 import { checkDeadLetters } from "../dead-letters/check.ts";
-import { checkDeadLetterExpiry, createReadRetention } from "../dead-letters/expiry.ts";
 import { checkDeliverRole } from "../deliveries/monitor.ts";
 import { checkKeys } from "../keys/check.ts";
 import { checkOutboxes } from "../outbox/check.ts";
@@ -50,7 +49,6 @@ export function listChecks(
     clientId: eventLog.clientId,
     checkpointAges,
   };
-  const readRetention = createReadRetention(eventLog);
   return [
     { name: "restore", isProgress: true, run: () => checkHold(database) },
     { name: "storing", isProgress: true, run: (signal) => checkStoring(storing, signal) },
@@ -82,9 +80,5 @@ export function listChecks(
     { name: "node", run: () => Promise.resolve(checkNode()) },
     { name: "vacuum", run: () => checkVacuum(database) },
     { name: "capacity", run: (signal) => checkCapacity(database, context.config.database.capacity, signal) },
-    {
-      name: "dead-letter expiry",
-      run: (signal) => checkDeadLetterExpiry(database, persist.group, readRetention, signal),
-    },
   ];
 }

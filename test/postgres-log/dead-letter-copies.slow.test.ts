@@ -1,22 +1,15 @@
-import { timestampMs } from "@bufbuild/protobuf/wkt";
 import pg from "pg";
 import { expect, test } from "vitest";
 
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-import { transaction } from "#postgres/db/tx.ts";
-import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
-import { eraseDeadLetters } from "#postgres/erasures/dead-letters.ts";
+import { createCopier } from "#event-log/dead-letters/copies.ts";
 
-import { createWeirAdminClient } from "../../sdk/admin.ts";
-import { runWithEnv } from "../support/cli/command.ts";
-import { untilCompleted } from "../support/erasures/fixture.ts";
 import { openDatabase } from "../support/postgres/fixture.ts";
-import { publish, publishRejected, sql, usePoisoned } from "../support/server/poison.ts";
-import { startWeir } from "../support/weir.ts";
+import { publish, sql, usePoisoned } from "../support/server/poison.ts";
 import { openLogAt } from "../support/event-log/postgres-harness.ts";
 
-const DAY_MS = 86_400_000;
-const suite = usePoisoned(() => ({ eventLog: "postgres" }));
+const NEVER = new AbortController().signal;
+const suite = usePoisoned(() => ({ eventLog: "postgres", env: { WEIR_WORKER_ROLES: "persist" } }));
 
 const count = async (from: string): Promise<number> => (await sql(suite.weir, `select from ${from}`)).length;
 const OF_LETTERS = `partition_id in (select id from event_log.partition where topic = '${POSTGRES_TOPICS.deadLetters}')`;
@@ -39,12 +32,13 @@ async function passDays(days: number): Promise<void> {
   );
 }
 
-async function applyRetention(days?: number): Promise<void> {
-  await using log = openLogAt(suite.weir.databaseUrl, {
-    ...POSTGRES_TOPICS,
-    deadLettersRetentionMs: days && days * DAY_MS,
-  });
-  await log.applyRetention!(suite.group, new AbortController().signal);
+/** Applies a retention that the operator has set, by default after copying as a worker does. */
+async function applyRetention({ shouldCopy = true } = {}): Promise<void> {
+  const { databaseUrl } = suite.weir;
+  await using db = openDatabase(databaseUrl);
+  await using log = openLogAt(databaseUrl, { ...POSTGRES_TOPICS, deadLettersRetentionMs: 30 * 86_400_000 });
+  if (shouldCopy) await createCopier(db, log.admin, log.topics[1])(NEVER);
+  await log.applyRetention!(suite.group, NEVER);
 }
 
 /** A session as a worker of Weir 0.5 has it. */
@@ -60,62 +54,36 @@ async function connectOldWorker(): Promise<pg.Client & AsyncDisposable> {
   return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
 }
 
-test("an unresolved dead letter outlives the log, and can be read and replayed until it is resolved", async () => {
+test("the log deletes an unresolved dead letter only once it has a copy, and a resolved one without", async () => {
   const { deadLetters: api } = suite.clients;
-  const repair = await publishRejected(suite.weir, 4);
-  await suite.untilListed(4);
-  await repair();
-  await api.resolveDeadLetters({ names: [suite.nameOf(0)], dryRun: false });
-  const get = async () => (await api.getDeadLetter({ name: suite.nameOf(1) })).deadLetter!;
-  const { record, expireTime } = await get();
-  expect(expireTime).toBeUndefined();
-
-  await passDays(29);
-  await applyRetention();
-  expect(await kept()).toEqual({ isInLog: true, copies: 0 });
-  await passDays(2);
-  await applyRetention();
-  // The retention of 30 days is over, and three of the four dead letters are unresolved.
-  expect(await kept()).toEqual({ isInLog: false, copies: 3 });
-  expect((await get()).record).toEqual(record);
-
-  await api.replayDeadLetters({ names: [suite.nameOf(1)], dryRun: false });
-  await api.resolveDeadLetters({ names: [suite.nameOf(2)], dryRun: false });
-  expect(await kept()).toMatchObject({ copies: 1 });
-  await api.startRedrive({ dryRun: false });
-  await expect.poll(() => count("events.event where id in ('1', '3')")).toBe(2);
-  await expect.poll(kept).toMatchObject({ copies: 0 });
-});
-
-test("an erasure finds a text that only the copy has, and deletes the copy", async () => {
-  await poison(`${"x".repeat(600)} carol@example.com`);
+  const resolve = (offset: bigint) =>
+    api.resolveDeadLetters({ names: [suite.nameOf(offset)], dryRun: false });
+  await resolve(await poison("resolved"));
   await passDays(31);
+  await applyRetention({ shouldCopy: false });
+  expect(await kept()).toEqual({ isInLog: false, copies: 0 });
+
+  const offset = await poison("unresolved");
+  await passDays(31);
+  await applyRetention({ shouldCopy: false });
+  expect(await kept()).toEqual({ isInLog: true, copies: 0 });
   await applyRetention();
   expect(await kept()).toEqual({ isInLog: false, copies: 1 });
-  const { erasure } = await suite.clients.erasures.startErasure({
-    containing: { text: "carol@example.com" },
-    reason: "asked",
-    dryRun: false,
-  });
-  expect((await untilCompleted(suite.clients, erasure!.name)).counts).toMatchObject({ deadLetters: 1n });
-  expect(await kept()).toMatchObject({ copies: 0 });
+  await resolve(offset);
 });
 
-test("a dead letter that is being erased is not copied", async () => {
-  const offset = await poison("personal");
+test("a copy that 0.12.0 has made is read, and is deleted when its dead letter is resolved", async () => {
+  const { deadLetters: api } = suite.clients;
+  const name = suite.nameOf(await poison("kept"));
   await passDays(31);
-  await using db = openDatabase(suite.weir.databaseUrl);
-  const letters = await findDeadLetters(db, [
-    { group: suite.group, topic: suite.weir.topic, partition: 0, offset },
-  ]);
-  const { copying } = await transaction(db, async (tx) => {
-    await eraseDeadLetters(tx, letters);
-    const started = { copying: applyRetention() };
-    const waiting = "pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
-    await expect.poll(() => count(waiting)).toBeGreaterThan(0);
-    return started;
-  });
-  await copying;
+  await applyRetention();
+  await sql(
+    suite.weir,
+    "update event_log.dead_letter_copy set row_recorded_at = default, written_at = now()",
+  );
+  const { deadLetter } = await api.getDeadLetter({ name });
+  expect(Buffer.from(deadLetter!.record!.value!).toString()).toBe("kept");
+  await api.resolveDeadLetters({ names: [name], dryRun: false });
   expect(await kept()).toEqual({ isInLog: false, copies: 0 });
 });
 
@@ -127,42 +95,6 @@ test("a forgotten worker of 0.5.0 can neither delete a dead letter that has no c
   await expect(old.query(advance, [POSTGRES_TOPICS.deadLetters])).rejects.toThrow("would delete unresolved");
   await applyRetention();
   expect(await kept()).toEqual({ isInLog: false, copies: 1 });
+  await suite.clients.erasures.startErasure({ filter: "id = other", reason: "asked", dryRun: false });
   await expect(old.query("update admin.erasure set owner = 'old'")).rejects.toThrow("Stop this process");
-});
-
-test("a retention that the operator sets also deletes copies, and its deadline is shown and warned of", async () => {
-  const { weir, group } = suite;
-  await applyRetention(32);
-  expect(await kept()).toMatchObject({ copies: 1 });
-  await applyRetention(30);
-  expect(await kept()).toMatchObject({ copies: 0 });
-  await suite.clients.deadLetters.resolveDeadLetters({ all: true, dryRun: false });
-
-  await using limited = await startWeir({
-    eventLog: "postgres",
-    databaseUrl: weir.databaseUrl,
-    env: { WEIR_TOPIC_DEAD_LETTERS_RETENTION: "30d", WEIR_PERSIST_GROUP: group },
-  });
-  const env = { WEIR_URL: limited.baseUrl, WEIR_TOKEN: await limited.token() };
-  const run = async (...args: string[]): Promise<string> => (await runWithEnv(env, args)).stdout;
-  const admin = createWeirAdminClient({ baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN });
-  const warning = async () =>
-    (await admin.status.getStatus({})).findings.find(({ code }) => code === "DEAD_LETTERS_EXPIRING")?.detail;
-  const name = suite.nameOf(await poison("expiring"));
-  await passDays(22);
-  expect(await warning()).toBeUndefined();
-  await passDays(2);
-  const { deadLetter } = await admin.deadLetters.getDeadLetter({
-    name,
-  });
-  const deadline = timestampMs(deadLetter!.time!) + 30 * DAY_MS;
-  expect(timestampMs(deadLetter!.expireTime!)).toBe(deadline);
-  const day = new Date(deadline).toISOString().slice(0, 10);
-  expect(await run("dead-letters", "list")).toContain(day);
-  expect(await run("dead-letters", "get", name)).toContain(day);
-  expect(await warning()).toContain(`dead letter expires at ${day}`);
-
-  await passDays(7);
-  await applyRetention(30);
-  expect(await kept()).toEqual({ isInLog: false, copies: 0 });
 });

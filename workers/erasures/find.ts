@@ -137,7 +137,7 @@ export const findKeptEvents: Find = async ({ db }, query, cursor) => {
   };
 };
 
-/** Searches the dead letters, reading each from the log. */
+/** Searches the dead letters, reading each from the log or from its copy. */
 export const findDeadLetters: Find = async ({ db, admin, group, letters }, query, cursor) => {
   const until = performance.now() + STEP_MS;
   const [time = "", topic = "", partition, offset = ""] = cursor ?? [];
@@ -147,6 +147,7 @@ export const findDeadLetters: Find = async ({ db, admin, group, letters }, query
       : { time: BigInt(time), topic, partition: Number(partition), offset: BigInt(offset) };
   const page = await selectAllDeadLetters(db, { group, letterTopic: letters.name }, after);
   const { matches, undecided, next } = await judgeDeadLetters(
+    db,
     createDeadLetterBulkReader(admin, letters),
     query,
     page,

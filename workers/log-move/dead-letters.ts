@@ -4,6 +4,7 @@ import { decodeDeadLetter, deadLetterId } from "#core/dead-letters/dead-letter.t
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
 import { partitionFor } from "#core/partition-key.ts";
+import { readCopies } from "#event-log/dead-letters/copies.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type EventLog, type Producer, type ReceivedRecord } from "#event-log/log.ts";
 import { type Topic } from "#event-log/topics.ts";
@@ -33,7 +34,7 @@ async function* readIndexed(db: Database, { admin, topics }: EventLog): AsyncGen
   if (!(await admin.hasTopic(topic))) return;
   for (const [partition, { start, end }] of await admin.logRanges(topic)) {
     for (let offset = 0n; offset < start;) {
-      const copies = (await admin.readCopies?.({ topic, partition }, offset, start)) ?? [];
+      const copies = await readCopies(db, { topic, partition }, offset, start);
       if (copies.length === 0) break;
       yield await lookUp(db, copies);
       offset = copies.at(-1)!.offset + 1n;

@@ -1,4 +1,5 @@
 import { type Task } from "#core/store/maintenance.ts";
+import { createCopier } from "#event-log/dead-letters/copies.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";
@@ -11,7 +12,7 @@ import { rowRetentionTasks } from "./row-retention.ts";
 import { sizeTask } from "./size.ts";
 import { watermarkTask } from "./watermark.ts";
 
-/** The maintain role: the event store's upkeep, retention, erasures, and reconciliation of the dead-letter index. */
+/** The maintain role: the event store's upkeep, retention, erasures, and the dead letters' index and copies. */
 export function maintainFeature(context: WorkerContext): Role {
   const { config, telemetry, db, maintenance: store } = context;
   const { retention: age, retentionDrop: drop } = config.maintenance;
@@ -23,6 +24,7 @@ export function maintainFeature(context: WorkerContext): Role {
     everyMs: 0,
     run: (_now, signal) => applyRetention(config.workers.persistGroup, signal),
   };
+  const copyDeadLetters = createCopier(db, admin, deadLetters);
   return createMaintain({
     db,
     store,
@@ -41,6 +43,7 @@ export function maintainFeature(context: WorkerContext): Role {
       depthTask(context),
       lossesTask(context),
       watermarkTask({ db, admin, group: config.workers.persistGroup, topic: events.name }),
+      { name: "copying dead letters", everyMs: 0, run: (_now, signal) => copyDeadLetters(signal) },
       ...(logRetention ? [logRetention] : []),
     ],
     rowRetention: rowRetentionTasks({

@@ -126,7 +126,6 @@ function Origin({ letter }: { readonly letter: DeadLetter }) {
           ["Sender", letter.principal],
           ["Written", log && <Time value={log.recordTime} precise />],
           ["Dead-lettered", <Time value={letter.time} precise />],
-          ["Expires", letter.expireTime && <Time value={letter.expireTime} />],
           ["Failed replay", letter.attempt > 0 ? `Number ${letter.attempt}` : undefined],
           ["Last replayed", letter.replayTime && <Time value={letter.replayTime} precise />],
           ["Dismissed", letter.dismissal && <Time value={letter.dismissal.time} precise />],

@@ -73,13 +73,6 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   },
 ];
 
-const EXPIRES: Column<DeadLetter> = {
-  header: "Expires",
-  wideOnly: true,
-  width: 110,
-  cell: ({ expireTime }) => (expireTime ? <Time value={expireTime} relative /> : <Dash />),
-};
-
 /** The dead letters that match the filter in the URL, with bulk actions. */
 export function DeadLetterList() {
   const [[filter], [reason]] = [useUrlState("filter"), useUrlState("reason")];
@@ -146,11 +139,7 @@ export function DeadLetterList() {
             )}
             <Table
               label="Dead letters"
-              columns={[
-                selection.column,
-                ...COLUMNS,
-                ...(deadLetters.some((each) => each.expireTime) ? [EXPIRES] : []),
-              ]}
+              columns={[selection.column, ...COLUMNS]}
               rows={deadLetters}
               rowKey={({ name }) => name}
               rowHref={({ name }) => hrefWith({ name })}

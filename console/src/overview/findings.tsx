@@ -31,7 +31,6 @@ const MAX_NOTES = 5;
 const PAGES: Readonly<Record<string, string>> = {
   consumers: "/consumers",
   "dead letters": "/dead-letters",
-  "dead-letter expiry": "/dead-letters",
   outboxes: "/outboxes",
   subscriptions: "/subscriptions",
   sources: "/sources",

@@ -7,7 +7,6 @@ import {
   isBeforeLogStart,
   isLogGone,
   type LogStarts,
-  readCopy,
   readDeadLetter,
   type DeadLetterLookup,
 } from "./reader.ts";
@@ -38,7 +37,7 @@ const FETCH_BYTES = 1_048_576;
  * larger.
  */
 export function createDeadLetterBulkReader(
-  admin: Pick<Admin, "readFrom" | "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">,
+  admin: Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic">,
   topic: Pick<Topic, "name" | "partitions">,
 ): DeadLetterBulkReader {
   const cache = new Map<number, CachedFetch>();
@@ -48,7 +47,7 @@ export function createDeadLetterBulkReader(
       const { letterPosition: position } = lookup;
       if (position === undefined || position.topic !== topic.name)
         return readDeadLetter(admin, topic, lookup, starts);
-      if (isBeforeLogStart(position, starts)) return readCopy(admin, position);
+      if (isBeforeLogStart(position, starts)) return undefined;
       let cached = cache.get(position.partition);
       if (cached === undefined || position.offset < cached.from || position.offset >= cached.next) {
         let fetched: FetchedRecords | undefined;
@@ -62,7 +61,7 @@ export function createDeadLetterBulkReader(
           // Rejects if the record still exists but is blocked by an open transaction.
           await admin.readAt(position, position.offset);
           await isOutOfRange(admin, position, starts);
-          return readCopy(admin, position);
+          return undefined;
         }
         const records = new Map(fetched.records.map((record) => [record.offset, record]));
         cached = { from: position.offset, next: fetched.next, records };

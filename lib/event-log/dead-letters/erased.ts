@@ -1,6 +1,5 @@
 import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
-import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
-import { type IndexedRecord, matchesIndexedRecord } from "#core/dead-letters/replay.ts";
+import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { recordContains } from "#core/erasures/containing.ts";
 import {
@@ -13,19 +12,17 @@ import {
 } from "#core/erasures/erasure.ts";
 import { type InvalidRecord, judgeInvalidRecord } from "#core/erasures/invalid-records.ts";
 import { type TextSearch } from "#core/erasures/text-search.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
 import { type DeadLetterBulkReader } from "./bulk-reader.ts";
 import { withNewId } from "./conflicts.ts";
+import { type CopyLookup, orCopy } from "./copies.ts";
 import { type DeadLetterLookup } from "./reader.ts";
 import { decodeRecord } from "../record.ts";
 
 /** A row of the dead-letter index. */
 export interface IndexRow
-  extends
-    DeadLetterIdentity,
-    IndexedRecord,
-    Pick<InvalidRecord, "attributes">,
-    Pick<DeadLetterLookup, "letterPosition"> {
+  extends CopyLookup, Pick<InvalidRecord, "attributes">, Pick<DeadLetterLookup, "letterPosition"> {
   /** When it was dead-lettered, in microseconds since 1970. */
   readonly time: bigint;
   readonly reason: string;
@@ -47,6 +44,7 @@ export interface Judged<Cursor> {
  * EventLogError if the log does not respond.
  */
 export async function judgeDeadLetters<Cursor>(
+  db: Database,
   reader: DeadLetterBulkReader,
   query: ErasureQuery,
   page: { readonly deadLetters: readonly IndexRow[]; readonly next: Cursor | undefined },
@@ -54,7 +52,7 @@ export async function judgeDeadLetters<Cursor>(
 ): Promise<Judged<Cursor>> {
   const results: (readonly Item[] | undefined)[] = [];
   for (const row of page.deadLetters) {
-    results.push(await judge(reader, query, row));
+    results.push(await judge(db, reader, query, row));
     if (performance.now() >= until) break;
   }
   const count = results.length;
@@ -67,6 +65,7 @@ export async function judgeDeadLetters<Cursor>(
 }
 
 async function judge(
+  db: Database,
   reader: DeadLetterBulkReader,
   query: ErasureQuery,
   row: IndexRow,
@@ -74,7 +73,7 @@ async function judge(
   const { group, topic, partition, offset, attributes } = row;
   // A foreign record is listed from the topic itself, so its row cannot be cleared.
   if (group === "") return undefined;
-  const read = await reader.read(row);
+  const read = await orCopy(db.pool, row, await reader.read(row));
   const letter = read?.ok === true && matchesIndexedRecord(read.value, row) ? read.value : undefined;
   const decoded = letter && decodeRecord({ ...letter, ...letter.position });
   if (decoded?.ok === true) {

@@ -33,13 +33,13 @@ const MAX_SEARCHED = 20_000;
  * Reads a dead letter at its known position. If the position is unknown or compaction kept a later copy, searches its
  * partition by key, scanning at most 20,000 records from its write time.
  *
- * Returns undefined if it is not found or the known position was deleted without a copy (the index holds the latest position).
+ * Returns undefined if it is not found or the known position was deleted (the index holds the latest position).
  * Rejects with an EventLogError if the log does not respond.
  *
  * @param starts Reuse this across calls to avoid one request per deleted dead letter.
  */
 export async function readDeadLetter(
-  admin: Pick<Admin, "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">,
+  admin: Pick<Admin, "readAt" | "findByKey" | "logRanges" | "hasTopic">,
   topic: Pick<Topic, "name" | "partitions">,
   lookup: DeadLetterLookup,
   starts: LogStarts = new Map(),
@@ -47,7 +47,7 @@ export async function readDeadLetter(
   const id = deadLetterId(lookup.group, lookup);
   const key = Buffer.from(encodeUtf8(id));
   const { letterPosition: position } = lookup;
-  if (position !== undefined && isBeforeLogStart(position, starts)) return readCopy(admin, position);
+  if (position !== undefined && isBeforeLogStart(position, starts)) return undefined;
   // `weir log move` has deleted that topic, and Kafka would reject its name.
   if (position?.topic === POSTGRES_TOPICS.deadLetters && topic.name !== position.topic) return undefined;
   let atPosition: ReceivedRecord | undefined;
@@ -58,8 +58,7 @@ export async function readDeadLetter(
       if (await isLogGone(admin, topic, position, starts)) return undefined;
       throw error;
     }
-    if (atPosition === undefined && (await isOutOfRange(admin, position, starts)))
-      return readCopy(admin, position);
+    if (atPosition === undefined && (await isOutOfRange(admin, position, starts))) return undefined;
   }
   // Compaction works within a partition, and the key maps to another one once the topic has gained partitions.
   const partition = position?.topic === topic.name ? position.partition : partitionFor(id, topic.partitions);
@@ -70,16 +69,7 @@ export async function readDeadLetter(
           since: Math.max(0, Number(lookup.time / 1_000n) - CLOCK_SKEW_MS),
           maxRecords: MAX_SEARCHED,
         });
-  return found && toDeadLetter(found);
-}
-
-/** Reads the copy of a dead letter that the log has deleted, if it has kept one. */
-export async function readCopy(
-  admin: Pick<Admin, "readCopies">,
-  position: LogPosition,
-): Promise<Result<DeadLetter> | undefined> {
-  const [copy] = (await admin.readCopies?.(position, position.offset, position.offset + 1n)) ?? [];
-  return copy && toDeadLetter(copy);
+  return found && decodeDeadLetter(found.value ?? new Uint8Array());
 }
 
 /** Whether a position is before the cached start of its log. */
@@ -115,8 +105,4 @@ export async function isOutOfRange(
   if (range === undefined) return true;
   starts.set(`${topic}/${partition}`, range.start);
   return offset < range.start || offset >= range.end;
-}
-
-function toDeadLetter({ value }: ReceivedRecord): Result<DeadLetter> {
-  return decodeDeadLetter(value ?? new Uint8Array());
 }

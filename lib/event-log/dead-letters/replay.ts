@@ -20,6 +20,7 @@ import { findKeyOwners } from "#postgres/persist/idempotency-keys.ts";
 import { type Admin, type OutgoingRecord } from "../log.ts";
 import { type Topic } from "../topics.ts";
 import { asReplayed } from "./conflicts.ts";
+import { orCopy } from "./copies.ts";
 
 // A replay and a redrive select the same dead letters and build the same records. They differ in how they publish.
 
@@ -28,7 +29,7 @@ export interface ReplayOptions {
   readonly db: Database;
   /** Shows which event has the idempotency key of a conflict. */
   readonly store: Pick<EventWriter<Tx>, "fetch">;
-  readonly admin: Pick<Admin, "readFrom" | "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">;
+  readonly admin: Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic">;
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name" | "partitions">;
   /** The only group and topic whose dead letters can be replayed. */
@@ -52,17 +53,18 @@ export type PreparedReplay =
   | NotReplayable;
 
 /**
- * Plans a dead letter that has been read, and builds its record. The record keeps the original timestamp unless retention
- * would delete it soon, in which case it gets half the retention period. A header preserves the accept time.
+ * Plans a dead letter that was looked up in its topic, and builds its record. The record keeps the original timestamp unless
+ * retention would delete it soon, in which case it gets half the retention period. A header preserves the accept time.
  *
- * @param tx the caller's transaction, if it has one. The idempotency key of a conflict is looked up in it.
+ * @param tx the caller's transaction, if it has one. The copy and a conflict's idempotency key are looked up in it.
  */
 export async function prepareReplay(
   { db, store, owner, retentionMs }: ReplayOptions,
   letter: IndexedDeadLetter,
-  read: Result<DeadLetter> | undefined,
+  inTopic: Result<DeadLetter> | undefined,
   tx?: Tx,
 ): Promise<PreparedReplay> {
+  const read = await orCopy(tx ?? db.pool, letter, inTopic);
   const plan = planReplay(letter, read, owner);
   if (plan.action !== "REPLAY") return plan;
   if (!read?.ok) throw new Error("A dead letter that cannot be read was planned for replay.");

@@ -5,7 +5,6 @@ import { type ConsumerAdmin } from "../consumer/member.ts";
 import { type Admin, type FetchedRecords, type ReceivedRecord, type TopicPartition } from "../log.ts";
 import { within } from "../waiting.ts";
 import { type Connections, describeError, describeMissing, request } from "./connections.ts";
-import { readCopies } from "./dead-letter-copies.ts";
 import { listMembers, moveOffsets, readCommitted } from "./groups.ts";
 import { fetchRecords, findOffsetAt, readRanges } from "./read.ts";
 import { readLongestRetention } from "./retention.ts";
@@ -102,8 +101,6 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
       run(`Searching ${nameOf(at)} for a key`, () => findByKey(at, Buffer.from(key), range)),
     readFrom: (at, offset, maxBytes) =>
       run(`Reading ${nameOf(at)} from offset ${offset}`, () => read(at, offset, maxBytes)),
-    readCopies: (at, from, to) =>
-      run(`Reading the copies of ${nameOf(at)}`, () => readCopies(db, at, from, to)),
     probe: (topics) =>
       within(appends.connectTimeoutMs + PROBE_MS, "Probing", probe(topics)).catch(
         (error: unknown) => `PostgreSQL ${conditionOf(error)}: ${describeError(error)}`,

@@ -1,8 +1,8 @@
 import { type Database } from "#postgres/db/pool.ts";
 
+import { findUncopied } from "../dead-letters/copies.ts";
 import { type Admin } from "../log.ts";
 import { type Topic } from "../topics.ts";
-import { copyUnresolved, deleteExpiredCopies } from "./dead-letter-copies.ts";
 import { readCommitted } from "./groups.ts";
 import { readRanges } from "./read.ts";
 import { readRetention } from "./topics.ts";
@@ -59,19 +59,19 @@ export async function applyRetention(
   group: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const { name: topic, holds, keepsUnresolved, skippedRetentionMs = 0 } = layout;
+  const { name: topic, holds, skippedRetentionMs = 0 } = layout;
   const stored = holds === "events" ? await readCommitted(db, group, topic) : undefined;
   for (const [partition, { start, end }] of await readRanges(db, topic)) {
-    let keepFrom = end;
-    if (stored !== undefined) keepFrom = stored.get(partition) ?? 0n;
-    else if (keepsUnresolved) keepFrom = await copyUnresolved(db, { topic, partition }, start, signal);
+    const keepFrom =
+      stored === undefined
+        ? ((await findUncopied(db, { topic, partition, offset: start })) ?? end)
+        : (stored.get(partition) ?? 0n);
     const values = [topic, partition, keepFrom, group, skippedRetentionMs];
     for (let count = CHUNK; count === CHUNK && !signal.aborted;) {
       const { rows } = await db.pool.query<{ count: number }>(DELETE_EXPIRED, values);
       count = rows[0]?.count ?? 0;
     }
   }
-  if (holds === "dead letters" && !keepsUnresolved) await deleteExpiredCopies(db, layout, signal);
 }
 
 /**

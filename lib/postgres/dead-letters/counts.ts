@@ -3,9 +3,11 @@ import { ownEventsTopics } from "#core/postgres-topics.ts";
 import { and, eq, inArray, isNull, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
 import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
 import { IS_UNRESOLVED } from "./resolution.ts";
+
+/** About what a dead letter takes besides its record's value: its row, its headers and its index entries. */
+const OVERHEAD_BYTES = 2_048;
 
 /** The number of dead letters. */
 export interface DeadLetterCounts {
@@ -15,6 +17,8 @@ export interface DeadLetterCounts {
     readonly deadLetters: bigint;
     readonly replayed: bigint;
     readonly unresolved: bigint;
+    /** Roughly how much space the unresolved ones take in PostgreSQL, with their copies. */
+    readonly unresolvedBytes: bigint;
   }[];
   /** The number of foreign records in the dead-letter topic. */
   readonly foreign: bigint;
@@ -35,9 +39,11 @@ export async function countDeadLetters(
   const count = sql`count(*)`.mapWith(BigInt);
   const replayed = sql`count(${replayedAt})`.mapWith(BigInt);
   const unresolved = sql`count(*) filter (where ${sql.raw(IS_UNRESOLVED)})`.mapWith(BigInt);
+  const size = `sum(coalesce(value_size, 0) + ${OVERHEAD_BYTES}) filter (where ${IS_UNRESOLVED})`;
+  const unresolvedBytes = sql`coalesce(${sql.raw(size)}, 0)`.mapWith(BigInt);
   const [partitions, [foreign]] = await Promise.all([
     ormRead(db)
-      .select({ partition, deadLetters: count, replayed, unresolved })
+      .select({ partition, deadLetters: count, replayed, unresolved, unresolvedBytes })
       .from(deadLetters)
       .where(and(eq(group, of.group), inArray(topic, topics), isNull(deadLetters.erasedAt)))
       .groupBy(partition)
@@ -45,26 +51,4 @@ export async function countDeadLetters(
     ormRead(db).select({ count }).from(foreignRecords).where(eq(foreignRecords.topic, of.letterTopic)),
   ]);
   return { partitions, foreign: foreign!.count };
-}
-
-// The condition on `time` changes nothing, but lets the index serve.
-const OLD_UNRESOLVED = `
-select count(*)::int as count, floor(extract(epoch from min(coalesce(rewritten_at, time))) * 1000)::float8 as oldest
-from consumer.dead_letter where group_id = $1 and time < $2 and coalesce(rewritten_at, time) < $2 and ${IS_UNRESOLVED}
-having count(*) > 0`;
-
-/** Some dead letters, and when the first was written to the log, in milliseconds since 1970. */
-interface OldDeadLetters {
-  readonly count: number;
-  readonly oldest: number;
-}
-
-/** Counts a group's unresolved dead letters that were last written to the log before a time. Undefined if there are none. */
-export async function countOldUnresolved(
-  db: Database,
-  group: string,
-  before: Date,
-  signal: AbortSignal,
-): Promise<OldDeadLetters | undefined> {
-  return (await read<OldDeadLetters>(db, { text: OLD_UNRESOLVED, values: [group, before] }, signal))[0];
 }

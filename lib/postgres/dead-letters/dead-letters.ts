@@ -30,8 +30,6 @@ export interface IndexedDeadLetter extends DeadLetterIdentity {
   readonly time: bigint;
   readonly recordTime: bigint;
   readonly replayTime: bigint | undefined;
-  /** When it was last written to the log, if that happened more than once. */
-  readonly rewriteTime?: bigint;
   /** How many replays led to the record that failed; 0 for an original record. */
   readonly attempt: number;
   /** How many times this dead letter has been replayed. */
@@ -122,16 +120,16 @@ const CHUNK_ROWS = 5_000;
 
 const SELECT_DEAD_LETTERS = `select group_id, topic, partition, "offset", time, record_time, replayed_at, attempt, replays, reason, detail,
   letter_topic, letter_partition, letter_offset, source, id, type, subject, principal, value_size, preview,
-  null::bytea as key_preview, recorded_at, resolved_at, resolved_by, resolve_note, rewritten_at from consumer.dead_letter`;
+  null::bytea as key_preview, recorded_at, resolved_at, resolved_by, resolve_note from consumer.dead_letter`;
 const SELECT_FOREIGN = `select '' collate "C", topic, partition, "offset", time, time, null, 0, 0, '' collate "C", why,
   topic, partition, "offset", null, null, null, null, null, value_size, preview, key_preview, '-infinity'::timestamptz,
-  null, null, null, null from consumer.foreign_letter`;
+  null, null, null from consumer.foreign_letter`;
 // Filters compile to the column names of stored events. These aliases supply the names that differ.
 const EVENT_ALIASES = "time as occurred_at, record_time as receive_time, '' as time_text";
 
 const COLUMNS = `group_id, topic, partition, "offset", reason, detail, attempt, replays, letter_topic, letter_partition,
   letter_offset, source, id, type, subject, principal, value_size, preview, key_preview, resolved_by, resolve_note,
-  ${microsSql("resolved_at")} as resolve_time, ${microsSql("time")} as time, ${microsSql("rewritten_at")} as rewrite_time,
+  ${microsSql("resolved_at")} as resolve_time, ${microsSql("time")} as time,
   ${microsSql("record_time")} as record_time, ${microsSql("replayed_at")} as replay_time`;
 
 /**
@@ -328,7 +326,6 @@ interface DeadLetterRow {
   readonly time: string;
   readonly record_time: string;
   readonly replay_time: string | null;
-  readonly rewrite_time: string | null;
 }
 
 interface ScannedRow extends DeadLetterRow {
@@ -352,7 +349,6 @@ function toDeadLetter(row: DeadLetterRow): IndexedDeadLetter {
     time: BigInt(row.time),
     recordTime: BigInt(row.record_time),
     replayTime: row.replay_time === null ? undefined : BigInt(row.replay_time),
-    ...(row.rewrite_time !== null && { rewriteTime: BigInt(row.rewrite_time) }),
     attempt: row.attempt,
     replays: row.replays,
     letterTopic,

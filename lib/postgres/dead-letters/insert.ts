@@ -110,7 +110,6 @@ select $1, * from ${LETTERS.unnest}
 on conflict (group_id, topic, partition, "offset") do update
 set ${Object.keys(COLUMNS).map(onConflict).join(", ")},
   ${RESOLUTION_COLUMNS.map((name) => `${name} = case when known.recorded_at < $2 then null else known.${name} end`).join(", ")},
-  rewritten_at = greatest(known.rewritten_at, excluded.time),
   replays = case when known.recorded_at < $2 then 0 else known.replays end,
   recorded_at = case when known.recorded_at < $2 then now() else known.recorded_at end
 where known.recorded_at < $2 or (known.event_time is null and excluded.event_time is not null)

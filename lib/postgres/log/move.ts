@@ -44,7 +44,7 @@ const COPIES = bulkRows<CopiedDeadLetter>({
 
 const POINT_AT_COPIES = `
 update consumer.dead_letter
-set (letter_topic, letter_partition, letter_offset, rewritten_at) = (to_topic, to_partition, to_offset, now())
+set (letter_topic, letter_partition, letter_offset) = (to_topic, to_partition, to_offset)
 from ${COPIES.unnest} as copied (${COPIES.names})
 where (group_id, topic, partition, "offset") = (g, t, p, o)`;
 

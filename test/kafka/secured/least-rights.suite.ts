@@ -110,7 +110,6 @@ export function describeLeastRights(suite: Suite, management: "manage" | "verify
       .toMatchObject({
         progress: "ok: no work has stopped",
         compaction: expect.stringMatching(/^skipped: .*DescribeConfigs/),
-        "dead-letter expiry": expect.stringMatching(/^skipped: .*DescribeConfigs/),
       });
   }, 120_000);
 }

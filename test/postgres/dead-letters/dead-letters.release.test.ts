@@ -256,7 +256,9 @@ describe("dead letters looked up by identity", () => {
     expect(Number(deadLetter!.replayTime! / 1_000n)).toBeCloseTo(Date.now(), -5);
     const of = { group: "small", topic: "events", letterTopic: "dlq" };
     expect(await countDeadLetters(suite.db, of)).toEqual({
-      partitions: [{ partition: 0, deadLetters: 5n, replayed: 1n, unresolved: 4n }],
+      partitions: [
+        { partition: 0, deadLetters: 5n, replayed: 1n, unresolved: 4n, unresolvedBytes: expect.any(BigInt) },
+      ],
       foreign: 2n,
     });
     const left = await selectDeadLetters(

@@ -215,7 +215,7 @@ COMMENT ON COLUMN consumer.dead_letter.first_offset IS 'With first_partition: th
 COMMENT ON COLUMN consumer.dead_letter.resolved_by IS 'The subject of the token that dismissed it. Null if it was superseded.';
 COMMENT ON COLUMN consumer.dead_letter.erased_at IS 'When it was erased. The row then only accounts for its offset, and is neither listed nor replayed.';
 COMMENT ON COLUMN consumer.dead_letter.tenant IS 'The tenant of a conflict. Erasing the event that it conflicts with clears it only if that has the same tenant.';
-COMMENT ON COLUMN consumer.dead_letter.rewritten_at IS 'When a rewind or `weir log move` wrote it to the log again, which restarts its retention.';
+COMMENT ON COLUMN consumer.dead_letter.rewritten_at IS 'Unused, but Weir 0.12 names it in its statements.';
 
 CREATE TABLE consumer.expired_range (
     log_since timestamp with time zone NOT NULL,
@@ -454,7 +454,7 @@ COMMENT ON INDEX consumer.dead_letter_page_idx IS 'Lists the dead letters of a c
 COMMENT ON INDEX consumer.dead_letter_pkey IS 'Finds a dead letter by the position of its original record.';
 
 CREATE INDEX dead_letter_position_idx ON consumer.dead_letter USING btree (letter_partition, letter_offset);
-COMMENT ON INDEX consumer.dead_letter_position_idx IS 'Finds the dead letters whose records the event log in PostgreSQL is about to delete.';
+COMMENT ON INDEX consumer.dead_letter_position_idx IS 'Finds the dead letters that need a copy, in the order of the dead-letter topic.';
 
 CREATE INDEX dead_letter_reason_page_idx ON consumer.dead_letter USING btree (group_id, reason, "time" DESC, topic, partition, "offset");
 COMMENT ON INDEX consumer.dead_letter_reason_page_idx IS 'Lists the dead letters of a consumer group that have one reason, by time.';
@@ -486,7 +486,7 @@ CREATE INDEX skip_unread_idx ON consumer.skip USING btree (group_id) WHERE (kind
 COMMENT ON INDEX consumer.skip_unread_idx IS 'Finds the ranges that a consumer group skipped although they had records, for a journey that finds no event.';
 COMMENT ON INDEX consumer.watermark_pkey IS 'Finds the watermark of a topic.';
 
-CREATE TRIGGER delete_copy AFTER UPDATE ON consumer.dead_letter FOR EACH ROW WHEN (((old.replayed_at IS NULL) AND (old.resolved_at IS NULL) AND ((new.replayed_at IS NOT NULL) OR (new.resolved_at IS NOT NULL) OR ((new.letter_topic <> old.letter_topic) OR (new.letter_partition <> old.letter_partition) OR (new.letter_offset <> old.letter_offset))))) EXECUTE FUNCTION event_log.delete_dead_letter_copy();
+CREATE TRIGGER delete_copy AFTER UPDATE ON consumer.dead_letter FOR EACH ROW WHEN (((old.replayed_at IS NULL) AND (old.resolved_at IS NULL) AND ((new.replayed_at IS NOT NULL) OR (new.resolved_at IS NOT NULL) OR ((new.letter_topic <> old.letter_topic) OR (new.letter_partition <> old.letter_partition) OR (new.letter_offset <> old.letter_offset) OR (new.recorded_at <> old.recorded_at))))) EXECUTE FUNCTION event_log.delete_dead_letter_copy();
 
 CREATE TRIGGER forget_last_record BEFORE UPDATE OF log_id, log_since ON consumer.checkpoint FOR EACH ROW WHEN (((new.log_since <> old.log_since) OR ((new.log_id IS NULL) AND (old.log_id IS NOT NULL)))) EXECUTE FUNCTION consumer.forget_last_record();
 

@@ -43,7 +43,6 @@ export const deadLetters = consumer.table(
     erasedAt: timestampMicros("erased_at"),
     /** Only of a conflict. */
     tenant: text(),
-    rewrittenAt: timestampMicros("rewritten_at"),
   },
   (table) => [primaryKey({ columns: [table.group, table.topic, table.partition, table.offset] })],
 );

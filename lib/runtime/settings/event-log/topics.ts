@@ -78,7 +78,7 @@ export const TOPICS = defineGroup({
       schema: duration("1m", "3650d"),
       unit: "duration",
       description:
-        "How long a dead letter is kept. If unset, it is 30d, a topic with a longer retention keeps its own retention, and the log in PostgreSQL keeps an unresolved dead letter until it is resolved. If set, it also shortens the retention of an existing topic, which deletes older dead letters.",
+        "How long the event log keeps a dead letter. An unresolved dead letter also has a copy in PostgreSQL, which never expires. If unset, it is 30d, and a topic with a longer retention keeps its own retention. If set, it also shortens the retention of an existing topic, which deletes older records.",
     },
     deadLettersMaxBytes: {
       name: "WEIR_TOPIC_DEAD_LETTERS_MAX_SIZE",
