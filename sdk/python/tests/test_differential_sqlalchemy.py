@@ -396,6 +396,8 @@ def test_a_session_with_commit_listeners_refuses_to_commit(
     blocking = in_inbox(client, sessionmaker(engine), service)
     assert (blocking.seen, blocking.rows) == ([], (["{1,0,0}"], []))
     assert "Leave the commit to the inbox" in blocking.error
+    # A savepoint in place of `begin()` would otherwise send the listeners' jobs before the commit.
+    assert "return if session.in_nested_transaction()" in blocking.error
     assert asyncio.run(in_async_inbox(client, async_factory("asyncpg"), async_service)) == blocking
 
 

@@ -22,7 +22,8 @@ UNCOMMITTED_CLOSE = (
 )
 COMMIT_WITH_LISTENERS = (
     "A handler cannot call commit() or begin() on a session that has before_commit or after_commit listeners, because "
-    "those run only once, at the inbox's commit. Leave the commit to the inbox, and use flush() or begin_nested(). "
+    "the work commits only once, after the handler. Leave the commit to the inbox, and use flush(). If you need "
+    "begin_nested(), whose end also runs those listeners, make them return if session.in_nested_transaction(). "
     "Or consume without the option inbox, and call weir.mark_all_handled in a transaction of your own."
 )
 
