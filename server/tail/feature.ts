@@ -1,5 +1,5 @@
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
-import { readStoredVersion } from "#postgres/log/version.ts";
+import { readStoredVersion } from "#postgres/consumers/stored-version.ts";
 import { openPool, READING, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTailReader } from "./reader.ts";

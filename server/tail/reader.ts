@@ -3,7 +3,7 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type LogProgress } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Progress } from "#postgres/log/progress.ts";
-import { type StoredVersion } from "#postgres/log/version.ts";
+import { type StoredVersion } from "#postgres/consumers/stored-version.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { watchBacklog } from "./backlog.ts";

@@ -1,6 +1,6 @@
-import { listSkipped, type SkippedRange } from "../consumers/skips.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
+import { listSkipped, type SkippedRange } from "./skips.ts";
 
 /** The state of the events that are stored below a topic's checkpoints. */
 export interface StoredVersion {
