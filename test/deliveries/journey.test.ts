@@ -242,6 +242,7 @@ describe("the journey", () => {
         subscription,
         since: { seconds: 1n },
         mode: RecoveryMode.MISSING,
+        allowRepeats: true,
         dryRun: false,
       });
       await expect.poll(() => queue.deliveries(), { timeout: 30_000 }).toHaveLength(1);
