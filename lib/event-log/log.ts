@@ -216,6 +216,10 @@ export interface LogRange {
 export interface ConfirmedEnd extends Pick<LogRange, "end" | "leaderEpoch"> {
   /** The offset at which the leader after the given epoch began to write. Undefined if there was none, or the log cannot say. */
   readonly epochEnd?: bigint | undefined;
+  /** The newest epoch, up to the given one, that the log still has. A lower one means that it has no record of the given one. */
+  readonly keptEpoch?: number | undefined;
+  /** The epoch of the log's last record, and the offset at which that epoch begins. Undefined if the log cannot say. */
+  readonly written?: { readonly epoch: number; readonly from: bigint } | undefined;
 }
 
 /** Options for a consumer. Durations are in milliseconds. */

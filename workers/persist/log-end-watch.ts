@@ -14,7 +14,7 @@ import { isDifferentLog, rejectLog } from "#postgres/consumers/claims.ts";
 import { type Checkpoint, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
-import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
+import { createPeriodicTask } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { isOverwritten } from "./last-record.ts";
@@ -25,14 +25,16 @@ export interface LogEndWatchOptions {
   readonly admin: Pick<Admin, "logRanges" | "confirmEnd" | "readFrom">;
   readonly group: string;
   readonly topic: string;
-  /** The time between two looks at the log, in milliseconds. */
-  readonly intervalMs: number;
   readonly telemetry: Telemetry;
   readonly log: Logger;
 }
 
 /** Looks for losses at the ends of a topic's partitions. */
-export interface LogEndWatch extends Pick<PeriodicTask, "run"> {
+export interface LogEndWatch {
+  /** Looks at every partition once. Any number of workers may do so at the same time. */
+  readonly look: () => Promise<void>;
+  /** Looks at this interval, in milliseconds, until the signal is aborted. */
+  run(intervalMs: number, signal: AbortSignal): Promise<void>;
   /** Says which partitions it has been unable to check for a minute, and why. Empty if there are none. */
   readonly faults: readonly string[];
 }
@@ -50,7 +52,7 @@ export function mayBeTruncated(seen: SeenPartition, range: Omit<LogOffsets, "sta
  * its confirmed leader, and reports the records that are gone. It also runs while the group is paused.
  */
 export function createLogEndWatch(options: LogEndWatchOptions): LogEndWatch {
-  const { db, admin, group, topic, intervalMs, telemetry, log } = options;
+  const { db, admin, group, topic, telemetry, log } = options;
   /** The partitions whose check keeps failing: since when, by `performance.now()`, and the latest reason. */
   const unconfirmed = new Map<number, { readonly since: number; readonly reason: string }>();
 
@@ -91,7 +93,7 @@ export function createLogEndWatch(options: LogEndWatchOptions): LogEndWatch {
     unconfirmed.set(partition, { since: since ?? performance.now(), reason: publicTextOf(error) });
   }
 
-  const task = createPeriodicTask("Watching the end of the event log", intervalMs, log, async () => {
+  async function look(): Promise<void> {
     // Read before the log, so that records that arrive in between cannot make its end look low.
     const known = await listSeenPartitions(db, topic);
     const ranges = await admin.logRanges(topic).catch((error: unknown) => {
@@ -121,10 +123,12 @@ export function createLogEndWatch(options: LogEndWatchOptions): LogEndWatch {
         );
       }),
     );
-  });
+  }
 
   return {
-    run: (signal) => task.run(signal),
+    look,
+    run: (intervalMs, signal) =>
+      createPeriodicTask("Watching the end of the event log", intervalMs, log, look).run(signal),
     get faults() {
       const lasting = [...unconfirmed].filter(([, { since }]) => performance.now() - since >= UNCONFIRMED_MS);
       if (lasting.length === 0) return [];
@@ -142,10 +146,19 @@ function hasNewLeader({ leader }: SeenPartition, { leaderEpoch }: Pick<LogOffset
 }
 
 /** The offsets whose records Weir has seen in the log, and which the log no longer has, even if other records are there now. */
-function findTruncated(seen: SeenPartition, { end, epochEnd }: ConfirmedEnd): OffsetRange | undefined {
+function findTruncated(seen: SeenPartition, confirmed: ConfirmedEnd): OffsetRange | undefined {
+  const { end } = confirmed;
   const isShort = end < seen.end;
-  if (seen.leader !== undefined && epochEnd !== undefined && epochEnd < seen.leader.end)
+  const keptTo = findKeptEnd(seen, confirmed);
+  if (seen.leader !== undefined && keptTo !== undefined && keptTo < seen.leader.end)
     // Unless the log is still short, the highest end may be one that the new leader has reported.
-    return { from: epochEnd, to: isShort ? seen.end : seen.leader.end };
+    return { from: keptTo, to: isShort ? seen.end : seen.leader.end };
   return isShort ? { from: end, to: seen.end } : undefined;
+}
+
+/** The offset from which the log has none of the remembered leader's records. Undefined if the log cannot say. */
+function findKeptEnd({ written }: SeenPartition, { epochEnd, keptEpoch }: ConfirmedEnd): bigint | undefined {
+  if (written === undefined || epochEnd === undefined || keptEpoch === undefined) return epochEnd;
+  // If an epoch that had records is missing, an older epoch's records may fill its offsets.
+  return keptEpoch < written.epoch && written.from < epochEnd ? written.from : epochEnd;
 }

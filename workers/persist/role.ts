@@ -46,7 +46,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
   });
   const checkpoints = createCheckpointWatch({ ...options, reopen: (partition) => member.reopen(partition) });
   // The log in PostgreSQL, which announces its appends, cannot go backwards without its checkpoints.
-  const logEnds = options.appends ? undefined : createLogEndWatch({ ...options, intervalMs: lagIntervalMs });
+  const logEnds = options.appends ? undefined : createLogEndWatch(options);
 
   async function watchBacklog(signal: AbortSignal): Promise<void> {
     using backlog = createBacklog({ ...options, owner: worker });
@@ -100,7 +100,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
       await Promise.all([
         member.run(signal),
         checkpoints.run(signal),
-        logEnds?.run(signal),
+        logEnds?.run(lagIntervalMs, signal),
         watchBacklog(signal),
         repeat({ name: "Logging stalled partitions", intervalMs: STALL_INTERVAL_MS, signal }, () =>
           stalls.logNewStalls(),

@@ -18,6 +18,8 @@ export interface SeenPartition {
   readonly end: bigint;
   /** The last leader whose log was checked, and the highest end that it has reported. Undefined if no client has seen an epoch. */
   readonly leader?: { readonly epoch: number; readonly end: bigint } | undefined;
+  /** The newest epoch that is known to have records, and the first offset that is known to be in it. */
+  readonly written?: { readonly epoch: number; readonly from: bigint } | undefined;
 }
 
 /** A partition's offsets as the log reports them. `topicId` is undefined if it reports none. */
@@ -45,6 +47,10 @@ const IS_SAME_LOG = "known.log_id is not distinct from excluded.log_id";
 const isSameLeader = (answer: string): string =>
   `${answer}.leader_epoch = coalesce(known.leader_epoch, ${answer}.leader_epoch)`;
 
+// A leader reports no end below the start of its epoch, so whatever it adds to that end was written in its epoch.
+const HAS_FIRST_RECORDS = `excluded.leader_epoch = known.leader_epoch and excluded.epoch_end > known.epoch_end
+  and known.written_epoch is distinct from known.leader_epoch`;
+
 // Status pages run this too, so it writes only what has changed, and does not wait for a standby. It ignores an earlier
 // leader, which may still have records whose loss is already recorded.
 const NOTE = `
@@ -65,7 +71,9 @@ set log_id = excluded.log_id,
   adopted_to = case when ${IS_SAME_LOG} then known.adopted_to else excluded.adopted_to end,
   end_offset = case when ${IS_SAME_LOG} then greatest(known.end_offset, excluded.end_offset) else excluded.end_offset end,
   leader_epoch = coalesce(known.leader_epoch, excluded.leader_epoch),
-  epoch_end = case when ${isSameLeader("excluded")} then greatest(known.epoch_end, excluded.epoch_end) else known.epoch_end end
+  epoch_end = case when ${isSameLeader("excluded")} then greatest(known.epoch_end, excluded.epoch_end) else known.epoch_end end,
+  written_epoch = case when ${HAS_FIRST_RECORDS} then known.leader_epoch else known.written_epoch end,
+  written_from = case when ${HAS_FIRST_RECORDS} then known.epoch_end else known.written_from end
 where (${IS_SAME_LOG} and excluded.leader_epoch < known.leader_epoch) is not true`;
 
 /**
@@ -86,7 +94,8 @@ export async function noteLogRanges(
 }
 
 const LIST = `
-select partition, seen.log_id, greatest(unread_from, high_water) as unread_from, adopted_to, end_offset, leader_epoch, epoch_end
+select partition, seen.log_id, greatest(unread_from, high_water) as unread_from, adopted_to, end_offset, leader_epoch, epoch_end,
+  written_epoch, written_from
 from consumer.log_partition as seen left join consumer.checkpoint using (topic, partition) where topic = $1`;
 
 interface SeenRow extends Readonly<Record<"unread_from" | "adopted_to" | "end_offset", string>> {
@@ -94,6 +103,8 @@ interface SeenRow extends Readonly<Record<"unread_from" | "adopted_to" | "end_of
   readonly log_id: string | null;
   readonly leader_epoch: number | null;
   readonly epoch_end: string | null;
+  readonly written_epoch: number | null;
+  readonly written_from: string | null;
 }
 
 /** Returns what {@link noteLogRanges} has remembered about a topic, by partition. */
@@ -114,6 +125,10 @@ export async function listSeenPartitions(
         end: BigInt(row.end_offset),
         leader:
           row.leader_epoch === null ? undefined : { epoch: row.leader_epoch, end: BigInt(row.epoch_end!) },
+        written:
+          row.written_epoch === null
+            ? undefined
+            : { epoch: row.written_epoch, from: BigInt(row.written_from!) },
       },
     ]),
   );
@@ -146,7 +161,7 @@ export async function countDeletedUnread(
 }
 
 /** What a partition's confirmed leader has reported, and what Weir had seen before it asked. */
-export interface LeaderReport {
+export interface LeaderReport extends Pick<SeenPartition, "written"> {
   readonly topic: string;
   readonly partition: number;
   readonly seen: SeenPartition;
@@ -158,13 +173,14 @@ export interface LeaderReport {
 const IS_AS_SEEN =
   "topic = $1 and partition = $2 and log_id is not distinct from $3 and leader_epoch is not distinct from $4";
 
-function valuesOf({ topic, partition, seen, end, leaderEpoch }: LeaderReport): unknown[] {
-  return [topic, partition, seen.logId, seen.leader?.epoch, leaderEpoch, end];
+function valuesOf({ topic, partition, seen, end, leaderEpoch, written }: LeaderReport): unknown[] {
+  return [topic, partition, seen.logId, seen.leader?.epoch, leaderEpoch, end, written?.epoch, written?.from];
 }
 
 const ACCEPT_LEADER = `
-update consumer.log_partition set leader_epoch = $5, epoch_end = $6, end_offset = greatest(end_offset, $6)
-where ${IS_AS_SEEN} and epoch_end = $7`;
+update consumer.log_partition
+set leader_epoch = $5, epoch_end = $6, end_offset = greatest(end_offset, $6), written_epoch = $7, written_from = $8
+where ${IS_AS_SEEN} and epoch_end = $9`;
 
 /** Remembers a new leader that has kept every record. Does nothing if more was seen of the previous leader meanwhile. */
 export async function acceptLeader(db: Database, report: LeaderReport): Promise<void> {
@@ -175,10 +191,10 @@ const RECORD_TRUNCATION = `
 with lowered as (
   update consumer.log_partition
   set leader_epoch = $5, epoch_end = case when $5::int4 is not null then $6::int8 end, end_offset = $6,
-    unread_from = least(unread_from, $7), adopted_to = least(adopted_to, $7)
-  where ${IS_AS_SEEN} and end_offset >= $9 returning 1
+    written_epoch = $7, written_from = $8, unread_from = least(unread_from, $9), adopted_to = least(adopted_to, $9)
+  where ${IS_AS_SEEN} and end_offset >= $11 returning 1
 )
-select consumer.record_loss($1, $2, $8, $9) from lowered where $8::int8 < $9`;
+select consumer.record_loss($1, $2, $10, $11) from lowered where $10::int8 < $11`;
 
 /**
  * Records that a partition was truncated at an offset, and that the `unread` offsets, if there are any, are lost. Returns how

@@ -92,9 +92,9 @@ export function testTruncation(
 }
 
 /** Watches the ends of a topic's partitions until the result is disposed of. */
-export function runWatch(options: Omit<LogEndWatchOptions, "intervalMs">): AsyncDisposable {
+export function runWatch(options: LogEndWatchOptions): AsyncDisposable {
   const stopping = new AbortController();
-  const running = createLogEndWatch({ ...options, intervalMs: 100 }).run(stopping.signal);
+  const running = createLogEndWatch(options).run(100, stopping.signal);
   return {
     async [Symbol.asyncDispose]() {
       stopping.abort();

@@ -34,6 +34,18 @@ test.each([
   expect(await read()).toMatchObject(expected);
 });
 
+test("an epoch is known to have records from the first end that its leader has raised", async () => {
+  const { note, read } = await seenPartition();
+  await note(11n, 6);
+  await note(12n);
+  expect(await read()).toMatchObject({ written: undefined });
+  await note(13n, 5);
+  await note(14n, 5);
+  expect(await read()).toMatchObject({ written: { epoch: 5, from: 10n } });
+  await note(20n, 5, "second");
+  expect(await read()).toMatchObject({ written: undefined });
+});
+
 test("a recreated topic starts with its own epochs", async () => {
   const { note, read } = await seenPartition();
   await note(20n, 0, "second");

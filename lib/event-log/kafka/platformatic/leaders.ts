@@ -44,7 +44,7 @@ export async function readLeadership(
   return { leader, leaderEpoch, replicas, liveBrokers: brokers.map(({ nodeId }) => nodeId) };
 }
 
-/** Implements `AdminSession.endAt`. A broker refuses both requests unless it leads in exactly `currentLeaderEpoch`. */
+/** Implements `AdminSession.endAt`. A broker refuses these requests unless it leads in exactly `currentLeaderEpoch`. */
 export async function readEnd(
   client: Base,
   { topic: name, partition: partitionIndex }: TopicPartition,
@@ -58,14 +58,18 @@ export async function readEnd(
   ]);
   const { offset: end, ...found } = listed.topics[0]!.partitions[0]!;
   const leaderEpoch = epochOf(found);
-  // A restored broker can return to an epoch that it had before, or to a lower one.
-  if (epoch === undefined || leaderEpoch === undefined || leaderEpoch <= epoch) return { end, leaderEpoch };
+  if (epoch === undefined || leaderEpoch === undefined) return { end, leaderEpoch };
   try {
     const offsetForEpoch = await getApi<typeof offsetForLeaderEpochV4.api>(client, "OffsetForLeaderEpoch");
-    const partitions = [{ partitionIndex, currentLeaderEpoch, leaderEpoch: epoch }];
-    const { topics } = await offsetForEpoch.async(connection, CLIENT, [{ name, partitions }]);
-    const { endOffset } = topics[0]!.partitions[0]!;
-    return { end, leaderEpoch, epochEnd: endOffset < 0n ? undefined : endOffset };
+    const endOf = async (asked: number): Promise<EpochEnd | undefined> => {
+      const partitions = [{ partitionIndex, currentLeaderEpoch, leaderEpoch: asked }];
+      const { topics } = await offsetForEpoch.async(connection, CLIENT, [{ name, partitions }]);
+      return topics[0]!.partitions.find(({ endOffset }) => endOffset >= 0n);
+    };
+    // A restored broker can return to an epoch that it had before, or to a lower one.
+    const kept = leaderEpoch > epoch ? await endOf(epoch) : undefined;
+    const written = await findWritten(endOf, leaderEpoch, end);
+    return { end, leaderEpoch, epochEnd: kept?.endOffset, keptEpoch: kept && epochOf(kept), written };
   } catch (error) {
     // Some services that speak Kafka's protocol lack this request. The end alone still shows a log that stays short.
     if (
@@ -78,7 +82,28 @@ export async function readEnd(
   }
 }
 
-/** The leader epoch in an answer to ListOffsets, or undefined if the broker has given none. */
+/** An answer to OffsetForLeaderEpoch: the newest epoch in the log up to the requested one, and where the next one begins. */
+interface EpochEnd {
+  readonly leaderEpoch: number;
+  readonly endOffset: bigint;
+}
+
+/** Kafka drops an epoch without records when the next one begins, so the last record is in one of the last two epochs. */
+async function findWritten(
+  endOf: (epoch: number) => Promise<EpochEnd | undefined>,
+  epoch: number,
+  end: bigint,
+): Promise<ConfirmedEnd["written"]> {
+  for (let tries = 0; tries < 2 && epoch > 0; tries += 1) {
+    const previous = await endOf(epoch - 1);
+    if (previous === undefined) break;
+    if (previous.endOffset < end) return { epoch, from: previous.endOffset };
+    epoch = previous.leaderEpoch;
+  }
+  return undefined;
+}
+
+/** The leader epoch in an answer, or undefined if the broker has given none. */
 export function epochOf({ leaderEpoch }: { readonly leaderEpoch: number }): number | undefined {
   return leaderEpoch >= 0 ? leaderEpoch : undefined;
 }

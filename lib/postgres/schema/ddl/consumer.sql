@@ -28,6 +28,8 @@ CREATE FUNCTION consumer.forget_leader_epoch() RETURNS trigger
 begin
   new.leader_epoch := null;
   new.epoch_end := null;
+  new.written_epoch := null;
+  new.written_from := null;
   return new;
 end $$;
 COMMENT ON FUNCTION consumer.forget_leader_epoch() IS 'Clears the remembered leader when the partition belongs to another log, or ends before the end that this leader reported.';
@@ -260,7 +262,9 @@ CREATE TABLE consumer.log_partition (
     topic text NOT NULL COLLATE pg_catalog."C",
     log_id text COLLATE pg_catalog."C",
     leader_epoch integer,
-    epoch_end bigint
+    epoch_end bigint,
+    written_epoch integer,
+    written_from bigint
 );
 COMMENT ON TABLE consumer.log_partition IS 'What Weir has seen of each partition of a Kafka topic, so that it notices when unread records disappear.';
 COMMENT ON COLUMN consumer.log_partition.unread_from IS 'Deleting the offsets below this one loses nothing. They were already gone when Weir first saw the partition, or a checkpoint had passed them.';
@@ -269,6 +273,8 @@ COMMENT ON COLUMN consumer.log_partition.end_offset IS 'The highest log end offs
 COMMENT ON COLUMN consumer.log_partition.log_id IS 'The id of the topic. Null if the brokers have no topic ids.';
 COMMENT ON COLUMN consumer.log_partition.leader_epoch IS 'The epoch of the last leader whose log was checked for losses. Null if no client has reported an epoch.';
 COMMENT ON COLUMN consumer.log_partition.epoch_end IS 'The highest end that the leader of that epoch has reported. It can be below end_offset, which is also raised without an epoch.';
+COMMENT ON COLUMN consumer.log_partition.written_epoch IS 'The newest leader epoch that is known to have records. A leader whose log lacks this epoch has lost them.';
+COMMENT ON COLUMN consumer.log_partition.written_from IS 'The first offset that is known to be in written_epoch.';
 
 CREATE TABLE consumer.loss_period (
     topic text NOT NULL,
