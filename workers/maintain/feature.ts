@@ -5,6 +5,7 @@ import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
 import { createErasureTask } from "../erasures/task.ts";
+import { createLogEndWatch } from "../persist/log-end-watch.ts";
 import { type Role } from "../role.ts";
 import { lossesTask } from "./losses.ts";
 import { createMaintain } from "./role.ts";
@@ -25,6 +26,13 @@ export function maintainFeature(context: WorkerContext): Role {
     run: (_now, signal) => applyRetention(config.workers.persistGroup, signal),
   };
   const copyDeadLetters = createCopier(db, admin, deadLetters);
+  const storing = { db, admin, group: config.workers.persistGroup, topic: events.name };
+  // The watermark waits until a new Kafka leader has been checked, which a persist worker with kafkajs cannot do.
+  const logEnds: Task = {
+    name: "checking the end of the event log",
+    everyMs: 0,
+    run: createLogEndWatch({ ...storing, telemetry, log }).look,
+  };
   return createMaintain({
     db,
     store,
@@ -41,8 +49,9 @@ export function maintainFeature(context: WorkerContext): Role {
     tasks: [
       sizeTask(context),
       depthTask(context),
+      ...(applyRetention ? [] : [logEnds]),
       lossesTask(context),
-      watermarkTask({ db, admin, group: config.workers.persistGroup, topic: events.name }),
+      watermarkTask(storing),
       { name: "copying dead letters", everyMs: 0, run: (_now, signal) => copyDeadLetters(signal) },
       ...(logRetention ? [logRetention] : []),
     ],
