@@ -128,9 +128,9 @@ function doubtAbout(name: string, cell: string, options: CellOptions): string | 
     return `${cell} is a number that a spreadsheet has rounded. Export the column as text. If it is the real value, send the event as JSON.`;
   const mayBeMissing =
     name === "weiridempotencykey"
-      ? MISSING_KEY.test(cell)
-      : cell === "NULL" || (cell === "null" && name !== "data");
-  return mayBeMissing && options.null === undefined
+      ? options.null !== "" && MISSING_KEY.test(cell)
+      : options.null === undefined && (cell === "NULL" || (cell === "null" && name !== "data"));
+  return mayBeMissing
     ? `${cell} may be text or a missing value. Add --null '${cell}' if it is a missing value, or --null '' if it is text.`
     : undefined;
 }

@@ -86,6 +86,8 @@ describe("CSV", () => {
     ["tenant", "null", {}, rejected("--null 'null'")],
     ["data", "NULL", {}, rejected("--null 'NULL'")],
     ["weiridempotencykey", "NULL", { null: "NULL" }, undefined],
+    ["weiridempotencykey", "None", { null: "NULL" }, rejected("--null 'None'")],
+    ["weiridempotencykey", "None", { null: "" }, "None"],
     ["subject", "NULL", { null: "" }, "NULL"],
     ["subject", "Null", {}, "Null"],
     ["region", "NA", {}, "NA"],
