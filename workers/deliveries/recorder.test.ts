@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { type EventSource } from "#postgres/deliveries/due.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type Dispatcher } from "./dispatcher.ts";
@@ -19,10 +20,10 @@ async function recordTimes(counts: readonly number[], urgentStep?: number): Prom
   const dispatcher: Pick<Dispatcher, "beginRecord"> = {
     beginRecord: () => void times.push(performance.now()),
   };
-  // Without a report, it uses neither the database nor the log.
+  // Without a report, it uses neither the database, the store nor the log.
   const recorder = createRecorder(
     {} as Database,
-    { leaseMs: 0, tenantLimits: DEFAULT_TENANT_LIMITS },
+    { store: {} as EventSource, leaseMs: 0, tenantLimits: DEFAULT_TENANT_LIMITS },
     {} as Logger,
   );
   const stopping = new AbortController();

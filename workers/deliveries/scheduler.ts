@@ -86,7 +86,11 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   const isOwn = (key: number): boolean => !isStopping && assignment.isOwn(key);
 
   const budget = createMemoryBudget(() => reader.task.wake());
-  const recorder = createRecorder(db, { leaseMs, tenantLimits: options.tenantLimits }, log);
+  const recorder = createRecorder(
+    db,
+    { store: options.store, leaseMs, tenantLimits: options.tenantLimits },
+    log,
+  );
   const reader = createReader({
     ...options,
     budget,

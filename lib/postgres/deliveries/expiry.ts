@@ -3,6 +3,7 @@ import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { type Tx } from "../db/tx.ts";
 import { IS } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { type QueueLock, withQueue } from "../subscriptions/queue.ts";
@@ -11,12 +12,13 @@ import { type EventSource } from "./due.ts";
 import { markUserEvents } from "./failures.ts";
 import { HAS_MAX_AGE, QUEUE_FRONTS } from "./push/leases.ts";
 import { applyUpdates, endWithoutAttempt, QUEUED_DELIVERY } from "./transitions.ts";
-import { type QueuedDelivery } from "./updates.ts";
+import { type DeliveryUpdate, type QueuedDelivery } from "./updates.ts";
 
 // `checkEligibility` expires a delivery that is too old when a read of the queue reaches it. This file
 // expires those that no read reaches, for example because their subscription is paused.
 
-const BATCH = 1_000;
+/** How many deliveries one search for those that are too old finds at most. */
+export const EXPIRY_BATCH = 1_000;
 /**
  * The longest that expiry waits for a request in flight. Weir promises to fail a delivery within a minute of
  * its maximum age, and that minute must also cover RECORDING_MS and the 5 s between passes.
@@ -31,16 +33,16 @@ const OVERLAP_MS = 120_000;
 //
 // The branches of the union find:
 // 1. Deliveries whose `age_from` is before the cutoff.
-// 2. Ordered deliveries that will be too old when they are next due, because the maximum age was lowered. They are
-//    searched only if the subscription has changed, or a recovery has run, in the `span` since the last pass.
-const tooOld = (key: string, sinceLastPassMs: number): string => `
+// 2. Ordered deliveries that will be too old when they are next due, because the maximum age was lowered. Only a pass
+//    searches them, and only if the subscription has changed, or a recovery has run, in the `span` since the last pass.
+const tooOld = (key: string, sinceLastPassMs: number | undefined): string => `
 select old.id from (
   select key, ordered, max_age, updated_at > now() - span or exists (
       select from delivery.recovery where recovery.subscription = key and recovery.updated_at > now() - span) as has_changed,
     statement_timestamp() - max_age - interval '1 ms' * case when lease_until > now()
       then least((destination ->> 'timeoutMs')::float8, ${MAX_REQUEST_MS}) + ${RECORDING_MS} else 0 end as cutoff
   from delivery.subscription join delivery.queue on queue.subscription = key, lateral (
-    select (${Math.ceil(sinceLastPassMs)} + ${OVERLAP_MS}) * interval '1 ms' as span,
+    select (${Math.ceil(sinceLastPassMs ?? 0)} + ${OVERLAP_MS}) * interval '1 ms' as span,
       (retry ->> 'maxAgeMs')::float8 * interval '1 ms' as max_age
   ) as times
   where key = ${key} and ${HAS_MAX_AGE} offset 0
@@ -49,9 +51,9 @@ select old.id from (
     where subscription = key and finished_at is null and age_from < cutoff and not ${IS.leased} order by age_from)
   union all
   (select id from delivery.delivery
-    where ordered and has_changed and subscription = key and ${IS.waiting} and due_at > statement_timestamp()
+    where ${sinceLastPassMs !== undefined} and ordered and has_changed and subscription = key and ${IS.waiting} and due_at > statement_timestamp()
       and age_from between cutoff and due_at - max_age order by due_at)
-  limit ${BATCH}
+  limit ${EXPIRY_BATCH}
 ) as old`;
 
 /** Fails unfinished deliveries as EXPIRED, without an attempt. Returns how many it changed. */
@@ -60,22 +62,39 @@ export async function expire(
   store: EventSource,
   unfinished: readonly QueuedDelivery[],
 ): Promise<number> {
-  const updates = unfinished.map((delivery) => endWithoutAttempt(delivery, EXPIRED));
-  return applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
+  return applyUpdates(locked, await toExpiries(locked.tx, store, unfinished));
 }
 
-/** Fails a batch of the deliveries that have passed the subscription's maximum age and are not leased. Returns how many. */
-export async function expireTooOld(
-  locked: QueueLock,
+function toExpiries(
+  tx: Tx,
   store: EventSource,
-  sinceLastPassMs = 0,
-): Promise<number> {
-  const ids = sql.raw(tooOld(String(locked.subscription.key), sinceLastPassMs));
-  const found = await orm(locked.tx)
+  unfinished: readonly QueuedDelivery[],
+): Promise<readonly DeliveryUpdate[]> {
+  const updates = unfinished.map((delivery) => endWithoutAttempt(delivery, EXPIRED));
+  return markUserEvents(tx, store, updates);
+}
+
+/** Whether a read of the queue found the delivery too old. More such deliveries are likely to follow it. */
+export function isExpiry({ transition, attempt }: DeliveryUpdate): boolean {
+  return attempt === undefined && transition.failureReason === EXPIRED.failureReason;
+}
+
+/**
+ * Returns the updates that fail a batch of the deliveries that have passed the subscription's maximum age and are not leased.
+ * `tx` must hold the queue lock.
+ */
+export async function findTooOld(
+  tx: Tx,
+  store: EventSource,
+  key: number,
+  sinceLastPassMs?: number,
+): Promise<readonly DeliveryUpdate[]> {
+  const ids = sql.raw(tooOld(String(key), sinceLastPassMs));
+  const found = await orm(tx)
     .select(QUEUED_DELIVERY)
     .from(deliveries)
     .where(sql`${deliveries.id} = any(array(${ids}))`);
-  return expire(locked, store, found);
+  return toExpiries(tx, store, found);
 }
 
 /**
@@ -96,8 +115,10 @@ export async function applyMaxAges(
   let isComplete = true;
   for (const { key } of rows) {
     if (signal.aborted) return false;
-    const count = await withQueue(db, key, (locked) => expireTooOld(locked, store, sinceLastPassMs));
-    if (count === BATCH) isComplete = false;
+    const count = await withQueue(db, key, async (locked) =>
+      applyUpdates(locked, await findTooOld(locked.tx, store, key, sinceLastPassMs)),
+    );
+    if (count === EXPIRY_BATCH) isComplete = false;
     wakeQueues(db, [key]);
   }
   return isComplete;

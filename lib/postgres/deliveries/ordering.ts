@@ -10,13 +10,20 @@ import { type QueuePosition } from "./position.ts";
 // it is not its turn, it is parked, which takes it out of the index of due deliveries. Whenever an
 // attempt ends or a delivery finishes, the first delivery of its key is made due again. Both steps hold the queue lock,
 // so no delivery stays parked with nothing ahead of it.
+//
+// A search for the first delivery of a key passes the index entries of those that have finished, until vacuum removes them. So no
+// statement here makes that search more than once for a key.
 
 /**
  * SQL: whether the row `delivery` must wait, because another unfinished delivery of its order key is earlier
  * or leased. $1 must be an array of the keys of the subscriptions in which to look for leases.
+ * It searches backwards, so that only the first delivery of a key gets as far as the finished ones.
  */
 export const IS_BLOCKED: string = `(delivery.order_key is not null and (
-  delivery.position > (select first.position from ${FIRST_OF_KEY})
+  (select true from delivery.delivery as earlier
+    where earlier.subscription = delivery.subscription and earlier.order_key = delivery.order_key and earlier.finished_at is null
+      and earlier.position >= ${positionFrom("delivery.subscription")} and earlier.position < delivery.position
+    order by earlier.position desc limit 1) is not null
   or (delivery.subscription, delivery.order_key) in (
     select subscription, order_key from unnest((select $1::int4[])) as leasing_key, lateral ${leasesOf("leasing_key")}
     where order_key is not null)))`;
@@ -25,27 +32,30 @@ export const IS_BLOCKED: string = `(delivery.order_key is not null and (
 export const FIRST_AHEAD: string = `case when delivery.order_key is not null and delivery.finished_at is null then (
   select nullif(first.id, delivery.id) from ${FIRST_OF_KEY}) end`;
 
-/** How many deliveries one statement examines for parking. */
+/** How many deliveries of a queue one statement examines for parking. */
 export const MAX_PARKED_AT_ONCE = 2_000;
+/** The same for all its queues together. */
+const MAX_PARKED_IN_ALL = 10_000;
 
 const PARK = CHANGE.park(`array(
   select id from unnest($1::int4[], $2::timestamptz[], $3::int8[]) as start (key, time, place), lateral (
     select id, subscription, position, order_key from delivery.delivery
     where subscription = key and (due_at, position) >= (start.time, start.place) and ${IS_DUE}
-    order by due_at, position limit ${MAX_PARKED_AT_ONCE}
+    order by due_at, position limit $4
   ) as delivery where ${IS_BLOCKED})`);
 
-/** SQL: unparks the first unfinished delivery of each of `keys`, which are rows of a subscription and an order key. */
+const FIRST_OF_FREED = `delivery.delivery
+  where subscription = freed.key and order_key = freed.order_key and not ${IS.finished} and position >= ${positionFrom("freed.key")}
+  order by position limit 1`;
+
+/** SQL: unparks the first unfinished delivery of each of `keys`, which are distinct rows of a subscription and an order key. */
 export function unparkFirstOf(keys: string): string {
-  return CHANGE.unpark(`array(
-    select (
-      select id from delivery.delivery where subscription = freed.key and order_key = freed.order_key and not ${IS.finished}
-        and position >= ${positionFrom("freed.key")}
-      order by position limit 1
-    ) from ${keys} as freed (key, order_key))`);
+  return CHANGE.unpark(
+    `array(select (select id from ${FIRST_OF_FREED}) from ${keys} as freed (key, order_key))`,
+  );
 }
 
-const UNPARK = unparkFirstOf("unnest($1::int4[], $2::int8[])");
+const UNPARK = unparkFirstOf("(select distinct * from unnest($1::int4[], $2::int8[]))");
 
 /** Parks the blocked deliveries that come soon after a position in each queue. `tx` must hold the queue locks. */
 export function parkBlocked(
@@ -60,6 +70,7 @@ export function parkBlocked(
       queues.map(({ key }) => key),
       encodeArray("timestamptz", times),
       queues.map(({ from }) => from.position),
+      Math.min(MAX_PARKED_AT_ONCE, Math.ceil(MAX_PARKED_IN_ALL / queues.length)),
     ],
   });
 }
@@ -77,12 +88,11 @@ export function unparkNext(
 }
 
 const INHERIT = CHANGE.inheritSchedule(`(
-  select next.id, least(max(ended.not_before), now()) from delivery.delivery as ended, lateral (
-    select id, position from delivery.delivery
-    where subscription = ended.subscription and order_key = ended.order_key and not ${IS.finished}
-      and position >= ${positionFrom("ended.subscription")} order by position limit 1
-  ) as next
-  where ended.id = any($1::int8[]) and ended.position < next.position group by next.id)`);
+  select next.id, (select max(least(time, now())) from unnest(places, times) as ended (place, time) where place < next.position)
+  from (
+    select subscription as key, order_key, array_agg(position) as places, array_agg(not_before) as times
+    from delivery.delivery where id = any($1::int8[]) group by 1, 2
+  ) as freed, lateral (select id, position from ${FIRST_OF_FREED}) as next)`);
 
 /** SQL: whether a delivery needs {@link passOnSchedules} once it has finished. */
 export const HAS_HELD_KEY = "(order_key is not null and not_before is not null)";

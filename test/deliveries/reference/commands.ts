@@ -27,8 +27,9 @@ export interface Sharing {
 /** How long a pull lease lasts. */
 export const LEASE = 1.5;
 
-/** An event's key is its subject, and also its partition of the log. */
+/** An event's key is its subject. These keys are also the partitions of the log. */
 export const KEYS = [0, 1] as const;
+export const partitionOf = (key: number): number => key % KEYS.length;
 
 export interface Event {
   readonly id: string;
@@ -37,6 +38,8 @@ export interface Event {
   readonly tenant?: string | undefined;
   /** How long it waited in an outbox before it was accepted. */
   readonly waited: number;
+  /** Its `time`, in milliseconds after the run began. Default: 0. */
+  readonly date?: number;
 }
 
 /** A cancellation or recovery, of all events or those of one type. */
@@ -116,6 +119,7 @@ const anyCommand = fc.oneof(
     key,
     type: of("good", "bad"),
     waited: of(0, 0, 0, 1, 2),
+    date: of(1, 1, 0, 2),
     store: of(true, true, false),
   }),
   command(2, "store", { key, count: of(Infinity, 1) }),
@@ -182,6 +186,7 @@ export const anySharingCommands: fc.Arbitrary<readonly Command[]> = fc.array(
       type: of("good", "bad"),
       tenant: of(undefined, "a", "b", "c", "d"),
       waited: of(0),
+      date: of(1, 1, 0, 2),
       store: of(true),
     }),
     command(14, "begin attempts", {

@@ -137,9 +137,9 @@ async function run(
   async function apply(command: Command): Promise<unknown> {
     switch (command.do) {
       case "publish": {
-        const { count, key, type, tenant, waited } = command;
+        const { count, key, type, tenant, waited, date = 0 } = command;
         for (let index = 0; index < count; index++) {
-          published.push({ id: `e${published.length}`, key, type, tenant, waited });
+          published.push({ id: `e${published.length}`, key, type, tenant, waited, date });
           accept(published.at(-1)!);
         }
         return command.store && apply({ do: "store", key, count: Infinity });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 
-import { type Event, type Job, LEASE, type Outcome, type Settings } from "./commands.ts";
+import { type Event, type Job, LEASE, type Outcome, partitionOf, type Settings } from "./commands.ts";
 import {
   canChange,
   CHANGED_BY,
@@ -20,6 +20,8 @@ import { type SharingPromises } from "./sharing.ts";
 // job does. So `observe` accepts such a change if a rule allows it, and the `assert` methods say by when it is due.
 
 const EXTRA_ATTEMPTS = 3;
+/** Coalescing compares an event with at least this many of the next and of the last events of its subject. */
+const COMPARED = 100;
 
 export class Model {
   /** In the order in which their events were stored. */
@@ -51,7 +53,9 @@ export class Model {
   }
 
   store(key: number, count: number): void {
-    const batch = this.unstored.filter(({ event }) => event.key === key).slice(0, count);
+    const batch = this.unstored
+      .filter(({ event }) => partitionOf(event.key) === partitionOf(key))
+      .slice(0, count);
     this.unstored = this.unstored.filter((record) => !batch.includes(record));
     for (const { event, ageFrom } of batch) if (this.find(event.id) === undefined) this.add(event, ageFrom);
   }
@@ -259,7 +263,7 @@ export class Model {
       const reason = this.reasonToWait(delivery, run.slice(0, index));
       assert(reason === undefined, `${id} was attempted, but ${reason}.`);
       assert(!this.isTooOld(delivery), `${id} was attempted, but it is too old.`);
-      assert(!this.isReplaced(delivery), `${id} was attempted, but a later event replaces it.`);
+      assert(!this.isReplaced(delivery, COMPARED), `${id} was attempted, but a later event replaces it.`);
       assert(key === run[0]!.key, `${id} is in the run of another key.`);
       assert(suspicion === undefined || !isInRun, `${id} is in a run, but its last lease expired.`);
       assert(suspicion !== "isolated" || isOnlyRun, `${id} was not handed out alone.`);
@@ -315,11 +319,16 @@ export class Model {
     return failures === scheduleOf(this.settings).length + EXTRA_ATTEMPTS;
   }
 
-  private isReplaced(delivery: Delivery): boolean {
+  private isReplaced(delivery: Delivery, compared: number = Infinity): boolean {
     if (this.settings.kind !== "coalescing pull") return false;
     return this.deliveries
       .slice(this.deliveries.indexOf(delivery) + 1)
-      .filter((later) => later.key === delivery.key && !later.isErased)
+      .filter(
+        (later) =>
+          later.key === delivery.key && !later.isErased && (isUnfinished(later) || later.wasAttempted),
+      )
+      .filter((_, index, { length }) => index < compared || index >= length - compared)
+      .filter((later) => (later.date ?? 0) >= (delivery.date ?? 0))
       .some(
         (later) =>
           later.wasAttempted ||

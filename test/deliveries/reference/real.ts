@@ -33,7 +33,7 @@ import { warnOfRetry } from "../../../server/recoveries/warnings.ts";
 import { checkCreation, checkUpdate } from "../../../server/subscriptions/conflicts.ts";
 import { sketchEvent } from "../../support/postgres/fixture.ts";
 import { type Clock } from "../../support/deliveries/clock.ts";
-import { type Event, type Job, KEYS, LEASE, type Settings, type Sharing } from "./commands.ts";
+import { type Event, type Job, KEYS, LEASE, partitionOf, type Settings, type Sharing } from "./commands.ts";
 import { type Status } from "./model-state.ts";
 import { createPullClient, createWebhook, type Receiver } from "./receivers.ts";
 
@@ -80,7 +80,8 @@ export interface RealSubscription extends AsyncDisposable {
   pause(): Promise<unknown>;
   resume(): Promise<unknown>;
   accept(event: Event): void;
-  store(partition: number, count: number): Promise<void>;
+  /** Stores the next events of this key's partition. */
+  store(key: number, count: number): Promise<void>;
   startJob(job: Job): Promise<void>;
   takeStep(): Promise<"running" | "waiting" | "completed">;
   stopJob(): Promise<void>;
@@ -102,7 +103,7 @@ export async function createRealSubscription(
   await clock.reset();
   const [topic, startedAt, store] = [randomUUID(), new Date(), createEventStore(db)];
   const pulled = { kind: "pull", leaseMs: LEASE * HOUR, coalesce: kind === "coalescing pull" } as const;
-  const destination: Destination = kind === "push" ? WEBHOOK : { ...pulled, ...sharing };
+  const destination: Destination = kind === "push" ? { ...WEBHOOK, ...sharing } : { ...pulled, ...sharing };
   const retry = {
     delaysMs: delays.map((delay) => delay * HOUR),
     maxAttempts,
@@ -126,15 +127,16 @@ export async function createRealSubscription(
       .rows;
   let claims = await claimAll();
 
-  function accept({ id, key: partition, type, tenant, waited }: Event): void {
+  function accept({ id, key: subject, type, tenant, waited, date = 0 }: Event): void {
+    const partition = partitionOf(subject);
     const { records } = log[partition]!;
     const attributes = {
       source: `/${topic}`,
       id,
       type,
-      subject: `key ${partition}`,
+      subject: `key ${subject}`,
       extensions: new Map(tenant === undefined ? [] : [["tenant", tenant]]),
-      time: startedAt.toISOString(),
+      time: new Date(startedAt.getTime() + date).toISOString(),
     };
     const position = { topic, partition, offset: BigInt(records.length) };
     records.push({
@@ -158,7 +160,7 @@ export async function createRealSubscription(
 
   for (const event of history) {
     accept(event);
-    await storeEvents(event.key, 1);
+    await storeEvents(partitionOf(event.key), 1);
   }
   const [ref, since] = [
     { id: topic, restriction: { tenant: undefined } },
@@ -220,7 +222,7 @@ export async function createRealSubscription(
     pause: () => withQueue(db, key, pauseSubscription),
     resume: () => withQueue(db, key, resumeSubscription),
     accept,
-    store: (partition, count) => storeEvents(partition, count, receiver),
+    store: (subject, count) => storeEvents(partitionOf(subject), count, receiver),
     async plan(planned) {
       return (await planRecovery(db, store, await current(), rangeOf(planned), { endsAt: Infinity }))
         .warnings;
@@ -247,8 +249,8 @@ export async function createRealSubscription(
         return warnOfRetry(locked, BigInt(delivery.id));
       });
     },
-    async erase({ id, key: partition }) {
-      const stored = log[partition]!.records.find(({ event }) => event.id === id)!;
+    async erase({ id, key: subject }) {
+      const stored = log[partitionOf(subject)]!.records.find(({ event }) => event.id === id)!;
       const keys = [{ ...fullKeyOf(stored), eraseTime: clock.now() }];
       await transaction(db, (tx) => store.erase(tx, keys));
       await eraseDeliveries(db, keys);

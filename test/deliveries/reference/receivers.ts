@@ -208,7 +208,7 @@ export function createWebhook(db: Database, store: EventSource, key: number, clo
     if (!mustRecord || dispatcher === undefined) return;
     mustRecord = false;
     const report = dispatcher.beginRecord(Infinity)!;
-    const options = { ...WORKER, wait: true, tenantLimits: DEFAULT_TENANT_LIMITS };
+    const options = { ...WORKER, store, wait: true, tenantLimits: DEFAULT_TENANT_LIMITS };
     await transaction(db, (tx) => recordDispatches(tx, [report], options));
     dispatcher.endRecord(report, true);
     return flush();

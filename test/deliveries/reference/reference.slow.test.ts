@@ -1,8 +1,10 @@
+import fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { SEED } from "../../support/seed.ts";
-import { type Command, type Job } from "./commands.ts";
+import { anySharingCommands, type Command, type Job } from "./commands.ts";
 import { testAgainstModel } from "./compare.suite.ts";
+import { PAIRS } from "./pairs.ts";
 
 const run = testAgainstModel(SEED, 5);
 
@@ -94,3 +96,41 @@ it.each<Command>([
     "RETRIES_EXHAUSTED",
   ]);
 });
+
+const dated = (date: number, count = 1): Command => ({ ...PUBLISH, count, date });
+const TAKE: Command = { do: "begin attempts", limit: 1, acks: 1 };
+
+it.each([false, true])(
+  "an event replaces only those that are not dated later (ordered: %s)",
+  async (ordered) => {
+    const settings = { kind: "coalescing pull", ordered, maxAge: undefined, delays: [] } as const;
+    const replacedOf = async (...events: Command[]): Promise<number[]> =>
+      (await run(settings, [...events, TAKE, TAKE, TAKE])).flatMap((status, index) =>
+        status === "COALESCED" ? index : [],
+      );
+    expect(await replacedOf(dated(1), dated(0))).toEqual([]);
+    expect(await replacedOf(dated(1), dated(1))).toEqual([0]);
+    expect(await replacedOf(dated(2), dated(3), dated(0), dated(1))).toEqual([0, 2]);
+    // More events with an older date than one comparison covers. One of each date is left.
+    expect(await replacedOf(dated(1, 250), dated(0, 250))).toHaveLength(498);
+  },
+);
+
+// The model has no limits for webhooks, because a worker applies them in memory.
+it.each(PAIRS.filter(([, { settings }]) => settings.kind !== "push" || settings.sharing === undefined))(
+  `%s behaves like the model, with the seed ${SEED}`,
+  async (_, { settings, demand, keys }, number) => {
+    const [sample] = fc.sample(
+      anySharingCommands.filter(({ length }) => length >= 60),
+      { seed: SEED * PAIRS.length + number, numRuns: 1, unbiased: true },
+    );
+    const commands = sample!.slice(0, 60).flatMap((command, index): Command | [] => {
+      if (command.do === "set delay" || command.do === "set sharing") return [];
+      if (command.do === "begin attempts")
+        return { ...command, prefetchCount: 0, maxRunLength: 1, ...demand };
+      if (command.do !== "publish") return command;
+      return { ...command, key: keys === "many keys" ? index % 7 : Number(index % 10 === 0) };
+    });
+    expect(await run(settings, commands)).not.toEqual([]);
+  },
+);

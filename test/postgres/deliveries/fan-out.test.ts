@@ -215,6 +215,7 @@ describe("recording attempts", () => {
       (
         await transaction(suite.db, (tx) =>
           recordDispatches(tx, [report(time, attemptCount)], {
+            store: createEventStore(suite.db),
             leaseMs: 0,
             wait: true,
             tenantLimits: DEFAULT_TENANT_LIMITS,
@@ -249,7 +250,12 @@ describe("recording attempts", () => {
       attempt: { time: 1n, durationMs: 1, outcome: "SUCCEEDED" as const, probe: false },
       transition: { state: "DELIVERED" as const, attemptCount: 1 },
     };
-    const options = { leaseMs: 0, wait: true, tenantLimits: DEFAULT_TENANT_LIMITS };
+    const options = {
+      store: createEventStore(suite.db),
+      leaseMs: 0,
+      wait: true,
+      tenantLimits: DEFAULT_TENANT_LIMITS,
+    };
     await transaction(suite.db, (tx) =>
       recordDispatches(tx, [{ lease, release: false, updates: [update] }], options),
     );

@@ -156,7 +156,12 @@ it.each([
   const transition = { state: "RETRYING", attemptCount: 1, delayMs: 2 * MINUTE } as const;
   const report = { lease, release: true, updates: [{ delivery: await readFirst(queue.key), transition }] };
   await transaction(suite.db, (tx) =>
-    recordDispatches(tx, [report], { ...WORKER, wait: true, tenantLimits: DEFAULT_TENANT_LIMITS }),
+    recordDispatches(tx, [report], {
+      ...WORKER,
+      store: createEventStore(suite.db),
+      wait: true,
+      tenantLimits: DEFAULT_TENANT_LIMITS,
+    }),
   );
   expect(await queue.states()).toEqual([state]);
 });

@@ -1,11 +1,10 @@
-import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
 import { afterLeasing, allowedCount, type Usage } from "#core/deliveries/pull-limits.ts";
 import { permissionsOf } from "#core/deliveries/pull-permissions.ts";
 import { maxRetries } from "#core/subscriptions/subscription.ts";
 
 import { type DueBatch, type EventSource, RECHECK_MS } from "../due.ts";
-import { expireTooOld } from "../expiry.ts";
+import { EXPIRY_BATCH, findTooOld, isExpiry } from "../expiry.ts";
 import { type DueDelivery } from "../gate.ts";
 import { parkBlocked } from "../ordering.ts";
 import { applyUpdates } from "../transitions.ts";
@@ -39,6 +38,11 @@ export interface Choice {
 /** Limits how long one pull holds the queue lock while it parks and coalesces. */
 const MAX_ROUNDS = 10;
 /**
+ * A pull reads no further once it has ended this many deliveries. Until it commits, each of its reads must pass
+ * their rows. The next pull goes on.
+ */
+const MAX_ENDED = EXPIRY_BATCH;
+/**
  * Isolated deliveries are leased one at a time. A handler may hang while its lease keeps being extended, so
  * the next delivery waits only this long, or for the length of one lease if that is less.
  */
@@ -64,7 +68,7 @@ export async function choose(
     return read;
   }
 
-  for (let round = 1; ; round += 1) {
+  for (let round = 1, ended = 0; ; round += 1) {
     const read = round === 1 && first.suits(subscription.destination) ? first : await readAgain();
     const status = read.status();
     if (status.hasExpiredLease && round === 1) {
@@ -77,15 +81,10 @@ export async function choose(
     const isIsolatedTurn =
       isolatedWaitMs === 0 && (others.ready.length === 0 || performance.now() >= queue.isolatedTurnAt);
     const isolated = isIsolatedTurn && !others.isStale ? await readIsolated(locked, store, queue) : undefined;
-    if ((others.isStale || isolated?.isStale) && round < MAX_ROUNDS) {
-      // More expired deliveries may follow, so fail up to 1,000 at once. A client that pulls ten at a time
-      // would otherwise end only ten in each round, and might never reach one that is young enough.
-      if (batch.undeliverable.some(({ transition }) => transition.failureReason === EXPIRED.failureReason))
-        await expireTooOld(locked, store);
-      continue;
-    }
+    ended += others.ended + (isolated?.ended ?? 0);
+    if ((others.isStale || isolated?.isStale) && round < MAX_ROUNDS && ended < MAX_ENDED) continue;
 
-    // The rounds are used up, and `readIsolated` may have ended some of `others`, so those cannot be handed out.
+    // This is the last round, and `readIsolated` may have ended some of `others`, so those cannot be handed out.
     if (isolated?.isStale) return applyLimits(subscription, status, [], 0);
     if (isolated?.ready.length) return applyLimits(subscription, status, [isolated.ready], 0);
     const runs = permissionsOf(subscription).mayPrefetch
@@ -146,6 +145,8 @@ async function readIsolated(locked: LockedPullQueue, store: EventSource, queue: 
 
 interface Cleared extends Pick<Choice, "nextDueMs"> {
   readonly ready: readonly DueDelivery[];
+  /** How many deliveries were ended, in the batch or behind it. */
+  readonly ended: number;
   /** Another read may find more. */
   readonly isStale: boolean;
 }
@@ -154,12 +155,29 @@ interface Cleared extends Pick<Choice, "nextDueMs"> {
 async function clear(locked: LockedPullQueue, store: EventSource, batch: DueBatch): Promise<Cleared> {
   const { undeliverable, nextDueMs = Infinity } = batch;
   await applyUpdates(locked, undeliverable);
-  const hasMadeRoom = park(locked, batch);
-  const { ready, ended } = await coalesce(locked, store, batch.ready);
-  if (undeliverable.length > 0 || ended > 0 || hasMadeRoom) return { ready, nextDueMs: 0, isStale: true };
+  // A client that pulls ten at a time would otherwise expire only ten in each round, or one of each order key.
+  const tooOld = undeliverable.some(isExpiry)
+    ? await findTooOld(locked.tx, store, locked.subscription.key)
+    : [];
+  await applyUpdates(locked, tooOld);
+  const expired = new Set(tooOld.map(({ delivery }) => delivery.id));
+  const { ready, ended: coalesced } = await coalesce(
+    locked,
+    store,
+    batch.ready.filter(({ id }) => !expired.has(id)),
+  );
+  const ended = undeliverable.length + tooOld.length + coalesced;
+  // After so many have ended, the next pull is likely to end the blocked ones too, so parking them would be wasted.
+  const hasMadeRoom = ended < MAX_ENDED && park(locked, batch);
+  if (ended > 0 || hasMadeRoom) return { ready, ended, nextDueMs: 0, isStale: true };
   // Coalescing can leave a delivery out without ending it, if the later one that would replace it waits for a
   // running cancellation. The queue is then read again soon.
-  return { ready, nextDueMs: ready.length < batch.ready.length ? RECHECK_MS : nextDueMs, isStale: false };
+  return {
+    ready,
+    ended,
+    nextDueMs: ready.length < batch.ready.length ? RECHECK_MS : nextDueMs,
+    isStale: false,
+  };
 }
 
 /** Parks the deliveries that wait for others of their keys. Returns whether they may have kept any out of the batch. */

@@ -5,12 +5,14 @@ import { type Lane } from "#core/deliveries/lane.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 
 import { type Tx } from "../../db/tx.ts";
+import { type EventSource } from "../due.ts";
+import { EXPIRY_BATCH, findTooOld, isExpiry } from "../expiry.ts";
 import { IS_LEASED, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
 import { parkBlocked } from "../ordering.ts";
 import { paceRetries } from "./pacing.ts";
 import { type QueuePosition } from "../position.ts";
 import { applyToQueues } from "../transitions.ts";
-import { type DeliveryUpdate } from "../updates.ts";
+import { type DeliveryUpdate, type QueueUpdates } from "../updates.ts";
 
 /** What a webhook's responses have shown. */
 export interface HealthReport {
@@ -41,6 +43,7 @@ export interface DispatchReport {
 }
 
 export interface RecordOptions {
+  readonly store: EventSource;
   readonly leaseMs: number;
   /** Waits for queue locks instead of skipping locked queues. Use it for one report at a time, or it can deadlock. */
   readonly wait: boolean;
@@ -90,7 +93,7 @@ where subscription = new.key`;
 export async function recordDispatches(
   tx: Tx,
   reports: readonly DispatchReport[],
-  { leaseMs, wait, tenantLimits }: RecordOptions,
+  { store, leaseMs, wait, tenantLimits }: RecordOptions,
 ): Promise<readonly RecordedDispatch[]> {
   const locked = await lockLeased(tx, reports, wait);
   const leased = reports.flatMap((report) => {
@@ -110,9 +113,12 @@ export async function recordDispatches(
       updates: withinMaxAge(updates, subscription),
     })),
   );
+  const expiringKey = await expireBlocked(tx, store, leased);
   parkBlocked(
     tx,
-    leased.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
+    leased.flatMap(({ lease: { id: key }, parkFrom: from }) =>
+      from && key !== expiringKey ? { key, from } : [],
+    ),
   );
   tx.defer({
     text: UPDATE_QUEUES,
@@ -125,6 +131,26 @@ export async function recordDispatches(
     ],
   });
   return leased;
+}
+
+/**
+ * A read finds only the first delivery of an order key too old. This expires a batch of the others, for at most one queue. If more
+ * may follow, it returns the queue's key, because parking those would be wasted.
+ */
+async function expireBlocked(
+  tx: Tx,
+  store: EventSource,
+  queues: readonly QueueUpdates[],
+): Promise<number | undefined> {
+  const queue = queues.find(({ updates }) =>
+    updates.some((update) => update.delivery.orderKey !== null && isExpiry(update)),
+  );
+  if (queue === undefined) return undefined;
+  const { subscription } = queue;
+  const updates = await findTooOld(tx, store, subscription.key);
+  return (await applyToQueues(tx, [{ subscription, updates }])) === EXPIRY_BATCH
+    ? subscription.key
+    : undefined;
 }
 
 /** A request that was in flight during a change, such as a new URL, must not make its delivery wait. */

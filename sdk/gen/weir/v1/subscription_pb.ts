@@ -681,7 +681,8 @@ export type Pull = Message<"weir.v1.Pull"> & {
 
   /**
    * If several waiting deliveries have the same source and subject, hand out only the delivery whose event was stored
-   * last. The others end as COALESCED. Events without a subject never coalesce.
+   * last. The others end as COALESCED, except that an event never replaces one with a later time. Events without a
+   * subject never coalesce.
    *
    * @generated from field: bool coalesce = 2;
    */
