@@ -88,6 +88,11 @@ const THIS_CHECKOUT_ONLY: readonly Benchmark[] = [
     load: () => import("./growth/run.ts"),
   },
   {
+    name: "hot-keys",
+    measures: "Coalescing and expiring the backlog of one key, with and without an order",
+    load: () => import("./deliveries/hot-keys.ts"),
+  },
+  {
     name: "ingest",
     measures: "The rate, latency and CPU time of each way to send events",
     load: () => import("./ingest/run.ts"),
