@@ -81,6 +81,7 @@ const TAG = start("tag");
 const SEVERITY = start("severity");
 const EXTENSION = start("ext");
 const DATA = start("data");
+const OUTLINE = start("outline");
 const ATTRIBUTES: Readonly<Record<TermAttribute, number>> = {
   type: start("type"),
   source: start("source"),
@@ -205,7 +206,9 @@ function numberOf(value: string): string | undefined {
 }
 
 /** The code units that mark the parts of a payload's term. */
-const [MEMBER, ELEMENT, STRING, NUMERIC, TRUE, FALSE, NULL, MAGNITUDE] = [0, 1, 2, 3, 4, 5, 6, 7] as const;
+const [MEMBER, ELEMENT, STRING, NUMERIC, TRUE, FALSE, NULL, MAGNITUDE, UNLISTED] = [
+  0, 1, 2, 3, 4, 5, 6, 7, 8,
+] as const;
 
 function step(state: number, segment: TermSegment): number {
   return segment === ANY_ELEMENT ? extendUnit(state, ELEMENT) : extend(extendUnit(state, MEMBER), segment);
@@ -312,4 +315,43 @@ function addJson(terms: Set<number>, root: unknown): void {
         visit((container as Record<string, unknown>)[name], step(path, name), depth);
     }
   }
+}
+
+/** The maximum number of paths in an outline. More would move the terms out of the event's row. */
+const MAX_OUTLINE_PATHS = 128;
+
+/** The first terms of a list that has an outline. No other list starts so, whatever collides, because its terms are distinct. */
+export const OUTLINE_START: readonly number[] = [INCOMPLETE_TERM, INCOMPLETE_TERM];
+
+/**
+ * Like {@link termsOf}, but a payload that is too large to index gets an outline: terms for the paths nearest to its root,
+ * and for the arrays and objects whose contents are not listed. It lets a search skip a payload that lacks a path.
+ */
+export function termsWithOutline(event: CloudEvent, payload: Payload | undefined): readonly number[] {
+  const terms = termsOf(event, payload);
+  if (payload === undefined || !("root" in payload) || event.data!.bytes.byteLength <= MAX_TERMS_BYTES)
+    return terms;
+  const outline = [...OUTLINE_START];
+  const listed: (readonly [value: unknown, path: number])[] = [[payload.root, OUTLINE]];
+  for (const [value, path] of listed) {
+    outline.push(finish(path));
+    if (Array.isArray(value)) outline.push(unlistedTerm(step(path, ANY_ELEMENT)));
+    else if (typeof value === "object" && value !== null) {
+      const names = Object.keys(value);
+      if (listed.length + names.length > MAX_OUTLINE_PATHS) outline.push(unlistedTerm(path));
+      else for (const name of names) listed.push([Reflect.get(value, name), step(path, name)]);
+    }
+  }
+  return [...outline, ...terms];
+}
+
+/** The terms of which an outline has at least one if its payload has the path. */
+export function outlineTerms(path: readonly TermSegment[]): readonly number[] {
+  const states = [OUTLINE];
+  for (const segment of path) states.push(step(states.at(-1)!, segment));
+  return [finish(states.at(-1)!), ...states.map(unlistedTerm)];
+}
+
+function unlistedTerm(path: number): number {
+  return finish(extendUnit(path, UNLISTED));
 }

@@ -3,7 +3,6 @@ import { microsOf } from "#core/filter/time-bounds.ts";
 import {
   type Comparison,
   type Condition,
-  type DataField,
   type ExtensionField,
   type Field,
   type Filter,
@@ -18,7 +17,7 @@ import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
 import { type Parameters } from "../db/encoding/parameters.ts";
 
-import { compareAsNumber, compareData, hasData, matchData } from "./data.ts";
+import { compileData, isOnData } from "./data.ts";
 import { matchText } from "./text.ts";
 import { compareInteger, compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
 
@@ -36,9 +35,11 @@ export interface CompileOptions {
  * true`. It never raises an error, whatever the row contains.
  */
 export function compileFilter(filter: Filter, options: CompileOptions): string {
+  if ((filter.kind === "and" || filter.kind === "or") && isOnData(filter))
+    return compileData(filter, options.parameters);
   switch (filter.kind) {
     case "and":
-      return `(${cheapestFirst(filter.of)
+      return `(${partsOf(filter.kind, filter.of)
         .map((each) => {
           const matches = compileFilter(each, options);
           // PostgreSQL goes on after null, and what comes next may look into a whole payload.
@@ -46,7 +47,7 @@ export function compileFilter(filter: Filter, options: CompileOptions): string {
         })
         .join(" and ")})`;
     case "or":
-      return `(${cheapestFirst(filter.of)
+      return `(${partsOf(filter.kind, filter.of)
         .map((each) => compileFilter(each, options))
         .join(" or ")})`;
     case "not":
@@ -62,6 +63,12 @@ export function compileFilter(filter: Filter, options: CompileOptions): string {
   }
 }
 
+/** The parts of an AND or OR, cheapest first. Those on the payload become one part, so that it is parsed once for all. */
+function partsOf(kind: "and" | "or", parts: readonly Filter[]): readonly Filter[] {
+  const of = parts.filter(isOnData);
+  return cheapestFirst(of.length > 1 ? [{ kind, of }, ...parts.filter((each) => !isOnData(each))] : parts);
+}
+
 /** SQL: core's `isVisible` for a row, given expressions for the tenant and the array of public types. */
 export function isVisibleSql(tenant: string, publicTypes: string): string {
   return `extensions ->> '${TENANT_EXTENSION}' = ${tenant} and type = any(${publicTypes})`;
@@ -74,7 +81,7 @@ function compileCondition(condition: Condition, options: CompileOptions): string
     case "compare":
       return compileComparison(condition, options);
     case "numeric":
-      return compareAsNumber(condition, options.parameters);
+      return compileData(condition, options.parameters);
     case "glob":
       return compileGlob(condition, options.parameters);
     case "present":
@@ -103,7 +110,7 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
       return `events.number_of(${extensionText(field, parameters)}) ${op} ${bind(value.decimal, "numeric")}`;
     }
     case "data":
-      return compareData(condition as On<DataField>, parameters);
+      return compileData(condition, parameters);
     case "time": {
       const { field, op, value } = condition as On<TimeField>;
       return `${TIMES[field.name]} ${op} ${bind(encodeTimestamptz(microsOf(value, now)), "timestamptz")}`;
@@ -145,7 +152,7 @@ const extensionText = ({ name }: ExtensionField, { bind }: Parameters): string =
 
 function compileGlob(glob: Glob, parameters: Parameters): string {
   const { field } = glob;
-  if (field.kind === "data") return matchData(field, glob, parameters);
+  if (field.kind === "data") return compileData(glob, parameters);
   const pattern = likePattern(glob);
   if (pattern === undefined) return NO_ROWS;
   const like = (text: string): string => `${text} like ${parameters.bind(pattern, "text")}`;
@@ -160,7 +167,7 @@ function compilePresence(field: Field, parameters: Parameters): string {
     case "extension":
       return `extensions ? ${parameters.bind(field.name, "text")}`;
     case "data":
-      return hasData(field, parameters);
+      return compileData({ kind: "present", field }, parameters);
     case "time":
       return field.name === "time" ? "time_text is not null" : "true";
     case "severity":

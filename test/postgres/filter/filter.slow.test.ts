@@ -4,7 +4,8 @@ import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
-import { INCOMPLETE_TERM } from "#core/search/terms.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
+import { INCOMPLETE_TERM, MAX_TERMS_BYTES } from "#core/search/terms.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
 import {
@@ -75,6 +76,54 @@ test("every match has the filter's required terms, and the SQL lookup finds all 
   );
   expect(narrowing).toBeGreaterThan(RUNS / 4);
   expect(selective).toBeGreaterThan(narrowing / 2);
+}, 120_000);
+
+test("conditions on the payload agree with the evaluator, alone and combined, also on large payloads", async () => {
+  const many = Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`k${n}`, n]));
+  const texts = stored
+    .flatMap(({ examined }) => {
+      const payload = examined.payload();
+      return payload?.kind === "json" && typeof payload.root === "object" ? [payload.json] : [];
+    })
+    .slice(0, 24);
+  texts.push(JSON.stringify({ ...many, a: { b: 1 } }), JSON.stringify({ a: { ...many, a: [1], b: "paid" } }));
+  const large = texts.map((text, index) =>
+    sketchEvent({ offset: BigInt(EVENTS + index), data: Buffer.from(text.padEnd(MAX_TERMS_BYTES + 1)) }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, large));
+  onTestFinished(
+    async () => void (await suite.db.pool.query(`delete from events.event where "offset" >= ${EVENTS}`)),
+  );
+  const all = [...stored.map(({ examined }) => examined), ...large.map((each) => examine(each))];
+  const conditions = fc
+    .sample(filters, { seed: 1, numRuns: 600 })
+    .flatMap((filter) => conditionsOf(filter))
+    .filter((each) => each.kind !== "text" && each.field.kind === "data")
+    .map((filter) => ({ filter, isSatisfied: all.some((each) => createEvaluator(filter)(each, NOW)) }));
+  const { filter } = fc.letrec<{ filter: Filter }>((tie) => ({
+    filter: fc.oneof(
+      { maxDepth: 3 },
+      fc.oneof(
+        fc.constantFrom(...conditions.map((each) => each.filter)),
+        fc.constantFrom(...conditions.flatMap((each) => (each.isSatisfied ? [each.filter] : []))),
+      ),
+      fc.record({ kind: fc.constantFrom("and", "or"), of: fc.tuple(tie("filter"), tie("filter")) }),
+      fc.record({ kind: fc.constant("not"), of: tie("filter") }),
+    ),
+  }));
+  let splitting = 0;
+  await fc.assert(
+    fc.asyncProperty(filter, async (each) => {
+      const matches = createEvaluator(each);
+      const expected = all
+        .filter((event) => matches(event, NOW))
+        .map((event) => Number(event.stored.position.offset));
+      expect(await selected((parameters) => compileFilter(each, { parameters, now: NOW }))).toEqual(expected);
+      if (expected.filter((offset) => offset >= EVENTS).length % large.length > 0) splitting += 1;
+    }),
+    { seed: 1, numRuns: 300 },
+  );
+  expect(splitting).toBeGreaterThan(50);
 }, 120_000);
 
 const CHARACTERS = ["a", "A", "u", "é", "😀", "/", "\\", '"', "\n", "\u007f", "%", "_", " ", "+"];

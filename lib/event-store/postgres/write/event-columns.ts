@@ -4,7 +4,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { type Payload, readPayload } from "#core/payload/read.ts";
 import { severityOf } from "#core/search/severity.ts";
 import { tagsOf } from "#core/search/tags.ts";
-import { termsOf } from "#core/search/terms.ts";
+import { termsWithOutline } from "#core/search/terms.ts";
 import { type ElementType, type ElementValue, encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { encodeCopy, type RowWriter } from "#postgres/db/encoding/copy-format.ts";
 
@@ -28,7 +28,7 @@ function toRow(stored: StoredEvent): Row {
   const erasedAt = eraseTime === undefined ? undefined : millisToMicros(eraseTime);
   const payload = readPayload(event);
   const [form, readable] = formOf(payload);
-  const [terms, shape] = [termsOf(event, payload), shapeOf(event, payload)];
+  const [terms, shape] = [termsWithOutline(event, payload), shapeOf(event, payload)];
   return {
     event,
     acceptTime,
