@@ -19,7 +19,7 @@ import { persistBatch } from "../../test/support/persist.ts";
 
 const SUBSCRIPTIONS = 1_000;
 
-/** Filters that match none of the events. The first list requires a text value or prefix, so the matcher indexes it. */
+/** Filters that match none of the events. The first list requires a value or prefix, so the matcher indexes it. */
 const INDEXED = Array.from({ length: SUBSCRIPTIONS / 4 }, (_, n) => [
   `type = "com.acme.invoice.v${n}.*"`,
   `source = "/acme/warehouses/${n}"`,

@@ -2,7 +2,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
-import { createMatcher } from "#core/subscriptions/matcher.ts";
+import { createMatcher, prepareFilter } from "#core/subscriptions/matcher.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -36,7 +36,7 @@ export function testPayloads(subject: StoreUnderTest): void {
     const found = await subject.store.page({ ...query, size: 50 });
     expect(found.events.map(({ event }) => event.id)).toEqual(ids);
     expect((await subject.store.count({ ...query, limit: 50 })).value).toBe(ids.length);
-    const match = createMatcher([[filter, "subscription"]]);
+    const match = createMatcher([[prepareFilter(filter), "subscription"]]);
     expect(events.flatMap((each) => (match(examine(each)).length > 0 ? each.event.id : []))).toEqual(ids);
   });
 

@@ -6,7 +6,7 @@ import { type StoredEvent } from "../event.ts";
 import { createEvaluator } from "../filter/evaluate.ts";
 import { examine } from "../filter/examine.ts";
 import { WEIR_PRINCIPAL } from "../own-events.ts";
-import { createMatcher } from "../subscriptions/matcher.ts";
+import { createMatcher, prepareFilter } from "../subscriptions/matcher.ts";
 import { findUnmet, toFilter } from "../subscriptions/mismatch.ts";
 import { ALL_EVENTS } from "../tenants/visibility.ts";
 import { filterOf, type Sketch, stored } from "../testing/event-sketch.ts";
@@ -234,7 +234,7 @@ describe("for any filter and event", () => {
       const { reason } = explain(text, each, isTenants ? OF_ACME : {});
       const isHidden =
         isTenants && (each.event.extensions.get("tenant") !== "acme" || each.event.type !== "a");
-      const isMatched = createMatcher([[filterOf(text), 1]])(examine(each)).length === 1;
+      const isMatched = createMatcher([[prepareFilter(filterOf(text)), 1]])(examine(each)).length === 1;
       reasons.add(reason);
       expect(reason === "MATCHES_NOW").toBe(isMatched && !isHidden);
       expect(/TENANT|PRIVATE/.test(reason)).toBe(isHidden);
@@ -256,7 +256,7 @@ describe("for any filter and event", () => {
   it("the event meets none of the named alternatives, and every matching event meets one", () => {
     const property = fc.property(filter, fc.array(event, { minLength: 8, maxLength: 8 }), (text, sample) => {
       const [tree, events] = [filterOf(text)!, sample.map((each) => examine(each))];
-      const matching = events.filter((each) => createMatcher([[tree, 1]])(each).length === 1);
+      const matching = events.filter((each) => createMatcher([[prepareFilter(tree), 1]])(each).length === 1);
       for (const missed of events.filter((each) => !matching.includes(each))) {
         const alternatives = findUnmet(tree, missed)!.map((each) => createEvaluator(toFilter(each)));
         expect(alternatives.some((meets) => meets(missed, 0))).toBe(false);

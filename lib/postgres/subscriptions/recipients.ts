@@ -3,7 +3,7 @@ import type pg from "pg";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
 import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
-import { selectionOf } from "#core/subscriptions/selection.ts";
+import { createSelectionCache, selectionOf } from "#core/subscriptions/selection.ts";
 import {
   type Destination,
   type PullDestination,
@@ -57,6 +57,8 @@ const LOCK_TIMEOUT = "2s";
  * so a list from another database, or from before a restore, cannot be taken for the current one.
  */
 let cache: { readonly version: string; readonly matcher: Matcher<Recipient> | undefined } | undefined;
+
+const prepareOperatorFilters = createSelectionCache();
 
 /** Tenants' filters and their total length. Parsing a long one for each batch would cost more than evaluating it. */
 let prepared = { byText: new Map<string, Evaluator>(), length: 0 };
@@ -136,7 +138,8 @@ async function operatorMatcher(tx: Tx, version: string): Promise<Matcher<Recipie
   const { rows } = await tx.query<Row>({
     text: `select ${COLUMNS} from delivery.subscription where tenant is null and deleted_at is null`,
   });
-  const matcher = rows.length === 0 ? undefined : createMatcher(rows.map((row) => [selectionOf(row), row]));
+  const filters = prepareOperatorFilters(rows);
+  const matcher = rows.length === 0 ? undefined : createMatcher(filters);
   cache = { version, matcher };
   return matcher;
 }
