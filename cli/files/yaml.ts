@@ -109,8 +109,9 @@ export function parseYaml(source: string, mayQuote = true): unknown {
 /** For a valid YAML text, returns what finds the line of a key or item. If there is none, it gives the nearest above it. */
 export function createLineFinder(source: string): (path: readonly string[]) => number {
   const text = withLineFeeds(source);
-  const { document } = parse(text);
+  let document: Document | undefined;
   return (path) => {
+    document ??= parse(text).document;
     let node: unknown = document.contents;
     let found = node;
     for (const step of path) {

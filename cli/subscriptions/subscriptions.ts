@@ -25,7 +25,7 @@ import {
   subscriptionName,
   WRITE_SCOPE,
 } from "../deliveries/subcommand.ts";
-import { warnOfFilter } from "./filter-warnings.ts";
+import { createFilterWarner } from "./filter-warnings.ts";
 import { warnOfUnorderedSources } from "../sources/ordering.ts";
 import { defineFileCommands } from "./apply/commands.ts";
 import { type ExtraSignatureOptions, readExtraSecret } from "./extra-signature.ts";
@@ -222,9 +222,9 @@ async function create(
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
   process.stderr.write(describeWarnings(shown.subscription!.name, shown.warnings));
-  await warnOfFilter(options, shown.subscription!.name, shown.subscription!.filter);
-  if (kind === "expect")
-    await warnOfFilter(options, shown.subscription!.name, shown.subscription!.expect!.filter);
+  const warnOfFilter = createFilterWarner(options);
+  await warnOfFilter(shown.subscription!.name, shown.subscription!.filter);
+  if (kind === "expect") await warnOfFilter(shown.subscription!.name, shown.subscription!.expect!.filter);
   await warnOfUnorderedSources(options, shown.subscription!);
   if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
 }
@@ -247,11 +247,12 @@ async function update(
   );
   await print([subscription!], describeSubscription(subscription!));
   process.stderr.write(describeWarnings(name, warnings));
+  const warnOfFilter = createFilterWarner(options);
   if (paths.includes("filter")) {
-    await warnOfFilter(options, name, subscription!.filter);
+    await warnOfFilter(name, subscription!.filter);
     await warnOfUnorderedSources(options, subscription!);
   }
-  if (paths.includes("expect.filter")) await warnOfFilter(options, name, subscription!.expect!.filter);
+  if (paths.includes("expect.filter")) await warnOfFilter(name, subscription!.expect!.filter);
   if (paths.includes("delay") || paths.includes("expect.within"))
     process.stderr.write("Deliveries that already wait keep their times.\n");
   process.stderr.write(describeKeptBacklog(current.subscription!, subscription!));

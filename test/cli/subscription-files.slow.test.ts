@@ -1,6 +1,9 @@
 import { execFileSync } from "node:child_process";
 import { createHmac, randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, request } from "node:http";
+import { type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Webhook } from "standardwebhooks";
@@ -487,4 +490,36 @@ test("a start time counts only at creation and survives an export, and a delay c
   expect(readFileSync(FILE, "utf8")).toContain("start_time: now-1h");
   expect((await apply(file(""))).stderr).toContain('- delay: "1d"');
   expect(await apply(file(", delay: 0"))).toMatchObject(NOTHING);
+});
+
+test("apply asks once about entries that are alike, and still finds each one that differs", async () => {
+  const calls: Record<string, number> = {};
+  await using proxy = createServer((incoming, outgoing) => {
+    const { url = "", method, headers } = incoming;
+    const name = url.split(/[/?]/)[2]!;
+    calls[name] = (calls[name] ?? 0) + 1;
+    incoming.pipe(
+      request(fixture.weir.baseUrl + url, { method, headers }, (response) =>
+        response.pipe(outgoing.writeHead(response.statusCode!, response.headers)),
+      ),
+    );
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  const counted = { WEIR_URL: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` };
+  const entry = (n: number, pull = "{}", id = n): string =>
+    `s${n}: {description: number ${n}, filter: 'type = alike.paid AND data.id = ${id}', pull: ${pull}}`;
+  const plain = [0, 1, 2, 3, 4].map((n) => entry(n));
+  const file = fileOf("alike", ...plain, entry(5, "{lease: 5m}"), entry(6));
+
+  const created = await apply(file, counted);
+  expect(created.stderr.match(/No public event type matches "alike.paid"/g)).toHaveLength(7);
+  expect(calls).toMatchObject({ CreateSubscription: 14, ListEventTypes: 1, ExportEvents: 1 });
+  expect(await apply(file, counted)).toMatchObject(NOTHING);
+  expect(calls).toMatchObject({ ValidateSubscriptionUpdate: 2 });
+
+  const changed = await apply(fileOf("alike", ...plain, entry(5), entry(6, "{}", 7)));
+  expect(changed.stdout.match(/(?<=^Changed ).*/gm)).toEqual([
+    "tenants/alike/subscriptions/s5",
+    "tenants/alike/subscriptions/s6",
+  ]);
 });

@@ -4,7 +4,7 @@ import { type ConnectionOptions, isTenant } from "../../command/connection.ts";
 import { toText } from "../../command/layout.ts";
 import { type PlanOptions, withPlanOptions } from "../../command/subcommand.ts";
 import { addTenantOption, type Context, handle, READ_SCOPE } from "../../deliveries/subcommand.ts";
-import { warnOfFilter } from "../filter-warnings.ts";
+import { createFilterWarner } from "../filter-warnings.ts";
 import { describeWarnings } from "../format.ts";
 import { warnOfUnorderedSources } from "../../sources/ordering.ts";
 import { applyPlan } from "./apply.ts";
@@ -90,12 +90,13 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
       ]),
   );
   process.stderr.write(toText(locate(warnings).map((warning) => `Warning: ${path}: ${warning}`)));
+  const warnOfFilter = createFilterWarner(options);
   for (const change of plan.changes) {
     if (change.action === "delete") continue;
     process.stderr.write(describeWarnings(change.name, change.warnings));
     if (change.action === "update" && change.before.filter === change.after.filter) continue;
     if (includesPath(change.wanted.hidden ?? [], ["filter"])) continue;
-    await warnOfFilter(options, change.name, change.after.filter);
+    await warnOfFilter(change.name, change.after.filter);
     await warnOfUnorderedSources(options, change.after);
   }
   return applyPlan(context, plan, "apply");

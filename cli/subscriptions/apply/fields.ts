@@ -59,8 +59,12 @@ export function writableFields(message: DescMessage): DescField[] {
   return message.fields.filter((field) => !hasBehavior(field, "OUTPUT_ONLY") && !IDENTITY.includes(field));
 }
 
+/** `getOption` decodes the option at every call, and each entry of a file asks hundreds of times. */
+const behaviors = new Map<DescField, FieldBehavior>();
+
 export function hasBehavior(field: DescField, behavior: keyof typeof FieldBehavior): boolean {
-  return getOption(field, field_behavior) === FieldBehavior[behavior];
+  if (!behaviors.has(field)) behaviors.set(field, getOption(field, field_behavior));
+  return behaviors.get(field) === FieldBehavior[behavior];
 }
 
 export function isDuration({ message }: DescField): boolean {

@@ -20,6 +20,7 @@ import {
   type Setting,
   settingsOf,
   SIGNING_SECRET,
+  WEBHOOK_URL,
   withValues,
 } from "./fields.ts";
 
@@ -85,7 +86,7 @@ type Report = (path: Path, description: string) => void;
 
 const NO_VALUE = "Its value is needed.";
 
-/** Compares the wanted subscriptions with Weir's, and has Weir validate each. It changes nothing. */
+/** Compares the wanted subscriptions with Weir's, and has Weir validate them. It changes nothing. */
 export async function planChanges(client: WeirDeliveryClient, request: PlanRequest): Promise<Plan> {
   const stored = new Map<string, Map<string, Subscription>>();
   for (const parent of request.owners) {
@@ -95,6 +96,7 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
 
   const changes: Change[] = [];
   const problems: Problem[] = [];
+  const unchanged = new Set<string>();
   for (const wanted of request.wanted) {
     const { parent, id } = wanted;
     const before = stored.get(parent)!.get(id);
@@ -106,7 +108,7 @@ export async function planChanges(client: WeirDeliveryClient, request: PlanReque
     if (before !== undefined) checkFixedSettings(wanted.subscription, before, report);
     if (found.length === 0) {
       const planned = before
-        ? planUpdate(client, wanted, before, updateSecrets, report)
+        ? planUpdate(client, wanted, before, updateSecrets, unchanged, report)
         : planCreation(client, wanted);
       const change = await planned.catch((error: unknown) => reportViolations(error, report));
       if (change !== undefined) changes.push(change);
@@ -131,11 +133,13 @@ async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise
   return { action: "create", name: after.name, wanted, after, warnings };
 }
 
+/** @param unchanged the {@link comparisonOf} each update so far that Weir found to change nothing. */
 async function planUpdate(
   client: WeirDeliveryClient,
   wanted: Wanted,
   before: Subscription,
   updateSecrets: boolean,
+  unchanged: Set<string>,
   report: Report,
 ): Promise<Change | undefined> {
   const { name, etag } = before;
@@ -149,6 +153,9 @@ async function planUpdate(
   });
   const settings = withValues(withStoredDefaults(wanted.subscription, before), kept);
   const subscription = { ...settings, name, etag };
+  const given = settingsOf(settings);
+  const comparison = comparisonOf(wanted.parent, was, given);
+  if (comparison !== undefined && unchanged.has(comparison)) return undefined;
   const { after, warnings, changesSecrets } = await validateUpdate(client, subscription);
   const is = settingsOf(after);
 
@@ -157,10 +164,9 @@ async function planUpdate(
     if (includesPath(isMissing, path) && !includesPath(wasMissing, path))
       report(path, `${NO_VALUE} The origin changes, and credentials do not move with it.`);
   }
-  const given = settingsOf(settings);
-  for (const [key, { path }] of given) {
-    if (!is.has(key)) report(path, "This has no effect with the other settings. Remove it, or change them.");
-  }
+  const ignored = [...given].filter(([key]) => !is.has(key));
+  for (const [, { path }] of ignored)
+    report(path, "This has no effect with the other settings. Remove it, or change them.");
   for (const [key, { path, isSecret }] of is) {
     if (isSecret && !given.has(key) && !includesPath(unavailable, path))
       report(path, "Weir has this secret, and would keep it. Name its variable, as in {env: NAME}.");
@@ -172,9 +178,27 @@ async function planUpdate(
     wasMissing.length === isMissing.length &&
     !changesSecrets &&
     !(updateSecrets && secretsOf(after).length > 0);
+  if (isSame && ignored.length === 0 && comparison !== undefined) unchanged.add(comparison);
   return isSame
     ? undefined
     : { action: "update", name, wanted: { ...wanted, subscription, unavailable }, before, after, warnings };
+}
+
+/**
+ * Identifies all that Weir's validation of an update depends on, so that one answer serves the entries of a file that differ only
+ * in their filters, descriptions and URLs' paths. Undefined if there are secrets, which only Weir can compare.
+ */
+function comparisonOf(parent: string, ...both: readonly ReadonlyMap<string, Setting>[]): string | undefined {
+  if (both.some((settings) => [...settings.values()].some(({ isSecret }) => isSecret))) return undefined;
+  const relevant = (key: string, value: unknown): unknown => {
+    if (both.some((settings) => settings.get(key)?.value !== value)) return value;
+    if (key === formatPath(WEBHOOK_URL)) return URL.parse(String(value))?.origin;
+    return key === "filter" || key === "description" ? null : value;
+  };
+  return JSON.stringify([
+    parent,
+    ...both.map((settings) => [...settings].map(([key, { value }]) => [key, relevant(key, value)])),
+  ]);
 }
 
 /** Whether both have an extra signature of one provider, with a secret of its own, which may have been rotated since. */

@@ -13,19 +13,37 @@ import { attributeOf, dataOf } from "#sdk/cloudevents/cloud-event.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type SearchService } from "#gen/weir/v1/search_pb.ts";
 
+/** The payloads that have been read, by the filter that found them. */
+export type Samples = Map<string, Promise<readonly JsonNode[]>>;
+const MAX_SAMPLES = 32;
+
+type Search = Pick<Client<typeof SearchService>, "exportEvents">;
+
 /**
  * Returns a warning if the newest events that a subscription's filter could match have its paths with another JSON type or
  * spelling. Rejects if the events cannot be read.
+ *
+ * @param samples lets the calls for many filters share what they read.
  */
 export async function findPayloadWarning(
-  search: Pick<Client<typeof SearchService>, "exportEvents">,
+  search: Search,
   text: string,
   { tenant, signal }: { readonly tenant: string | undefined; readonly signal: AbortSignal },
+  samples: Samples = new Map(),
 ): Promise<string | undefined> {
   const parsed = parseStoredFilter(text);
   if (!parsed.ok || parsed.value === undefined || costOf(parsed.value) === 0) return undefined;
   const ofTenant = tenant === undefined ? "" : `ext.tenant = ${quoteFilterValue(tenant)}`;
   const filter = and(printFilter(withoutPayload(parsed.value, false)), ofTenant, "time >= now-7d");
+  if (!samples.has(filter)) {
+    if (samples.size === MAX_SAMPLES) samples.clear();
+    samples.set(filter, readSample(search, filter, signal));
+  }
+  const payloads = await samples.get(filter)!;
+  return payloads.length === 0 ? undefined : describePayloadMismatch(parsed.value, payloads);
+}
+
+async function readSample(search: Search, filter: string, signal: AbortSignal): Promise<readonly JsonNode[]> {
   const done = new AbortController();
   try {
     // The first batch is the sample, so the server limits its size.
@@ -33,8 +51,8 @@ export async function findPayloadWarning(
       { filter },
       { signal: AbortSignal.any([signal, done.signal]) },
     ))
-      if (events.length > 0) return describePayloadMismatch(parsed.value, events.map(payloadOf));
-    return undefined;
+      if (events.length > 0) return events.map(payloadOf);
+    return [];
   } finally {
     done.abort();
   }
