@@ -4,13 +4,23 @@ import { checkOutReleased } from "../../test/support/programs/released.ts";
 import { choose, positive } from "../support/options.ts";
 import { alternate, printRatio } from "../support/rounds.ts";
 import { currentVersion, versionAt } from "../support/versions.ts";
+import { APPLY_NEW, APPLY_UNCHANGED } from "./apply.ts";
 import { type GrowthCase } from "./case.ts";
+import { CHANGE_OF_ONE } from "./change.ts";
+import { EQUAL_NUMBER, SHARED_CONDITION } from "./matching.ts";
 import { PYTHON_PUBLISH } from "./python-publish.ts";
 import { REDRIVE_AFTER_ERASURE } from "./redrive.ts";
+import { SEARCH_AMONG_LARGE } from "./search.ts";
 
 const CASES: Readonly<Record<string, GrowthCase>> = {
   redrive: REDRIVE_AFTER_ERASURE,
   python: PYTHON_PUBLISH,
+  search: SEARCH_AMONG_LARGE,
+  change: CHANGE_OF_ONE,
+  shared: SHARED_CONDITION,
+  numbers: EQUAL_NUMBER,
+  "apply-unchanged": APPLY_UNCHANGED,
+  "apply-new": APPLY_NEW,
 };
 
 /** Measures each case at two sizes, beside its plain counterpart. */

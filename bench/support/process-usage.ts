@@ -21,6 +21,11 @@ export function treeCpuSeconds(pid: number): number {
   return seconds([statOf(pid), ...children], [USER, SYSTEM, EXITED_CHILDREN_USER, EXITED_CHILDREN_SYSTEM]);
 }
 
+/** The CPU time of this process, and of its children that have exited. */
+export function ownCpuSeconds(): number {
+  return seconds([statOf(process.pid)], [USER, SYSTEM, EXITED_CHILDREN_USER, EXITED_CHILDREN_SYSTEM]);
+}
+
 /** The CPU time that all processes of the machine have used, with what the hypervisor has taken from it. */
 export function machineCpuSeconds(): number {
   const [user, nice, system, , , , , steal] = readFileSync("/proc/stat", "utf8")
