@@ -278,13 +278,16 @@ describe("a restart", () => {
     expect(await auditClean(clients)).toEqual({ stored: 32n, skipped: 0n });
   });
 
-  test("does not disturb an open tail, which shows each event once except those that were skipped", async () => {
-    shown.push(...(await tail.events(3)).map(positionOf));
-    const passed = [15, 16, 17, 18].map((offset) => `0:${offset}`);
+  test("ends an open tail only if it stores events behind it, and the tail can continue with those", async () => {
+    const { reason, metadata } = await rejectionOf(tail.events(1));
+    expect(reason).toBe("CURSOR_EXPIRED");
+    const start = { case: "cursor", value: metadata["oldest_cursor"]! } as const;
+    await using resumed = await openTail(clients, { start });
+    shown.push(...(await resumed.events(7)).map(positionOf));
     const all = [19, 13].flatMap((end, partition) =>
       Array.from({ length: end }, (_, at) => `${partition}:${at}`),
     );
-    expect(shown.toSorted()).toEqual(all.filter((position) => !passed.includes(position)).toSorted());
+    expect(shown.toSorted()).toEqual(all.toSorted());
   });
 
   test("with an invalid target reports every violation and stops nothing", async () => {
