@@ -121,7 +121,12 @@ describe("outboxes", () => {
     await button(page, "Discard all…").click();
     await expectText(page, "1 entry will be deleted permanently.");
     await screenshot(page, "outbox-discard");
-    await application.app.query(record, ["{}", "late", "late", JSON.stringify({ "Not Valid": "x" })]);
+    await application.app.query(record, [
+      "{}",
+      "late",
+      "late",
+      JSON.stringify({ ...AS_WATCHED, "Not Valid": "x" }),
+    ]);
     await expect.poll(() => application.count("poisoned")).toBe(2);
     await confirm(page, "discard", "Discard");
     const poisoned = async () => (await application.owner.query("select id from weir.poisoned")).rows;
