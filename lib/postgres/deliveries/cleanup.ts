@@ -31,7 +31,7 @@ import { extendByHolds, findHold } from "../restores/hold.ts";
 import { CHANGE, IS, IS_LEASE_EXPIRED, unindexed } from "../schema/delivery-states.ts";
 import { EXPECTS_FOLLOW_UPS } from "../schema/destination.ts";
 import { IS_IN_RANGE, QUEUE_RANGES } from "../schema/queue-starts.ts";
-import { IS_UNFINISHED, isInBacklogSince, OWN_START } from "../subscriptions/backlog.ts";
+import { IS_UNFINISHED, isKeyFreeSince, OWN_START } from "../subscriptions/backlog.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { expire } from "./expiry.ts";
@@ -160,14 +160,10 @@ export async function applyRetention(
     .limit(1);
   const inPage = and(gt(subscriptions.key, after), last && lte(subscriptions.key, last.key));
   const cutoff = `now() - ${await extendByHolds(db, retention.expiryMs)} * interval '1 ms'`;
-  const expired = inBacklogIndex(
-    `${isInBacklogSince(cutoff)} and queued_at < ${cutoff} and not ${IS.leased}`,
-  );
-  const expireBatch = async (locked: LockedQueue): Promise<number> =>
-    expire(locked, store, await selectBatch(locked, expired));
   // An overdue delivery stays until it is followed up or dismissed.
   const mayExpire = and(inPage, sql.raw(`not ${EXPECTS_FOLLOW_UPS}`));
-  await drain(db, await subscriptionsWith(db, expired, mayExpire), expireBatch, signal);
+  const found = await subscriptionsWith(db, inBacklogIndex(isUnfinishedSince(cutoff)), mayExpire);
+  await drain(db, found, expireInBatches(store, cutoff), signal);
 
   for (const old of [
     olderThan("DELIVERED", retention.deliveredMs),
@@ -186,6 +182,46 @@ export async function applyRetention(
     .delete(deliveryWorkers)
     .where(lt(deliveryWorkers.aliveUntil, sql`now()`));
   return last?.key ?? 0;
+}
+
+const isUnfinishedSince = (cutoff: string): string =>
+  `${IS_UNFINISHED} and ${OWN_START} < ${cutoff} and queued_at < ${cutoff} and not ${IS.leased}`;
+
+const BACKLOG_ORDER = sql.raw(`${OWN_START}, created_at`);
+
+/**
+ * Returns a step for {@link drain} that fails the deliveries that have been in the backlog since before `cutoff`. Those that waited
+ * behind a scheduled one stay, so each batch starts where the last one of its queue ended.
+ */
+function expireInBatches(store: EventSource, cutoff: string): (locked: LockedQueue) => Promise<number> {
+  const remaining = new Map<number, SQL>();
+  return async (locked) => {
+    const { key } = locked.subscription;
+    const batch = await orm(locked.tx)
+      .select({
+        ...QUEUED_DELIVERY,
+        createdAt: deliveries.createdAt,
+        start: sql.raw(OWN_START).mapWith(deliveries.createdAt),
+      })
+      .from(deliveries)
+      .where(and(eq(deliveries.subscription, key), sql.raw(isUnfinishedSince(cutoff)), remaining.get(key)))
+      // The next batch would skip a tie. Ties are limited, because only deliveries of one transaction have the same created_at.
+      .orderBy(sql`${BACKLOG_ORDER} fetch first ${sql.raw(String(BATCH))} rows with ties`);
+    const last = batch.at(-1);
+    if (last === undefined) return 0;
+    const times = [last.start, last.createdAt].map((time) => sql.param(time, deliveries.createdAt));
+    remaining.set(key, sql`(${BACKLOG_ORDER}) > ${times}`);
+    // One search for each key, because each search passes all that earlier batches have expired of its key.
+    const { rows } = await locked.tx.query<{ order_key: string }>({
+      text: `select order_key from (select $1::int4 as subscription, unnest($2::int8[]) as order_key) as delivery
+        where not ${isKeyFreeSince(cutoff)}`,
+      values: [key, [...new Set(batch.flatMap(({ orderKey }) => orderKey ?? []))]],
+    });
+    const held = new Set<bigint | null>(rows.map((row) => BigInt(row.order_key)));
+    const expired = batch.filter(({ orderKey }) => !held.has(orderKey));
+    await expire(locked, store, expired);
+    return Math.min(batch.length, BATCH);
+  };
 }
 
 /** No delivery ends before its creation, so the condition on created_at changes nothing but lets the index serve. */

@@ -37,11 +37,6 @@ export function isKeyFreeSince(time: string): string {
   return `(${KEY_NOT_BEFORE} > ${time}) is not true`;
 }
 
-/** SQL: a delivery has been in the backlog since before `time`. */
-export function isInBacklogSince(time: string): string {
-  return `${IS_UNFINISHED} and ${OWN_START} < ${time} and ${isKeyFreeSince(time)}`;
-}
-
 /** Telling whether a delivery waits behind a scheduled one means reading its row, so no more than this many are examined. */
 const MAX_EXAMINED = 100_000;
 

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 
+import pg from "pg";
+
 import { type Database } from "#postgres/db/pool.ts";
 import { PULL_SETTINGS } from "#postgres/deliveries/pull/queue.ts";
 
@@ -26,6 +28,8 @@ export interface BacklogDatabase extends AsyncDisposable {
   build(backlog: Backlog, size: number): Promise<RealSubscription>;
   /** Counts the rows and index entries of deliveries that `work` reads, and the rows that it updates. */
   count(work: () => Promise<unknown>): Promise<{ readonly read: number; readonly updated: number }>;
+  /** Begins a long-running transaction. Until it ends, each read that passes a finished delivery's index entry counts it. */
+  holdSnapshot(): Promise<AsyncDisposable>;
 }
 
 const LAST = "last";
@@ -83,6 +87,12 @@ export async function startBacklogDatabase(hasClock: boolean): Promise<BacklogDa
       await work();
       const after = await totals();
       return { read: after.read - before.read, updated: after.updated - before.updated };
+    },
+    async holdSnapshot() {
+      const client = new pg.Client(url);
+      await client.connect();
+      await client.query("begin isolation level repeatable read; select");
+      return { [Symbol.asyncDispose]: () => client.end() };
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };

@@ -2,6 +2,7 @@ import { beforeAll, expect, it } from "vitest";
 
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { applyRetention } from "#postgres/deliveries/cleanup.ts";
 import { parkBlocked } from "#postgres/deliveries/ordering.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { pull } from "#postgres/deliveries/pull/pull.ts";
@@ -14,6 +15,7 @@ import { PAIRS, PLAIN } from "./pairs.ts";
 /** Ten times as many take more than one batch of parking, coalescing or expiry. */
 const FEW = 250;
 const MANY = 10 * FEW;
+const DAY = 86_400_000;
 
 let backlogs: BacklogDatabase;
 beforeAll(async () => {
@@ -85,6 +87,42 @@ it("an order at most triples the rows that a worker's pass reads to expire the d
   }
   const unordered = await rowsOfPass(false);
   expect(await rowsOfPass(true)).toBeLessThanOrEqual(3 * unordered);
+});
+
+/** Makes the backlog 40 days old, and counts the rows that retention reads during a long-running transaction. */
+async function rowsOfRetention(): Promise<number> {
+  const { db } = backlogs;
+  // Batches of 700 have the same time, so that retention's own batches end in the middle of them.
+  await db.pool.query(`
+    update delivery.delivery set queued_at = now() - interval '40 d',
+      created_at = now() - interval '40 d' + (position - (select min(position) from delivery.delivery)) / 700 * interval '1 s'`);
+  await db.pool.query("vacuum delivery.delivery");
+  await using _ = await backlogs.holdSnapshot();
+  const retention = { expiryMs: 30 * DAY, deliveredMs: 99 * DAY, failedMs: 99 * DAY };
+  const { signal } = new AbortController();
+  return (await backlogs.count(() => applyRetention(db, createEventStore(db), retention, signal))).read;
+}
+
+it("an order at most triples the rows that retention reads to expire the backlog of one key", async () => {
+  async function rowsToExpire(ordered: boolean): Promise<number> {
+    await using real = await backlogs.build(hot({ ordered }), MANY);
+    const read = await rowsOfRetention();
+    expect(await real.count()).toEqual({ backlog: 0, scheduled: 0 });
+    return read;
+  }
+  const unordered = await rowsToExpire(false);
+  expect(await rowsToExpire(true)).toBeLessThanOrEqual(3 * unordered);
+});
+
+it("retention reads the deliveries behind a postponed one once, keeps them, and expires what follows", async () => {
+  for (const size of [FEW, MANY]) {
+    await using real = await backlogs.build(hot({ ordered: true }), size);
+    await real.receiver.begin(1, {}, []);
+    await real.receiver.postpone!("e0", Date.now() + DAY);
+    expect(await rowsOfRetention()).toBeLessThan(1.5 * size);
+    expect(await real.count()).toEqual({ backlog: 0, scheduled: size });
+    expect((await real.statuses()).get("last")).toBe("EXPIRED");
+  }
 });
 
 it.for([
