@@ -14,7 +14,7 @@ import { type GrowthCase } from "./case.ts";
 const GROUP = "bench.redrive";
 const FILL = "insert into consumer.dead_letter select * from saved";
 const ANALYZE = "analyze consumer.dead_letter";
-const WITH_STALE_STATISTICS = `${FILL} limit 100;
+const WITH_STALE_STATISTICS = `${FILL} limit 1;
   update consumer.dead_letter set erased_at = now(), resolved_at = now(), "offset" = -1 - "offset"; ${ANALYZE}; ${FILL}`;
 
 /** If every dead letter was erased when the table was analysed, the planner expects none that is not. */

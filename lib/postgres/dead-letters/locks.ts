@@ -5,7 +5,6 @@ import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type DeadLetterState, type IndexedDeadLetter } from "./dead-letters.ts";
 import { NAME_COLUMNS } from "./names.ts";
-import { IS_NOT_ERASED } from "./resolution.ts";
 
 /** A dead letter with its replay count and state at the time the replay was planned. */
 export interface PlannedDeadLetter extends DeadLetterIdentity {
@@ -22,17 +21,18 @@ const PLANNED = bulkRows<PlannedDeadLetter>({
   state: ["text", (row) => row.state],
 });
 
-// The lateral join looks up each row by its key. With a plain join, stale statistics can make PostgreSQL compare every row of
-// the table with every planned one. The statement is not prepared, because a plan for a small table would scan it for each row.
+// Each row is looked up as the first one from its key on, in an order that only the primary key has. With an equality, stale
+// statistics can make PostgreSQL read the whole group for each row. The statement is not prepared, because a plan for a small
+// table would do that too.
 const LOCK = `
 select n from (
   select * from ${PLANNED.unnest} with ordinality as planned (${PLANNED.names}, n) order by g collate "C", t collate "C", p, o
 ) as planned, lateral (
-  select from consumer.dead_letter
-  where group_id = g and topic = t and partition = p and "offset" = o and replays = r and ${IS_NOT_ERASED}
-    and (resolved_at is null or state <> 'UNRESOLVED')
-  for update
-) as locked`;
+  select group_id, topic, partition, "offset", replays, erased_at, resolved_at from consumer.dead_letter
+  where (group_id, topic, partition, "offset") >= (g, t, p, o) order by group_id, topic, partition, "offset" limit 1 for update
+) as locked
+where row(group_id, topic, partition, "offset", replays) is not distinct from row(g, t, p, o, r)
+  and erased_at is null and (resolved_at is null or state <> 'UNRESOLVED')`;
 
 /**
  * Locks dead letters until the transaction ends, and returns those that have not been replayed or resolved since they were planned.

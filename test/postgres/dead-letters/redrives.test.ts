@@ -243,4 +243,14 @@ test("a chunk reads only its own rows, although every dead letter was erased whe
       .reduce((sum, each) => sum + each);
     expect.soft(rows, name).toBeLessThanOrEqual(2 * chunk);
   }
+
+  // After a single row, every index that begins with the group looks as selective as the primary key.
+  await db.pool.query(`truncate consumer.dead_letter;
+    ${insert(1, 1, "now()")}; analyze consumer.dead_letter; ${insert(101, 10_000, "null")}`);
+  const scans = (await plansOf(db, [statements.lock])).filter(
+    (node) => node["Relation Name"] === "dead_letter",
+  );
+  expect(scans).toMatchObject([
+    { "Index Name": "dead_letter_pkey", "Actual Rows": 1, "Actual Loops": chunk },
+  ]);
 });

@@ -218,7 +218,7 @@ describe("a replay", () => {
         ...Array.from({ length: 6 }, run),
       ]);
       const waiting = `select from pg_stat_activity
-      where datname = current_database() and wait_event_type = 'Lock' and query like '%) as locked'`;
+      where datname = current_database() and wait_event_type = 'Lock' and query like '%) as locked%'`;
       await expect.poll(() => sql(suite.weir, waiting), soon).toHaveLength(7);
       await rowLocks.release();
       const [redrive, ...runs] = await started;
