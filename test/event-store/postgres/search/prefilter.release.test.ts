@@ -144,7 +144,7 @@ test("every prefiltered page is correct, for any order and time range", async ()
   const joined = fc.tuple(fc.constantFrom("AND", "AND NOT", "OR"), fc.oneof(conditions, bounds));
   const texts = fc
     .tuple(conditions, fc.array(joined, { maxLength: 2 }))
-    .map((parts) => parts.flat(2).join(" "));
+    .map(([first, rest]) => rest.reduce((text, [op, next]) => `(${text}) ${op} ${next}`, first));
   const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
   await fc.assert(
     fc.asyncProperty(texts, orders, fc.nat(), async (text, order, position) => {
