@@ -4,7 +4,7 @@ import { sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { IS } from "../schema/delivery-states.ts";
+import { IS, unindexed } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { type QueueLock, withQueue } from "../subscriptions/queue.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
@@ -28,14 +28,22 @@ const RECORDING_MS = 2_000;
 /** Passes overlap by this much, which covers the wait for requests, and transactions that commit late. */
 const OVERLAP_MS = 120_000;
 
+/** What widens a search for the deliveries that are too old. */
+interface Search {
+  /** Set by a pass over all subscriptions. */
+  readonly sinceLastPassMs?: number;
+  /** Order keys that have no request in flight. */
+  readonly idleKeys?: readonly bigint[];
+}
+
 // Selects a batch of the deliveries that are too old. While a worker has leased the queue, a request that
-// began in time may still succeed, so the request's timeout is added to the maximum age.
+// began in time may still succeed, so the cutoff adds the request's timeout to the maximum age.
 //
 // The branches of the union find:
-// 1. Deliveries whose `age_from` is before the cutoff.
+// 1. Deliveries whose `age_from` is before the cutoff, and those of idle keys that have passed the maximum age itself.
 // 2. Ordered deliveries that will be too old when they are next due, because the maximum age was lowered. Only a pass
 //    searches them, and only if the subscription has changed, or a recovery has run, in the `span` since the last pass.
-const tooOld = (key: string, sinceLastPassMs: number | undefined): string => `
+const tooOld = (key: string, { sinceLastPassMs, idleKeys = [] }: Search): string => `
 select old.id from (
   select key, ordered, max_age, updated_at > now() - span or exists (
       select from delivery.recovery where recovery.subscription = key and recovery.updated_at > now() - span) as has_changed,
@@ -48,7 +56,9 @@ select old.id from (
   where key = ${key} and ${HAS_MAX_AGE} offset 0
 ) as limits, lateral (
   (select id from delivery.delivery
-    where subscription = key and finished_at is null and age_from < cutoff and not ${IS.leased} order by age_from)
+    where subscription = key and finished_at is null and not ${IS.leased}
+      and age_from < ${idleKeys.length === 0 ? "cutoff" : "statement_timestamp() - max_age"}
+      and ${unindexed(`age_from < cutoff or order_key = any('{${idleKeys.join()}}')`)} order by age_from)
   union all
   (select id from delivery.delivery
     where ${sinceLastPassMs !== undefined} and ordered and has_changed and subscription = key and ${IS.waiting} and due_at > statement_timestamp()
@@ -87,9 +97,9 @@ export async function findTooOld(
   tx: Tx,
   store: EventSource,
   key: number,
-  sinceLastPassMs?: number,
+  search: Search = {},
 ): Promise<readonly DeliveryUpdate[]> {
-  const ids = sql.raw(tooOld(String(key), sinceLastPassMs));
+  const ids = sql.raw(tooOld(String(key), search));
   const found = await orm(tx)
     .select(QUEUED_DELIVERY)
     .from(deliveries)
@@ -111,12 +121,12 @@ export async function applyMaxAges(
 ): Promise<boolean> {
   const { rows } = await db.pool.query<{ key: number }>(`
     with recursive ${QUEUE_FRONTS}
-    select subscription as key from front, lateral (${tooOld("front.subscription", sinceLastPassMs)} limit 1) as first`);
+    select subscription as key from front, lateral (${tooOld("front.subscription", { sinceLastPassMs })} limit 1) as first`);
   let isComplete = true;
   for (const { key } of rows) {
     if (signal.aborted) return false;
     const count = await withQueue(db, key, async (locked) =>
-      applyUpdates(locked, await findTooOld(locked.tx, store, key, sinceLastPassMs)),
+      applyUpdates(locked, await findTooOld(locked.tx, store, key, { sinceLastPassMs })),
     );
     if (count === EXPIRY_BATCH) isComplete = false;
     wakeQueues(db, [key]);

@@ -166,6 +166,30 @@ it.each([
   expect(await queue.states()).toEqual([state]);
 });
 
+it("an ordered webhook expires a key's whole backlog at once, but waits for another key's request", async () => {
+  const queue = await subscribe(MAX_AGE, { ordered: true, destination: WEBHOOK });
+  const justTooOld = MAX_AGE + 1_000;
+  await queue.store({ a: justTooOld, b: justTooOld, c: justTooOld, fresh: 0, other: justTooOld });
+  await suite.db.pool.query(
+    "update delivery.delivery set order_key = order_key # 1 where subscription = $1 and event_id = 'other'",
+    [queue.key],
+  );
+  const { lease } = (await claimQueues(suite.db, WORKER, [queue.key]))[0]!;
+  const store = createEventStore(suite.db);
+  const [read] = await readDue(suite.db.pool, store, [{ key: queue.key, limit: 1, from: FRONT, skip: [] }]);
+  const report = { lease, release: false, updates: read!.undeliverable };
+  await transaction(suite.db, (tx) =>
+    recordDispatches(tx, [report], { ...WORKER, store, wait: true, tenantLimits: DEFAULT_TENANT_LIMITS }),
+  );
+  expect(await queue.states()).toEqual([
+    "a EXPIRED",
+    "b EXPIRED",
+    "c EXPIRED",
+    "fresh PENDING",
+    "other PENDING",
+  ]);
+});
+
 it("an ordered key goes on when a new maximum age ends before its scheduled retry", async () => {
   const queue = await subscribe(undefined, { ordered: true });
   await queue.store({ a: 0, b: 0 });

@@ -142,12 +142,13 @@ async function expireBlocked(
   store: EventSource,
   queues: readonly QueueUpdates[],
 ): Promise<number | undefined> {
-  const queue = queues.find(({ updates }) =>
-    updates.some((update) => update.delivery.orderKey !== null && isExpiry(update)),
-  );
+  // A key's request is always for its first delivery, so a key whose first one has just expired has none.
+  const idleKeysOf = ({ updates }: QueueUpdates): bigint[] =>
+    updates.filter(isExpiry).flatMap(({ delivery }) => delivery.orderKey ?? []);
+  const queue = queues.find((each) => idleKeysOf(each).length > 0);
   if (queue === undefined) return undefined;
   const { subscription } = queue;
-  const updates = await findTooOld(tx, store, subscription.key);
+  const updates = await findTooOld(tx, store, subscription.key, { idleKeys: idleKeysOf(queue) });
   return (await applyToQueues(tx, [{ subscription, updates }])) === EXPIRY_BATCH
     ? subscription.key
     : undefined;
