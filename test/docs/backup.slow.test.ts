@@ -41,7 +41,7 @@ const env = {
 };
 
 function block(has: string): string {
-  const blocks = ["docs/operating/backup.md", "docs/operating/restore.md"].flatMap(blocksOf);
+  const blocks = blocksOf("docs/operating/restore.md");
   // The full checklist comes after the short form, which has some of the same commands.
   const { text } = blocks.findLast((each) => each.language === "sh" && each.text.includes(has))!;
   return text.replaceAll("weir.persist.v1", env.WEIR_PERSIST_GROUP);

@@ -42,7 +42,6 @@ export const INSTALLATION_EXAMPLES: Readonly<Record<string, readonly Example[]>>
       "store clean",
     ),
   ],
-  "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operating/restore.md": [
     // The short form is run by test/docs/tutorials.release.test.ts.
     { runBy: "test/docs/backup.slow.test.ts" },

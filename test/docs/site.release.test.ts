@@ -36,7 +36,7 @@ const QUERIES: readonly (readonly [string, readonly string[]])[] = [
   ["exactly once", ["docs/guides/inbox.md"]],
   ["idempotency key", ["docs/guides/ingest.md", "docs/reference/ingest.md"]],
   ["environment variables", ["docs/reference/settings.md"]],
-  ["backup restore", ["docs/operating/backup.md", "docs/operating/restore.md"]],
+  ["backup restore", ["docs/operating/restore.md", "docs/reference/restores.md"]],
   ["upgrade", ["docs/operating/upgrading.md"]],
   ["prometheus metrics", ["docs/reference/telemetry.md", "docs/operating/deploy.md"]],
   ["rotate api key", ["docs/operating/authentication.md"]],
@@ -142,7 +142,7 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
     ["Kysely inbox", ["docs/guides/inbox.md", "docs/reference/inbox.md"]],
     ["max attempts", ["docs/guides/deliveries.md", "docs/reference/delivery-limits.md"]],
     ["poison message", ["docs/guides/deliveries.md", "docs/reference/pull-limits.md"]],
-    ["point in time recovery", ["docs/operating/backup.md"]],
+    ["point in time recovery", ["docs/operating/restore.md"]],
     ["graceful shutdown", ["docs/guides/running-a-consumer.md"]],
     [
       "dead letter queue",

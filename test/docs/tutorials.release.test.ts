@@ -214,7 +214,7 @@ async function restore({ first, second, administer }: Reader, lost: Job): Promis
   await lost.interrupt();
   await administer("drop database weir with (force); create database weir owner weir;");
 
-  const [load, serve, release] = blocksOf("docs/operating/restore.md").map(({ text }) => text);
+  const [, load, serve, release] = blocksOf("docs/operating/restore.md").map(({ text }) => text);
   expect(await second.run(load!)).toContain("outboxes/shop: 2 pending again");
   await first.start(serve!).shows("…Listening…");
   expect(await second.run(release!)).toContain("The hold has ended.");

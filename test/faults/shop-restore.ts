@@ -31,7 +31,7 @@ export async function backUpAndRestore(platform: Platform, orders: number): Prom
   using folder = mkdtempDisposableSync(join(tmpdir(), "weir-backup-"));
   await using application = openPool(applicationUrl, 1);
   const sh = (script: string) => runAsOperator(platform, script, folder.path);
-  const blocks = ["docs/operating/backup.md", "docs/operating/restore.md"].flatMap(blocksOf);
+  const blocks = blocksOf("docs/operating/restore.md");
   // The full checklist comes after the short form, which has some of the same commands.
   const follow = (has: string) =>
     sh(blocks.findLast(({ language, text }) => language === "sh" && text.includes(has))!.text);
