@@ -141,7 +141,7 @@ describe.skipIf(!HAS_CHROMIUM)("the manual as a site, under a base path", { time
   test.each([
     ["Kysely inbox", ["docs/guides/inbox.md", "docs/reference/inbox.md"]],
     ["max attempts", ["docs/guides/deliveries.md", "docs/reference/delivery-limits.md"]],
-    ["poison message", ["docs/guides/deliveries.md", "docs/reference/pull-limits.md"]],
+    ["poison message", ["docs/guides/deliveries.md", "docs/reference/consumers.md"]],
     ["point in time recovery", ["docs/operating/restore.md"]],
     ["graceful shutdown", ["docs/guides/running-a-consumer.md"]],
     [

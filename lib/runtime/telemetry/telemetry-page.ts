@@ -113,7 +113,7 @@ extensions of the same names.
 - By default, a request with a traceparent is recorded if its sampled flag is set. \`WEIR_TRACE_SAMPLING\` or
   \`OTEL_TRACES_SAMPLER\` decides for other requests. The relay, Weir's attempts and a pull consumer's calls only continue a trace, and never start a new trace.
 - An attempt joins its event's trace however late it is made, also in a recovery. A test request has no attempt span. The span of a
-  pulled delivery is [made by the SDK](sdk.md#the-spans-of-a-consumer), in the consumer's process.
+  pulled delivery is [made by the SDK](consumers.md#the-spans-of-a-consumer), in the consumer's process.
 - A receiver's \`traceparent\` always has the event's trace id. If the attempt is recorded, it names the attempt's span, so it differs
   in each retry. Otherwise it is the value that was stored with the event. A tenant's subscription has spans, but is sent no \`traceparent\`.
   The event's own extensions never change.

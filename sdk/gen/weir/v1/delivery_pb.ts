@@ -1867,7 +1867,8 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
 
   /**
    * Lets Weir begin the client's next long poll as it responds, so that handovers continue between two calls. Use a new
-   * random number for each call, and only after a response with may_keep_wait. If the call fails, abandon this id too.
+   * random number for each call, and only after a response with may_keep_wait. If the call fails, abandon this id too,
+   * in a separate call.
    *
    * @generated from field: int64 next_wait_id = 15;
    */
@@ -1980,7 +1981,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
   /**
    * True if Weir keeps a long poll open under the request's next_wait_id for 250 ms. To resume the long poll, make a
    * wait_only call with that id as both wait_id and abandoned_wait_id. If that call reaches another server, the long
-   * poll's deliveries are released at once.
+   * poll's deliveries are released at once. Make that call immediately, and acknowledge with AckDeliveries instead.
    *
    * @generated from field: bool wait_kept = 13;
    */
