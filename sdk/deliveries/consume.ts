@@ -19,8 +19,7 @@ import { createScheduler } from "./scheduler.ts";
 import { createTasks } from "./task.ts";
 
 // The consumer. It pulls deliveries, calls a handler with them, and tells Weir the results. `consume` and `consumeBatch` are the
-// same consumer: a single event is a batch of one. docs/internals/walkthroughs/consume.md follows one from its start to its stop.
-// This file connects three parts:
+// same consumer: a single event is a batch of one. This file connects three parts:
 //
 // - The pull loop fetches deliveries, and makes a long poll when none is due (pull-loop.ts). It also asks for
 //   handovers (wait-ids.ts).

@@ -9,7 +9,7 @@ import { type Finding, type Judgement } from "../status/finding.ts";
 
 // This folder connects the status checks (../status/) to alerts. The watch passes on what each round of checks has found,
 // and lib/core/alerts/tracking.ts decides what to announce. An alert cannot report that alerting itself is broken, so
-// the watch also notes that for /statusz (route.ts). docs/internals/walkthroughs/alert.md follows one alert.
+// the watch also notes that for /statusz (route.ts).
 
 /** Turns this server's judgements into `weir.problem.*` events. */
 export interface AlertWatch {

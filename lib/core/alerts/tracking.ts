@@ -14,7 +14,7 @@ import {
 
 // This folder decides which alerts to send, so that the last message about each resource is true. It does no I/O:
 // server/alerts/watch.ts supplies what the status checks have found, and lib/postgres/alerts/tracking.ts stores the
-// result. docs/internals/walkthroughs/alert.md follows one alert. Times are milliseconds since 1970.
+// result. Times are milliseconds since 1970.
 //
 // An "observation" is what one server found in one round of checks. `track` applies it to the findings that are
 // remembered from earlier rounds (state.ts), in three steps:

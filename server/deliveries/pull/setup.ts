@@ -14,7 +14,7 @@ import { createPullTransactions, pullCapacityReached } from "./transactions.ts";
 import { createReleaseTask } from "./undelivered-handovers.ts";
 import { createPullWakeups } from "./wakeups.ts";
 
-// This folder serves pull clients, and docs/internals/walkthroughs/pull.md follows one pull through it. Leases are kept in
+// This folder serves pull clients, and docs/internals/decisions/pulls.md gives the reasons for its design. Leases are kept in
 // PostgreSQL, so each call of a client can go to any server. A call passes through these files:
 //
 // - methods.ts has the RPCs, and requests.ts validates and decodes their requests.
