@@ -57,6 +57,7 @@ describe("methodAccess", () => {
       BatchCreateEvents: "events.write",
       StreamEvents: "events.write",
       ValidateEvent: "events.write",
+      AggregateEvents: "events.read",
       GetEventChain: "events.read",
       GetEventJourney: "events.read",
       SearchEvents: "events.read",

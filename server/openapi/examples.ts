@@ -25,6 +25,7 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   ValidateEvent: { event: EVENT },
   SearchEvents: { filter: FILTER, pageSize: 10 },
   ExportEvents: { filter: FILTER },
+  AggregateEvents: { filter: FILTER, groupBy: ["day"], sum: "data.amount" },
   TailEvents: { filter: FILTER },
   UpdateEventType: {
     eventType: { name: "eventTypes/TYPE", description: "A customer placed an order." },

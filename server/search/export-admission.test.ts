@@ -21,7 +21,7 @@ test("tenants that are slow to take their events keep no other export from readi
   await start("a", call.signal);
   const [next] = await Promise.all(Array.from("bcdefgh", (tenant) => start(tenant)));
   expect((await next!.next()).value).toBe(2);
-  await expect(start("i")).rejects.toThrow("Too many concurrent exports.");
+  await expect(start("i")).rejects.toThrow("Too many concurrent exports and aggregations.");
   call.abort();
   await start("i");
   using operator = await admit("operator", FREE, signal);
@@ -35,7 +35,7 @@ test("an export that has begun waits for its turn for as long as it takes", { ta
   const operator = await admit("operator", FREE, signal);
   const next = reader.next();
   const late = (await admit({ tenant: "b" }, FREE, signal)).inTurn(batches())[Symbol.asyncIterator]();
-  await expect(late.next()).rejects.toThrow("Too many concurrent exports.");
+  await expect(late.next()).rejects.toThrow("Too many concurrent exports and aggregations.");
   operator[Symbol.dispose]();
   expect((await next).value).toBe(2);
 });

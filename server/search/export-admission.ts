@@ -75,7 +75,7 @@ function capacityReached(): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "STREAM_CAPACITY",
-    message: "Too many concurrent exports. Retry after one has finished.",
+    message: "Too many concurrent exports and aggregations. Retry after one has finished.",
     metadata: { setting: "WEIR_SEARCH_EXPORTS" },
     retryAfterMs: RETRY_AFTER_MS,
   });

@@ -1,14 +1,16 @@
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
+import { hasErasedItems } from "#postgres/erasures/list.ts";
 import { openPool, READING, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createExportAdmission } from "./export-admission.ts";
+import { findKeptSince } from "./kept-since.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 import { waitForStoring } from "./wait-for-storing.ts";
 
-/** Reads stored events: search, export, overview, and the journey of an event (../journey). */
+/** Reads stored events: search, export, aggregation, overview, and the journey of an event (../journey). */
 export function searchFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, schema, readDatabase: database } = context;
   const { concurrency, queue, queueWaitMs, exports } = config.search;
@@ -25,6 +27,8 @@ export function searchFeature(context: ServerContext): FeatureParts {
     semaphore,
     admitExport: createExportAdmission(exports, tenantsOnly),
     waitForStoring: (signal) => waitForStoring(context, signal),
+    mayHaveErased: (signal) => hasErasedItems(database, signal),
+    keptSince: (_, signal) => findKeptSince(store, context.persist.topic, signal),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,

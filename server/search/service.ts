@@ -2,9 +2,9 @@ import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseEventName } from "#core/event-name.ts";
 import { PREVIEW_BYTES } from "#core/search/preview.ts";
 import { type EventKey } from "#core/store/lookup.ts";
-import { type EventSearch, type ScanQuery } from "#core/store/search.ts";
+import { type ScanQuery } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
-import { isLimited } from "#core/tenants/visibility.ts";
+import { seesAllEvents } from "#core/tenants/visibility.ts";
 import { type GetEventRequest, type SearchService } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type ServerContext } from "../context.ts";
@@ -16,8 +16,8 @@ import { notStored } from "../journey/not-found.ts";
 import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readPageSize } from "../rpc/fields/pages.ts";
+import { aggregateEvents, type AggregateOptions } from "./aggregate.ts";
 import { exportMessages } from "./export.ts";
-import { type AdmitExport } from "./export-admission.ts";
 import { readQuery } from "./query.ts";
 import { createReadRunner, type ReadsOptions } from "./reads.ts";
 import { readSummaries, summarize } from "./summaries.ts";
@@ -25,19 +25,12 @@ import { workOf } from "../tenants/work.ts";
 import { fromMicros, shownTo, toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
 
 /** Dependencies of SearchService. */
-export interface SearchServiceOptions extends ReadsOptions, Pick<ServerContext, "viewerOf" | "mapError"> {
+export interface SearchServiceOptions
+  extends ReadsOptions, AggregateOptions, Pick<ServerContext, "mapError"> {
   /** Read-only. Has the rest of an event's journey. */
   readonly database: Database;
   /** Uses the connections of `database`. */
   readonly store: EventReader;
-  /** Has connections of its own. */
-  readonly exportStore: EventSearch;
-  /** Limits concurrent exports: one permit per connection of `exportStore`. */
-  readonly admitExport: AdmitExport;
-  /** Resolves to whether the events that have been accepted so far were stored within a few seconds. */
-  readonly waitForStoring: (signal: AbortSignal) => Promise<boolean>;
-  /** The time budget of requests with allow_partial. */
-  readonly budgetMs: number;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   /** The events topic and the consumer group that stores it, for GetEventJourney. */
@@ -110,6 +103,8 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
     getEventChain: createGetEventChain(parts),
     waitForEvent: createWaitForEvent(parts),
 
+    aggregateEvents: (request, context) => aggregateEvents(options, request, context, wantsJson(context)),
+
     async *exportEvents(request, context) {
       const viewer = await viewerOf(context);
       const fields = createRequestFields();
@@ -119,8 +114,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       try {
         using turns = await admitExport(viewer.share, workOf(context), signal);
         // The backlog would tell a restricted reader about events that it may not see.
-        const readsAll = !isLimited(viewer.visibility) && viewer.visibility.tenant === undefined;
-        const waits = request.waitForStoring && request.pageToken === "" && readsAll;
+        const waits = request.waitForStoring && request.pageToken === "" && seesAllEvents(viewer.visibility);
         if (waits && !(await options.waitForStoring(signal))) yield { storingBehind: true };
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
         const read = (rest: ScanQuery) => turns.inTurn(exportStore.export({ ...rest, budgetMs }, signal));

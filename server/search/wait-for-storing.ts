@@ -5,7 +5,9 @@ import { type ServerContext } from "../context.ts";
 import { abortable } from "../http/deadlines.ts";
 
 const MAX_WAIT_MS = 5_000;
-const POLL_MS = 200;
+/** Storing usually takes a few milliseconds, so the pauses start short and double. */
+const FIRST_POLL_MS = 4;
+const MAX_POLL_MS = 200;
 
 /** Waits until the checkpoints pass the log's current end. Returns false after five seconds, or if the log is unavailable. */
 export async function waitForStoring(context: ServerContext, signal: AbortSignal): Promise<boolean> {
@@ -15,7 +17,7 @@ export async function waitForStoring(context: ServerContext, signal: AbortSignal
 
   async function poll(): Promise<true> {
     const committed = await admin.committedOffsets(group, topic);
-    for (let targets; ; await sleep(POLL_MS, undefined, { signal: limit })) {
+    for (let targets, pauseMs = FIRST_POLL_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_POLL_MS)) {
       // The checkpoints are read first, because a checkpoint past the log's end would seem to belong to another log.
       const checkpoints = await listCheckpoints(context.adminDatabase, group);
       const ranges = await admin.logRanges(topic);
@@ -26,6 +28,7 @@ export async function waitForStoring(context: ServerContext, signal: AbortSignal
         return next !== undefined && next >= target.end;
       });
       if (isStored) return true;
+      await sleep(pauseMs, undefined, { signal: limit });
     }
   }
 

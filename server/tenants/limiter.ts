@@ -228,7 +228,8 @@ export function createTenantLimiter(
         const permit = await semaphore.acquire(served);
         if (permit === undefined) throw tenantLimitReached(limit, concurrency, 1_000);
         onAbort(served, () => permit[Symbol.dispose]());
-        if (isRead) {
+        // An aggregation pays for each of its steps, as an export does.
+        if (isRead && method !== SearchService.method.aggregateEvents) {
           const startedAt = now();
           onAbort(served, () => meter.record({ readMs: now() - startedAt }));
         }

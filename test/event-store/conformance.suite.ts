@@ -1,5 +1,6 @@
 import { describe } from "vitest";
 
+import { testAggregates } from "./aggregates.suite.ts";
 import { testChains } from "./chains.suite.ts";
 import { testErasedVisibility, testErasing } from "./erasing.suite.ts";
 import { type StoreUnderTest } from "../support/event-store/fixture.ts";
@@ -23,6 +24,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     lookups: testLookups,
     pages: testPages,
     searches: testSearches,
+    aggregates: testAggregates,
     payloads: testPayloads,
     log: testLog,
     types: testTypes,

@@ -212,23 +212,29 @@ async function answersOfA(name: string, references: References): Promise<readonl
   return answers;
 }
 
-test("events.read:TYPE opens only the methods that search, get, export and follow", async () => {
+test("events.read:TYPE opens only the methods that search, get, export, aggregate and follow", async () => {
   const narrow = { ...a, token: await weir.token({ scope: `events.read:${PUBLIC_TYPE}` }) };
   const open: string[] = [];
   for (const method of METHODS)
     if (!(await answer(narrow, method, {})).includes("SCOPE_MISSING")) open.push(method.name);
-  expect(open.toSorted()).toEqual(["ExportEvents", "GetEvent", "SearchEvents", "TailEvents"]);
+  expect(open.toSorted()).toEqual([
+    "AggregateEvents",
+    "ExportEvents",
+    "GetEvent",
+    "SearchEvents",
+    "TailEvents",
+  ]);
 });
 
 const VIEWERS = [{ parent: "tenants/tenant-a" }, { types: [PUBLIC_TYPE] }];
 
-test.each(VIEWERS)("a viewer of %j can call only SearchEvents, GetEvent and TailEvents", async (kind) => {
+test.each(VIEWERS)("a viewer of %j can only search, get, aggregate and tail", async (kind) => {
   const { secret } = await operator.tenants.createViewerToken({ ...kind, filter: "id:*" });
   const allowed: string[] = [];
   for (const method of METHODS)
     if (!(await answer({ ...a, token: secret }, method, {})).includes("TENANT_TOKEN_DENIED"))
       allowed.push(method.name);
-  expect(allowed.toSorted()).toEqual(["GetEvent", "SearchEvents", "TailEvents"]);
+  expect(allowed.toSorted()).toEqual(["AggregateEvents", "GetEvent", "SearchEvents", "TailEvents"]);
   const post = { method: "POST", headers: { authorization: `Bearer ${secret}` } };
   expect((await fetch(`${weir.baseUrl}/v1/events`, post)).status).toBe(403);
 });

@@ -63,6 +63,11 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
   GetEventType: (r) => each("name", [`eventTypes/${PUBLIC_TYPE}`, `eventTypes/${r.privateType}`]),
   SearchEvents: search,
   ExportEvents: search,
+  AggregateEvents: (r) =>
+    each("filter", [`ext.tenant = "${r.tenant}"`, `type = "${r.privateType}"`], {
+      groupBy: ["id"],
+      latest: true,
+    }),
   GetEvent: event,
   GetEventChain: event,
   GetEventJourney: event,

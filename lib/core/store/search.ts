@@ -1,3 +1,5 @@
+import { type Aggregation } from "../aggregate/aggregation.ts";
+import { type AggregatePlan } from "../aggregate/query.ts";
 import { occurredAt } from "../event-time.ts";
 import { type EventSummary, type StoredEvent } from "../event.ts";
 import { type TimeBounds } from "../filter/time-bounds.ts";
@@ -27,6 +29,15 @@ export interface EventSearch {
    * budget, a slow scan reports its progress in batches that may be empty.
    */
   export(query: ScanQuery, signal?: AbortSignal): AsyncIterable<Page<StoredEvent>>;
+  /**
+   * Adds each match once to an aggregation, which the last step has. Each step is limited, and runs when the one before
+   * has been consumed. It yields to the event loop every few milliseconds.
+   *
+   * @throws AggregateLimitError if the matches exceed a limit.
+   */
+  aggregate(query: AggregateQuery, signal?: AbortSignal): AsyncIterable<AggregateStep>;
+  /** Yields the matches that are at some cursors, with payloads, in any order, in batches as `export` does. */
+  eventsAt(query: CursorsQuery, signal?: AbortSignal): AsyncIterable<readonly StoredEvent[]>;
   /** Counts the matches, up to `limit`. */
   count(query: OrderedQuery & { readonly limit: number }, signal?: AbortSignal): Promise<Covered<number>>;
   /** Returns each field's most frequent values, ignoring the conditions on that field alone (`withoutField`). */
@@ -130,6 +141,25 @@ export interface Page<Event> {
 
 /** The limits of a batch of {@link EventSearch.export}. Its last payload may end beyond `bytes`. */
 export const EXPORT_BATCH = { events: 256, bytes: 4_194_304 } as const;
+
+/** The input of {@link EventSearch.aggregate}. With a budget, a slow scan takes a step in about that time. */
+export interface AggregateQuery extends Omit<OrderedQuery, "order"> {
+  readonly plan: AggregatePlan;
+}
+
+/** How far an aggregation has come, or its result. Clients see the progress, so it must not depend on hidden events. */
+export type AggregateStep =
+  | {
+      /** At least this many matches were added. */ readonly count: number;
+      /** The time that a scan has reached, newest first. */ readonly searchedTo?: bigint | undefined;
+    }
+  | { readonly aggregation: Aggregation };
+
+/** The input of {@link EventSearch.eventsAt}. */
+export interface CursorsQuery extends SearchQuery {
+  readonly visibility: Visibility;
+  readonly cursors: readonly Cursor[];
+}
 
 /** A summary and the events that it covers. */
 export interface Covered<T> {

@@ -62,6 +62,11 @@ export function isLimited(visibility: Visibility): visibility is LimitedVisibili
   return "only" in visibility;
 }
 
+/** Whether a reader sees every event. Only then may it learn facts about all of them, such as the backlog. */
+export function seesAllEvents(visibility: Visibility): boolean {
+  return !isLimited(visibility) && visibility.tenant === undefined;
+}
+
 /** A tenant sees an event only if it is theirs and its type is public. */
 export function isVisible(
   event: Pick<CloudEvent, "type" | "extensions">,

@@ -7,6 +7,7 @@ import { type Cluster } from "./cluster.ts";
 import { areStored, countStored } from "./log/positions.ts";
 import { offsetsOfNewest, offsetsSince, readLog } from "./log/read.ts";
 import { findAt, findByName, getEvent, timesOf, labelsOf } from "./lookup.ts";
+import { aggregateEvents, eventsAt } from "./search/aggregate.ts";
 import { countFacets } from "./search/facets.ts";
 import { listTypes, readOverview } from "./search/overview.ts";
 import { boundsOf, exportEvents, payloadStarts, readPage } from "./search/pages.ts";
@@ -37,6 +38,8 @@ export function createOpenSearchReader(
     page: (query, signal) => readPage(reader, { ...query, minEvents }, signal),
     payloadStarts: (...rest) => payloadStarts(reader, ...rest),
     export: (query, signal) => exportEvents(reader, { ...query, minEvents }, signal),
+    aggregate: (query, signal) => aggregateEvents(reader, { ...query, minEvents }, signal),
+    eventsAt: (...rest) => eventsAt(reader, ...rest),
     count: (query, signal) => summarize(reader, query, minEvents, countMatches, signal),
     facets: (query, signal) => summarize(reader, query, minEvents, countFacets, signal),
     histogram: (query, signal) => summarize(reader, query, minEvents, histogramOfMatches, signal),

@@ -19,6 +19,7 @@ import { readUsage } from "./partitions/usage.ts";
 import { readOverview } from "./rollups/overview.ts";
 import { listTypes } from "./rollups/types.ts";
 import { adviceFor } from "./search/advice.ts";
+import { aggregateEvents, eventsAt } from "./search/aggregate.ts";
 import { facetEvents } from "./search/facets.ts";
 import { summarizeSlices } from "./search/partial-summary.ts";
 import { payloadStarts } from "./search/payload-starts.ts";
@@ -47,13 +48,21 @@ const FACET_LIMITS = { candidates: 50_000, sample: 3_000 };
  * @param minRows every call with a budget checks at least this many events. The default takes a few milliseconds.
  */
 export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> {
-  const budgetOf = ({ budgetMs: ms }: OrderedQuery) => (ms === undefined ? undefined : { ms, minRows });
+  const budgetOf = ({ budgetMs: ms }: Pick<OrderedQuery, "budgetMs">) =>
+    ms === undefined ? undefined : { ms, minRows };
   const reading =
     <Arguments extends unknown[], T>(read: (db: Database, ...rest: Arguments) => Promise<T>) =>
     (...rest: Arguments): Promise<T> =>
       read(db, ...rest).catch(throwReadError);
   const throwSearchError = async (error: unknown): Promise<never> =>
     throwReadError(await explainTimeout(db, error));
+  async function* streaming<T>(items: AsyncIterable<T>): AsyncGenerator<T> {
+    try {
+      yield* items;
+    } catch (error) {
+      await throwSearchError(error);
+    }
+  }
   const summarizing =
     <Query extends OrderedQuery, T>(
       summarize: (db: Database, query: NoInfer<Query>, signal?: AbortSignal) => Promise<T>,
@@ -73,13 +82,9 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     page: (query, signal) =>
       searchPage(db, restricted(query), budgetOf(query), signal).catch(throwSearchError),
     payloadStarts: reading(payloadStarts),
-    async *export(query, signal) {
-      try {
-        yield* exportEvents(db, restricted(query), budgetOf(query), signal);
-      } catch (error) {
-        await throwSearchError(error);
-      }
-    },
+    export: (query, signal) => streaming(exportEvents(db, restricted(query), budgetOf(query), signal)),
+    aggregate: (query, signal) => streaming(aggregateEvents(db, restricted(query), budgetOf(query), signal)),
+    eventsAt: (query, signal) => streaming(eventsAt(db, restricted(query), signal)),
     count: summarizing(countEvents),
     facets: summarizing((_, query, signal) => facetEvents(db, { ...query, ...FACET_LIMITS }, signal)),
     histogram: summarizing(histogramEvents),

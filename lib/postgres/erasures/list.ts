@@ -199,3 +199,9 @@ function toKey({ name, time, erasedAt }: ListedItem): ErasedKey[] {
   const { source, id } = parsed.value;
   return [{ occurredAt: time, source, eventId: id, eraseTime: Number(erasedAt / 1_000n) }];
 }
+
+/** Returns whether an erasure has ever listed an event or a dead letter. */
+export async function hasErasedItems(db: Database, signal: AbortSignal): Promise<boolean> {
+  const statement = { name: "erased-items.any", text: "select from admin.erased_item limit 1" };
+  return (await read(db, statement, signal)).length > 0;
+}

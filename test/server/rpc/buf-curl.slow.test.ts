@@ -266,6 +266,7 @@ const STREAMS = [
   "grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
   "weir.admin.v1.AccountingService/AuditLog",
   "weir.v1.IngestService/StreamEvents",
+  "weir.v1.SearchService/AggregateEvents",
   "weir.v1.SearchService/ExportEvents",
   "weir.v1.TailService/TailEvents",
 ];

@@ -90,6 +90,8 @@ async function serve(
             outboxes: { search: () => Promise.resolve({ entries: [], unavailable: [] }) },
             database,
             store: createEventStore(database),
+            mayHaveErased: () => Promise.resolve(false),
+            keptSince: () => Promise.resolve(undefined),
             waitForStoring: () => Promise.resolve(true),
             exportStore: createEventStore(database),
             schema: { behind: undefined },

@@ -4,10 +4,10 @@ import { type FieldSet, fieldSets, severityRange } from "#core/store/summaries.t
 import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
-import { forEachInTurns } from "./row-groups/in-turns.ts";
 import { findInGroupsIfFaster, isWorthLoading } from "./row-groups/search.ts";
 import { countMatches, type Counts, mostFrequent, tally } from "./row-groups/tally.ts";
 import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";

@@ -3,12 +3,12 @@ import { intervalFor, INTERVALS, toHistogram } from "#core/store/summaries.ts";
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { histogramFromRollups, type HistogramRow } from "../rollups/histogram.ts";
 import { rollupFilterIfFaster } from "../rollups/matches.ts";
-import { forEachInTurns } from "./row-groups/in-turns.ts";
 import { type GroupMatches } from "./row-groups/read.ts";
 import { findInGroupsIfFaster, isWorthLoading } from "./row-groups/search.ts";
 import { countMatches } from "./row-groups/tally.ts";

@@ -4,8 +4,8 @@
 
 import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
-import type { Duration, Timestamp } from "@bufbuild/protobuf/wkt";
-import { file_google_protobuf_duration, file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
+import type { Duration, Timestamp, Value } from "@bufbuild/protobuf/wkt";
+import { file_google_protobuf_duration, file_google_protobuf_struct, file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { Delivery, DeliveryState } from "./delivery_pb.ts";
 import { file_weir_v1_delivery } from "./delivery_pb.ts";
 import type { Event, LogPosition, Severity, Stage } from "./event_pb.ts";
@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/search.proto.
  */
 export const file_weir_v1_search: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKwAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5EhUKDWFsbG93X3BhcnRpYWwYBiABKAgSFAoMd2l0aF9wcmV2aWV3GAcgASgIIsQCChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeRIvCgtzZWFyY2hlZF90bxgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMgoRcGFydGlhbF9zdW1tYXJpZXMYCCADKAsyFy53ZWlyLnYxLlBhcnRpYWxTdW1tYXJ5ImAKBUZhY2V0Eg0KBWZpZWxkGAEgASgJEiMKBnZhbHVlcxgCIAMoCzITLndlaXIudjEuRmFjZXRWYWx1ZRIOCgZjYXBwZWQYAyABKAgSEwoLc2FtcGxlX3NpemUYBCABKAUiKgoKRmFjZXRWYWx1ZRINCgV2YWx1ZRgBIAEoCRINCgVjb3VudBgCIAEoAyJjCglIaXN0b2dyYW0SKwoIaW50ZXJ2YWwYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoHYnVja2V0cxgCIAMoCzIYLndlaXIudjEuSGlzdG9ncmFtQnVja2V0IoMBCg9IaXN0b2dyYW1CdWNrZXQSLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFY291bnQYAiABKAMSMQoRY291bnRfYnlfc2V2ZXJpdHkYAyADKAsyFi53ZWlyLnYxLlNldmVyaXR5Q291bnQiQwoNU2V2ZXJpdHlDb3VudBIjCghzZXZlcml0eRgBIAEoDjIRLndlaXIudjEuU2V2ZXJpdHkSDQoFY291bnQYAiABKAMiUAoFVG90YWwSDQoFY291bnQYASABKAMSDgoGY2FwcGVkGAIgASgIEhgKC2V4YWN0X2NvdW50GAMgASgDSACIAQFCDgoMX2V4YWN0X2NvdW50IlQKDk1pc3NpbmdTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSDgoGcmVhc29uGAIgASgJEg8KB21lc3NhZ2UYAyABKAkikQEKDlBhcnRpYWxTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSLgoKc3RhcnRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInwKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkSFQoNYWxsb3dfcGFydGlhbBgEIAEoCBIYChB3YWl0X2Zvcl9zdG9yaW5nGAUgASgIIpgBChRFeHBvcnRFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIvCgtzZWFyY2hlZF90bxgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOc3RvcmluZ19iZWhpbmQYBCABKAgiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAingEKFFdhaXRGb3JFdmVudFJlc3BvbnNlEh0KBXN0YWdlGAEgASgOMg4ud2Vpci52MS5TdGFnZRISCgpkZWxpdmVyaWVzGAIgAygJEhMKC2RlYWRfbGV0dGVyGAMgASgJEhEKCXRydW5jYXRlZBgEIAEoCBIrCghyZWNvcmRlZBgFIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZCJ4ChZHZXRFdmVudEpvdXJuZXlSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAyABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uItcBChdHZXRFdmVudEpvdXJuZXlSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSIgoIc3RhdGlvbnMYAiADKAsyEC53ZWlyLnYxLlN0YXRpb24SJAoJaW5fZmxpZ2h0GAMgAygLMhEud2Vpci52MS5JbkZsaWdodBIvCgtvdGhlcl90aW1lcxgEIAMoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJdHJ1bmNhdGVkGAUgASgIEg8KB3Vua25vd24YBiADKAkiogsKB1N0YXRpb24SKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEi0KCGFjY2VwdGVkGAMgASgLMhkud2Vpci52MS5TdGF0aW9uLkFjY2VwdGVkSAASKQoGc3RvcmVkGAQgASgLMhcud2Vpci52MS5TdGF0aW9uLlN0b3JlZEgAEi8KCWR1cGxpY2F0ZRgFIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EdXBsaWNhdGVIABI2Cg1kZWFkX2xldHRlcmVkGAYgASgLMh0ud2Vpci52MS5TdGF0aW9uLkRlYWRMZXR0ZXJlZEgAEi0KCHJlcGxheWVkGAcgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlcGxheWVkSAASKwoHc2tpcHBlZBgIIAEoCzIYLndlaXIudjEuU3RhdGlvbi5Ta2lwcGVkSAASMAoKZmFubmVkX291dBgJIAEoCzIaLndlaXIudjEuU3RhdGlvbi5GYW5uZWRPdXRIABIlCghkZWxpdmVyeRgKIAEoCzIRLndlaXIudjEuRGVsaXZlcnlIABItCghyZWNvcmRlZBgLIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZEgAEi8KCWRpc21pc3NlZBgMIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EaXNtaXNzZWRIABIpCgZlcmFzZWQYDiABKAsyFy53ZWlyLnYxLlN0YXRpb24uRXJhc2VkSAASKwoHZXhwaXJlZBgPIAEoCzIYLndlaXIudjEuU3RhdGlvbi5FeHBpcmVkSAASRgoVdW5zdWNjZXNzZnVsX2RlbGl2ZXJ5GBAgASgLMiUud2Vpci52MS5TdGF0aW9uLlVuc3VjY2Vzc2Z1bERlbGl2ZXJ5SAAaTgoIUmVjb3JkZWQSDQoFZW50cnkYASABKAkSDQoFc3RhdGUYAiABKAkSEAoIZmFpbHVyZXMYAyABKAUSEgoKbGFzdF9lcnJvchgEIAEoCRodCghBY2NlcHRlZBIRCglwcmluY2lwYWwYASABKAkaCAoGU3RvcmVkGmEKCUR1cGxpY2F0ZRIPCgdkaWZmZXJzGAEgASgIEhMKC2ZpcnN0X2V2ZW50GAIgASgJEi4KCmZpcnN0X3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wGlQKDERlYWRMZXR0ZXJlZBITCgtkZWFkX2xldHRlchgBIAEoCRIOCgZyZWFzb24YAiABKAkSDgoGZGV0YWlsGAMgASgJEg8KB2F0dGVtcHQYBCABKAUaUgoIUmVwbGF5ZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRIRCglwcmluY2lwYWwYAyABKAkSDQoFY2F1c2UYBCABKAkaMwoJRGlzbWlzc2VkEhMKC2RlYWRfbGV0dGVyGAEgASgJEhEKCXByaW5jaXBhbBgCIAEoCRo/CgdTa2lwcGVkEgwKBGtpbmQYASABKAkSEwoLZnJvbV9vZmZzZXQYAiABKAMSEQoJdG9fb2Zmc2V0GAMgASgDGhcKB0V4cGlyZWQSDAoEaGVsZBgBIAEoCBojCglGYW5uZWRPdXQSFgoOZGVsaXZlcnlfY291bnQYASABKAUaawoUVW5zdWNjZXNzZnVsRGVsaXZlcnkSFAoMc3Vic2NyaXB0aW9uGAEgASgJEiUKBXN0YXRlGAIgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAMgASgJGhsKBkVyYXNlZBIRCglwcmluY2lwYWwYASABKAlCCQoHc3RhdGlvbiJ8CghJbkZsaWdodBImCghwb3NpdGlvbhgBIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SFwoKaGlnaF93YXRlchgCIAEoA0gAiAEBEhQKB2xvZ19lbmQYAyABKANIAYgBAUINCgtfaGlnaF93YXRlckIKCghfbG9nX2VuZCJOChRHZXRFdmVudENoYWluUmVxdWVzdBIMCgRuYW1lGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIl4KFUdldEV2ZW50Q2hhaW5SZXNwb25zZRIjCgZldmVudHMYASADKAsyEy53ZWlyLnYxLkNoYWluRXZlbnQSEQoJdHJ1bmNhdGVkGAIgASgIEg0KBW5vdGVzGAMgAygJIt8BCgpDaGFpbkV2ZW50Eh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBINCgVjYXVzZRgCIAEoCRIlCgpkZWxpdmVyaWVzGAMgAygLMhEud2Vpci52MS5EZWxpdmVyeRJGChd1bnN1Y2Nlc3NmdWxfZGVsaXZlcmllcxgEIAMoCzIlLndlaXIudjEuU3RhdGlvbi5VbnN1Y2Nlc3NmdWxEZWxpdmVyeRINCgVkZXB0aBgFIAEoBRIRCglyZXF1ZXN0ZWQYBiABKAgSEgoKdW5hdHRhY2hlZBgHIAEoCCpyCgdTdW1tYXJ5EhcKE1NVTU1BUllfVU5TUEVDSUZJRUQQABISCg5TVU1NQVJZX0ZBQ0VUUxABEhUKEVNVTU1BUllfSElTVE9HUkFNEAISEQoNU1VNTUFSWV9UT1RBTBADEhAKDFNVTU1BUllfTk9ORRAEMoMFCg1TZWFyY2hTZXJ2aWNlEmsKDFNlYXJjaEV2ZW50cxIcLndlaXIudjEuU2VhcmNoRXZlbnRzUmVxdWVzdBodLndlaXIudjEuU2VhcmNoRXZlbnRzUmVzcG9uc2UiHpACAYrnGAtldmVudHMucmVhZJDnGAHY5xgB4OcYARJfCghHZXRFdmVudBIYLndlaXIudjEuR2V0RXZlbnRSZXF1ZXN0Ghkud2Vpci52MS5HZXRFdmVudFJlc3BvbnNlIh6QAgGK5xgLZXZlbnRzLnJlYWSQ5xgB2OcYAeDnGAESbAoPR2V0RXZlbnRKb3VybmV5Eh8ud2Vpci52MS5HZXRFdmVudEpvdXJuZXlSZXF1ZXN0GiAud2Vpci52MS5HZXRFdmVudEpvdXJuZXlSZXNwb25zZSIWkAIBiucYC2V2ZW50cy5yZWFkkOcYARJmCg1HZXRFdmVudENoYWluEh0ud2Vpci52MS5HZXRFdmVudENoYWluUmVxdWVzdBoeLndlaXIudjEuR2V0RXZlbnRDaGFpblJlc3BvbnNlIhaQAgGK5xgLZXZlbnRzLnJlYWSQ5xgBEmMKDFdhaXRGb3JFdmVudBIcLndlaXIudjEuV2FpdEZvckV2ZW50UmVxdWVzdBodLndlaXIudjEuV2FpdEZvckV2ZW50UmVzcG9uc2UiFpACAYrnGAtldmVudHMucmVhZJDnGAESaQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSIakAIBiucYC2V2ZW50cy5yZWFkkOcYAdjnGAEwAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKwAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5EhUKDWFsbG93X3BhcnRpYWwYBiABKAgSFAoMd2l0aF9wcmV2aWV3GAcgASgIIsQCChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeRIvCgtzZWFyY2hlZF90bxgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMgoRcGFydGlhbF9zdW1tYXJpZXMYCCADKAsyFy53ZWlyLnYxLlBhcnRpYWxTdW1tYXJ5ImAKBUZhY2V0Eg0KBWZpZWxkGAEgASgJEiMKBnZhbHVlcxgCIAMoCzITLndlaXIudjEuRmFjZXRWYWx1ZRIOCgZjYXBwZWQYAyABKAgSEwoLc2FtcGxlX3NpemUYBCABKAUiKgoKRmFjZXRWYWx1ZRINCgV2YWx1ZRgBIAEoCRINCgVjb3VudBgCIAEoAyJjCglIaXN0b2dyYW0SKwoIaW50ZXJ2YWwYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoHYnVja2V0cxgCIAMoCzIYLndlaXIudjEuSGlzdG9ncmFtQnVja2V0IoMBCg9IaXN0b2dyYW1CdWNrZXQSLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFY291bnQYAiABKAMSMQoRY291bnRfYnlfc2V2ZXJpdHkYAyADKAsyFi53ZWlyLnYxLlNldmVyaXR5Q291bnQiQwoNU2V2ZXJpdHlDb3VudBIjCghzZXZlcml0eRgBIAEoDjIRLndlaXIudjEuU2V2ZXJpdHkSDQoFY291bnQYAiABKAMiUAoFVG90YWwSDQoFY291bnQYASABKAMSDgoGY2FwcGVkGAIgASgIEhgKC2V4YWN0X2NvdW50GAMgASgDSACIAQFCDgoMX2V4YWN0X2NvdW50IlQKDk1pc3NpbmdTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSDgoGcmVhc29uGAIgASgJEg8KB21lc3NhZ2UYAyABKAkikQEKDlBhcnRpYWxTdW1tYXJ5EiEKB3N1bW1hcnkYASABKA4yEC53ZWlyLnYxLlN1bW1hcnkSLgoKc3RhcnRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInwKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkSFQoNYWxsb3dfcGFydGlhbBgEIAEoCBIYChB3YWl0X2Zvcl9zdG9yaW5nGAUgASgIIpgBChRFeHBvcnRFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIvCgtzZWFyY2hlZF90bxgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOc3RvcmluZ19iZWhpbmQYBCABKAgixQEKFkFnZ3JlZ2F0ZUV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCGdyb3VwX2J5GAIgAygJEhAKA3N1bRgDIAEoCUgAiAEBEhAKA2F2ZxgEIAEoCUgBiAEBEhAKA21pbhgFIAEoCUgCiAEBEhAKA21heBgGIAEoCUgDiAEBEg4KBmxhdGVzdBgHIAEoCBIRCgl0aW1lX3pvbmUYCCABKAlCBgoEX3N1bUIGCgRfYXZnQgYKBF9taW5CBgoEX21heCKAAQoXQWdncmVnYXRlRXZlbnRzUmVzcG9uc2USLgoIcHJvZ3Jlc3MYASABKAsyGi53ZWlyLnYxLkFnZ3JlZ2F0ZVByb2dyZXNzSAASKgoGcmVzdWx0GAIgASgLMhgud2Vpci52MS5BZ2dyZWdhdGVSZXN1bHRIAEIJCgdtZXNzYWdlIlMKEUFnZ3JlZ2F0ZVByb2dyZXNzEg0KBWNvdW50GAEgASgDEi8KC3NlYXJjaGVkX3RvGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLtAgoPQWdncmVnYXRlUmVzdWx0EicKBmdyb3VwcxgBIAMoCzIXLndlaXIudjEuQWdncmVnYXRlR3JvdXASDQoFY291bnQYAiABKAMSEAoDc3VtGAMgASgJSACIAQESEAoDYXZnGAQgASgJSAGIAQESEAoDbWluGAUgASgJSAKIAQESEAoDbWF4GAYgASgJSAOIAQESDwoHbWlzc2luZxgHIAEoAxITCgtub3RfbnVtYmVycxgIIAEoAxIOCgZlcmFzZWQYCSABKAMSEQoJdGltZV96b25lGAogASgJEhYKDnN0b3JpbmdfYmVoaW5kGAsgASgIEhcKD3Bvc3NpYmx5X2VyYXNlZBgMIAEoAxIuCgprZXB0X3NpbmNlGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghjb21wbGV0ZRgOIAEoCEIGCgRfc3VtQgYKBF9hdmdCBgoEX21pbkIGCgRfbWF4IqICCg5BZ2dyZWdhdGVHcm91cBIjCgNrZXkYASADKAsyFi5nb29nbGUucHJvdG9idWYuVmFsdWUSDQoFY291bnQYAiABKAMSEAoDc3VtGAMgASgJSACIAQESEAoDYXZnGAQgASgJSAGIAQESEAoDbWluGAUgASgJSAKIAQESEAoDbWF4GAYgASgJSAOIAQESDwoHbWlzc2luZxgHIAEoAxITCgtub3RfbnVtYmVycxgIIAEoAxIOCgZlcmFzZWQYCSABKAMSEwoGZmlsdGVyGAogASgJSASIAQESHgoGbGF0ZXN0GAsgASgLMg4ud2Vpci52MS5FdmVudEIGCgRfc3VtQgYKBF9hdmdCBgoEX21pbkIGCgRfbWF4QgkKB19maWx0ZXIiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAingEKFFdhaXRGb3JFdmVudFJlc3BvbnNlEh0KBXN0YWdlGAEgASgOMg4ud2Vpci52MS5TdGFnZRISCgpkZWxpdmVyaWVzGAIgAygJEhMKC2RlYWRfbGV0dGVyGAMgASgJEhEKCXRydW5jYXRlZBgEIAEoCBIrCghyZWNvcmRlZBgFIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZCJ4ChZHZXRFdmVudEpvdXJuZXlSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAyABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uItcBChdHZXRFdmVudEpvdXJuZXlSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSIgoIc3RhdGlvbnMYAiADKAsyEC53ZWlyLnYxLlN0YXRpb24SJAoJaW5fZmxpZ2h0GAMgAygLMhEud2Vpci52MS5JbkZsaWdodBIvCgtvdGhlcl90aW1lcxgEIAMoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJdHJ1bmNhdGVkGAUgASgIEg8KB3Vua25vd24YBiADKAkiogsKB1N0YXRpb24SKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEi0KCGFjY2VwdGVkGAMgASgLMhkud2Vpci52MS5TdGF0aW9uLkFjY2VwdGVkSAASKQoGc3RvcmVkGAQgASgLMhcud2Vpci52MS5TdGF0aW9uLlN0b3JlZEgAEi8KCWR1cGxpY2F0ZRgFIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EdXBsaWNhdGVIABI2Cg1kZWFkX2xldHRlcmVkGAYgASgLMh0ud2Vpci52MS5TdGF0aW9uLkRlYWRMZXR0ZXJlZEgAEi0KCHJlcGxheWVkGAcgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlcGxheWVkSAASKwoHc2tpcHBlZBgIIAEoCzIYLndlaXIudjEuU3RhdGlvbi5Ta2lwcGVkSAASMAoKZmFubmVkX291dBgJIAEoCzIaLndlaXIudjEuU3RhdGlvbi5GYW5uZWRPdXRIABIlCghkZWxpdmVyeRgKIAEoCzIRLndlaXIudjEuRGVsaXZlcnlIABItCghyZWNvcmRlZBgLIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZEgAEi8KCWRpc21pc3NlZBgMIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EaXNtaXNzZWRIABIpCgZlcmFzZWQYDiABKAsyFy53ZWlyLnYxLlN0YXRpb24uRXJhc2VkSAASKwoHZXhwaXJlZBgPIAEoCzIYLndlaXIudjEuU3RhdGlvbi5FeHBpcmVkSAASRgoVdW5zdWNjZXNzZnVsX2RlbGl2ZXJ5GBAgASgLMiUud2Vpci52MS5TdGF0aW9uLlVuc3VjY2Vzc2Z1bERlbGl2ZXJ5SAAaTgoIUmVjb3JkZWQSDQoFZW50cnkYASABKAkSDQoFc3RhdGUYAiABKAkSEAoIZmFpbHVyZXMYAyABKAUSEgoKbGFzdF9lcnJvchgEIAEoCRodCghBY2NlcHRlZBIRCglwcmluY2lwYWwYASABKAkaCAoGU3RvcmVkGmEKCUR1cGxpY2F0ZRIPCgdkaWZmZXJzGAEgASgIEhMKC2ZpcnN0X2V2ZW50GAIgASgJEi4KCmZpcnN0X3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wGlQKDERlYWRMZXR0ZXJlZBITCgtkZWFkX2xldHRlchgBIAEoCRIOCgZyZWFzb24YAiABKAkSDgoGZGV0YWlsGAMgASgJEg8KB2F0dGVtcHQYBCABKAUaUgoIUmVwbGF5ZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRIRCglwcmluY2lwYWwYAyABKAkSDQoFY2F1c2UYBCABKAkaMwoJRGlzbWlzc2VkEhMKC2RlYWRfbGV0dGVyGAEgASgJEhEKCXByaW5jaXBhbBgCIAEoCRo/CgdTa2lwcGVkEgwKBGtpbmQYASABKAkSEwoLZnJvbV9vZmZzZXQYAiABKAMSEQoJdG9fb2Zmc2V0GAMgASgDGhcKB0V4cGlyZWQSDAoEaGVsZBgBIAEoCBojCglGYW5uZWRPdXQSFgoOZGVsaXZlcnlfY291bnQYASABKAUaawoUVW5zdWNjZXNzZnVsRGVsaXZlcnkSFAoMc3Vic2NyaXB0aW9uGAEgASgJEiUKBXN0YXRlGAIgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAMgASgJGhsKBkVyYXNlZBIRCglwcmluY2lwYWwYASABKAlCCQoHc3RhdGlvbiJ8CghJbkZsaWdodBImCghwb3NpdGlvbhgBIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SFwoKaGlnaF93YXRlchgCIAEoA0gAiAEBEhQKB2xvZ19lbmQYAyABKANIAYgBAUINCgtfaGlnaF93YXRlckIKCghfbG9nX2VuZCJOChRHZXRFdmVudENoYWluUmVxdWVzdBIMCgRuYW1lGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIl4KFUdldEV2ZW50Q2hhaW5SZXNwb25zZRIjCgZldmVudHMYASADKAsyEy53ZWlyLnYxLkNoYWluRXZlbnQSEQoJdHJ1bmNhdGVkGAIgASgIEg0KBW5vdGVzGAMgAygJIt8BCgpDaGFpbkV2ZW50Eh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBINCgVjYXVzZRgCIAEoCRIlCgpkZWxpdmVyaWVzGAMgAygLMhEud2Vpci52MS5EZWxpdmVyeRJGChd1bnN1Y2Nlc3NmdWxfZGVsaXZlcmllcxgEIAMoCzIlLndlaXIudjEuU3RhdGlvbi5VbnN1Y2Nlc3NmdWxEZWxpdmVyeRINCgVkZXB0aBgFIAEoBRIRCglyZXF1ZXN0ZWQYBiABKAgSEgoKdW5hdHRhY2hlZBgHIAEoCCpyCgdTdW1tYXJ5EhcKE1NVTU1BUllfVU5TUEVDSUZJRUQQABISCg5TVU1NQVJZX0ZBQ0VUUxABEhUKEVNVTU1BUllfSElTVE9HUkFNEAISEQoNU1VNTUFSWV9UT1RBTBADEhAKDFNVTU1BUllfTk9ORRAEMvsFCg1TZWFyY2hTZXJ2aWNlEmsKDFNlYXJjaEV2ZW50cxIcLndlaXIudjEuU2VhcmNoRXZlbnRzUmVxdWVzdBodLndlaXIudjEuU2VhcmNoRXZlbnRzUmVzcG9uc2UiHpACAYrnGAtldmVudHMucmVhZJDnGAHY5xgB4OcYARJfCghHZXRFdmVudBIYLndlaXIudjEuR2V0RXZlbnRSZXF1ZXN0Ghkud2Vpci52MS5HZXRFdmVudFJlc3BvbnNlIh6QAgGK5xgLZXZlbnRzLnJlYWSQ5xgB2OcYAeDnGAESbAoPR2V0RXZlbnRKb3VybmV5Eh8ud2Vpci52MS5HZXRFdmVudEpvdXJuZXlSZXF1ZXN0GiAud2Vpci52MS5HZXRFdmVudEpvdXJuZXlSZXNwb25zZSIWkAIBiucYC2V2ZW50cy5yZWFkkOcYARJmCg1HZXRFdmVudENoYWluEh0ud2Vpci52MS5HZXRFdmVudENoYWluUmVxdWVzdBoeLndlaXIudjEuR2V0RXZlbnRDaGFpblJlc3BvbnNlIhaQAgGK5xgLZXZlbnRzLnJlYWSQ5xgBEmMKDFdhaXRGb3JFdmVudBIcLndlaXIudjEuV2FpdEZvckV2ZW50UmVxdWVzdBodLndlaXIudjEuV2FpdEZvckV2ZW50UmVzcG9uc2UiFpACAYrnGAtldmVudHMucmVhZJDnGAESaQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSIakAIBiucYC2V2ZW50cy5yZWFkkOcYAdjnGAEwARJ2Cg9BZ2dyZWdhdGVFdmVudHMSHy53ZWlyLnYxLkFnZ3JlZ2F0ZUV2ZW50c1JlcXVlc3QaIC53ZWlyLnYxLkFnZ3JlZ2F0ZUV2ZW50c1Jlc3BvbnNlIh6QAgGK5xgLZXZlbnRzLnJlYWSQ5xgB2OcYAeDnGAEwAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_struct, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * Request for SearchEvents.
@@ -525,6 +525,355 @@ export const ExportEventsResponseSchema: GenMessage<ExportEventsResponse> = /*@_
   messageDesc(file_weir_v1_search, 11);
 
 /**
+ * Request for AggregateEvents. Fields are written as in filters.
+ *
+ * @generated from message weir.v1.AggregateEventsRequest
+ */
+export type AggregateEventsRequest = Message<"weir.v1.AggregateEventsRequest"> & {
+  /**
+   * Same as in SearchEventsRequest.
+   *
+   * @generated from field: string filter = 1;
+   */
+  filter: string;
+
+  /**
+   * Up to three of: a string attribute such as "type", "severity", "ext.NAME", "data.PATH" without [*], or the "minute",
+   * "hour", "day" or "month" of the event's time. If empty, all events form one group.
+   *
+   * @generated from field: repeated string group_by = 2;
+   */
+  groupBy: string[];
+
+  /**
+   * The field to sum: "data.PATH", which may include [*], or "ext.NAME". Values are read as number() reads them in a
+   * filter, so the string "19.90" is a number.
+   *
+   * @generated from field: optional string sum = 3;
+   */
+  sum?: string | undefined;
+
+  /**
+   * The field to average, as in `sum`.
+   *
+   * @generated from field: optional string avg = 4;
+   */
+  avg?: string | undefined;
+
+  /**
+   * The field whose smallest number to find, as in `sum`.
+   *
+   * @generated from field: optional string min = 5;
+   */
+  min?: string | undefined;
+
+  /**
+   * The field whose largest number to find, as in `sum`.
+   *
+   * @generated from field: optional string max = 6;
+   */
+  max?: string | undefined;
+
+  /**
+   * Whether to return each group's newest event.
+   *
+   * @generated from field: bool latest = 7;
+   */
+  latest: boolean;
+
+  /**
+   * The time zone of minutes, hours, days and months: a name such as "Europe/Berlin", or an offset such as "+09:00".
+   * Default: "UTC".
+   *
+   * @generated from field: string time_zone = 8;
+   */
+  timeZone: string;
+};
+
+/**
+ * Describes the message weir.v1.AggregateEventsRequest.
+ * Use `create(AggregateEventsRequestSchema)` to create a new message.
+ */
+export const AggregateEventsRequestSchema: GenMessage<AggregateEventsRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 12);
+
+/**
+ * A progress report, or the result.
+ *
+ * @generated from message weir.v1.AggregateEventsResponse
+ */
+export type AggregateEventsResponse = Message<"weir.v1.AggregateEventsResponse"> & {
+  /**
+   * Exactly one is set.
+   *
+   * @generated from oneof weir.v1.AggregateEventsResponse.message
+   */
+  message: {
+    /**
+     * Sent about twice a second while the call reads events.
+     *
+     * @generated from field: weir.v1.AggregateProgress progress = 1;
+     */
+    value: AggregateProgress;
+    case: "progress";
+  } | {
+    /**
+     * Set in the last message.
+     *
+     * @generated from field: weir.v1.AggregateResult result = 2;
+     */
+    value: AggregateResult;
+    case: "result";
+  } | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message weir.v1.AggregateEventsResponse.
+ * Use `create(AggregateEventsResponseSchema)` to create a new message.
+ */
+export const AggregateEventsResponseSchema: GenMessage<AggregateEventsResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 13);
+
+/**
+ * How far an aggregation has come.
+ *
+ * @generated from message weir.v1.AggregateProgress
+ */
+export type AggregateProgress = Message<"weir.v1.AggregateProgress"> & {
+  /**
+   * At least this many events have been counted.
+   *
+   * @generated from field: int64 count = 1;
+   */
+  count: bigint;
+
+  /**
+   * The event time that a scan has reached, newest first. Unset if that is not known.
+   *
+   * @generated from field: google.protobuf.Timestamp searched_to = 2;
+   */
+  searchedTo?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.v1.AggregateProgress.
+ * Use `create(AggregateProgressSchema)` to create a new message.
+ */
+export const AggregateProgressSchema: GenMessage<AggregateProgress> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 14);
+
+/**
+ * The groups, the totals of all matching events, and what they may lack.
+ *
+ * @generated from message weir.v1.AggregateResult
+ */
+export type AggregateResult = Message<"weir.v1.AggregateResult"> & {
+  /**
+   * In time order if `group_by` has a period, and then by sum and by count, largest first. No group is empty.
+   *
+   * @generated from field: repeated weir.v1.AggregateGroup groups = 1;
+   */
+  groups: AggregateGroup[];
+
+  /**
+   * The number of events, including those in `missing`, `not_numbers` and `erased`.
+   *
+   * @generated from field: int64 count = 2;
+   */
+  count: bigint;
+
+  /**
+   * The exact sum as a decimal, such as "-19.9". Set if it was requested.
+   *
+   * @generated from field: optional string sum = 3;
+   */
+  sum?: string | undefined;
+
+  /**
+   * The average of the numbers, rounded half away from zero to 20 significant digits, or to as many as their sum has.
+   * Set if it was requested and there is a number.
+   *
+   * @generated from field: optional string avg = 4;
+   */
+  avg?: string | undefined;
+
+  /**
+   * The smallest number. Set if it was requested and there is a number.
+   *
+   * @generated from field: optional string min = 5;
+   */
+  min?: string | undefined;
+
+  /**
+   * The largest number. Set if it was requested and there is a number.
+   *
+   * @generated from field: optional string max = 6;
+   */
+  max?: string | undefined;
+
+  /**
+   * How many events lack a field of `sum`, `avg`, `min` or `max`, or have a payload that cannot be read.
+   *
+   * @generated from field: int64 missing = 7;
+   */
+  missing: bigint;
+
+  /**
+   * How many events have a value in one of those fields that is not a number, such as null or "1,000".
+   *
+   * @generated from field: int64 not_numbers = 8;
+   */
+  notNumbers: bigint;
+
+  /**
+   * How many events are erased. They have no numbers.
+   *
+   * @generated from field: int64 erased = 9;
+   */
+  erased: bigint;
+
+  /**
+   * The time zone of the periods. Empty unless `group_by` has one.
+   *
+   * @generated from field: string time_zone = 10;
+   */
+  timeZone: string;
+
+  /**
+   * True if events that were accepted before the call may not have been stored yet. Always false for a caller who may
+   * not read every event.
+   *
+   * @generated from field: bool storing_behind = 11;
+   */
+  storingBehind: boolean;
+
+  /**
+   * How many other erased events may have matched before erasure removed the fields that the filter tests.
+   *
+   * @generated from field: int64 possibly_erased = 12;
+   */
+  possiblyErased: bigint;
+
+  /**
+   * Set if the filter states a start before this time, and retention has removed events from before it. A caller who
+   * may not read every event gets the start of the retention period, whether or not there were older events.
+   *
+   * @generated from field: google.protobuf.Timestamp kept_since = 13;
+   */
+  keptSince?: Timestamp | undefined;
+
+  /**
+   * True if `missing`, `not_numbers`, `erased` and `possibly_erased` are 0, neither `kept_since` nor `storing_behind` is
+   * set, and every requested latest event is whole. Erased events do not make a count incomplete if the request uses
+   * only fields that erasure keeps, such as the type and the time.
+   *
+   * @generated from field: bool complete = 14;
+   */
+  complete: boolean;
+};
+
+/**
+ * Describes the message weir.v1.AggregateResult.
+ * Use `create(AggregateResultSchema)` to create a new message.
+ */
+export const AggregateResultSchema: GenMessage<AggregateResult> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 15);
+
+/**
+ * The events that have the same values in the fields of `group_by`.
+ *
+ * @generated from message weir.v1.AggregateGroup
+ */
+export type AggregateGroup = Message<"weir.v1.AggregateGroup"> & {
+  /**
+   * A string or null for each entry of `group_by`. Values are grouped as text, so 7 and "7" are one group. Null stands
+   * for a missing value and for null, and "{…}" for any object or array. A minute or an hour is its start with the
+   * zone's offset, like "2026-11-30T09:00:00+01:00". A day is like "2026-11-30", and a month like "2026-11".
+   *
+   * @generated from field: repeated google.protobuf.Value key = 1;
+   */
+  key: Value[];
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: int64 count = 2;
+   */
+  count: bigint;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: optional string sum = 3;
+   */
+  sum?: string | undefined;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: optional string avg = 4;
+   */
+  avg?: string | undefined;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: optional string min = 5;
+   */
+  min?: string | undefined;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: optional string max = 6;
+   */
+  max?: string | undefined;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: int64 missing = 7;
+   */
+  missing: bigint;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: int64 not_numbers = 8;
+   */
+  notNumbers: bigint;
+
+  /**
+   * As in AggregateResult.
+   *
+   * @generated from field: int64 erased = 9;
+   */
+  erased: bigint;
+
+  /**
+   * A filter that narrows the request's events to this group. Unset if a value is too long for a filter.
+   *
+   * @generated from field: optional string filter = 10;
+   */
+  filter?: string | undefined;
+
+  /**
+   * The newest event by time, with its data, if it was requested. Ties are decided as in a search. It is also unset if
+   * the event expired, or was erased out of this group, during the call.
+   *
+   * @generated from field: weir.v1.Event latest = 11;
+   */
+  latest?: Event | undefined;
+};
+
+/**
+ * Describes the message weir.v1.AggregateGroup.
+ * Use `create(AggregateGroupSchema)` to create a new message.
+ */
+export const AggregateGroupSchema: GenMessage<AggregateGroup> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 16);
+
+/**
  * Request for GetEvent.
  *
  * @generated from message weir.v1.GetEventRequest
@@ -551,7 +900,7 @@ export type GetEventRequest = Message<"weir.v1.GetEventRequest"> & {
  * Use `create(GetEventRequestSchema)` to create a new message.
  */
 export const GetEventRequestSchema: GenMessage<GetEventRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 12);
+  messageDesc(file_weir_v1_search, 17);
 
 /**
  * Response for GetEvent.
@@ -579,7 +928,7 @@ export type GetEventResponse = Message<"weir.v1.GetEventResponse"> & {
  * Use `create(GetEventResponseSchema)` to create a new message.
  */
 export const GetEventResponseSchema: GenMessage<GetEventResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 13);
+  messageDesc(file_weir_v1_search, 18);
 
 /**
  * Request for WaitForEvent.
@@ -622,7 +971,7 @@ export type WaitForEventRequest = Message<"weir.v1.WaitForEventRequest"> & {
  * Use `create(WaitForEventRequestSchema)` to create a new message.
  */
 export const WaitForEventRequestSchema: GenMessage<WaitForEventRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 14);
+  messageDesc(file_weir_v1_search, 19);
 
 /**
  * Response for WaitForEvent.
@@ -674,7 +1023,7 @@ export type WaitForEventResponse = Message<"weir.v1.WaitForEventResponse"> & {
  * Use `create(WaitForEventResponseSchema)` to create a new message.
  */
 export const WaitForEventResponseSchema: GenMessage<WaitForEventResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15);
+  messageDesc(file_weir_v1_search, 20);
 
 /**
  * Request for GetEventJourney.
@@ -711,7 +1060,7 @@ export type GetEventJourneyRequest = Message<"weir.v1.GetEventJourneyRequest"> &
  * Use `create(GetEventJourneyRequestSchema)` to create a new message.
  */
 export const GetEventJourneyRequestSchema: GenMessage<GetEventJourneyRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 16);
+  messageDesc(file_weir_v1_search, 21);
 
 /**
  * Response for GetEventJourney.
@@ -770,7 +1119,7 @@ export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse">
  * Use `create(GetEventJourneyResponseSchema)` to create a new message.
  */
 export const GetEventJourneyResponseSchema: GenMessage<GetEventJourneyResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17);
+  messageDesc(file_weir_v1_search, 22);
 
 /**
  * One step in an event's journey.
@@ -912,7 +1261,7 @@ export type Station = Message<"weir.v1.Station"> & {
  * Use `create(StationSchema)` to create a new message.
  */
 export const StationSchema: GenMessage<Station> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18);
+  messageDesc(file_weir_v1_search, 23);
 
 /**
  * An application recorded the event in a transactional outbox. `position` is set once it is published. The step is
@@ -958,7 +1307,7 @@ export type Station_Recorded = Message<"weir.v1.Station.Recorded"> & {
  * Use `create(Station_RecordedSchema)` to create a new message.
  */
 export const Station_RecordedSchema: GenMessage<Station_Recorded> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 0);
+  messageDesc(file_weir_v1_search, 23, 0);
 
 /**
  * The event was accepted and written to the event log.
@@ -979,7 +1328,7 @@ export type Station_Accepted = Message<"weir.v1.Station.Accepted"> & {
  * Use `create(Station_AcceptedSchema)` to create a new message.
  */
 export const Station_AcceptedSchema: GenMessage<Station_Accepted> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 1);
+  messageDesc(file_weir_v1_search, 23, 1);
 
 /**
  * The event's row was committed. `position` is the record that the row came from.
@@ -994,7 +1343,7 @@ export type Station_Stored = Message<"weir.v1.Station.Stored"> & {
  * Use `create(Station_StoredSchema)` to create a new message.
  */
 export const Station_StoredSchema: GenMessage<Station_Stored> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 2);
+  messageDesc(file_weir_v1_search, 23, 2);
 
 /**
  * A later record had the source, id and time of a stored event, or its idempotency key, so it did not get its own row.
@@ -1030,7 +1379,7 @@ export type Station_Duplicate = Message<"weir.v1.Station.Duplicate"> & {
  * Use `create(Station_DuplicateSchema)` to create a new message.
  */
 export const Station_DuplicateSchema: GenMessage<Station_Duplicate> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 3);
+  messageDesc(file_weir_v1_search, 23, 3);
 
 /**
  * The record could not be stored and became a dead letter.
@@ -1073,7 +1422,7 @@ export type Station_DeadLettered = Message<"weir.v1.Station.DeadLettered"> & {
  * Use `create(Station_DeadLetteredSchema)` to create a new message.
  */
 export const Station_DeadLetteredSchema: GenMessage<Station_DeadLettered> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 4);
+  messageDesc(file_weir_v1_search, 23, 4);
 
 /**
  * A dead letter's record was republished. `position` is the new record.
@@ -1116,7 +1465,7 @@ export type Station_Replayed = Message<"weir.v1.Station.Replayed"> & {
  * Use `create(Station_ReplayedSchema)` to create a new message.
  */
 export const Station_ReplayedSchema: GenMessage<Station_Replayed> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 5);
+  messageDesc(file_weir_v1_search, 23, 5);
 
 /**
  * An operator resolved a dead letter without a replay. `position` is the dead letter's record.
@@ -1144,7 +1493,7 @@ export type Station_Dismissed = Message<"weir.v1.Station.Dismissed"> & {
  * Use `create(Station_DismissedSchema)` to create a new message.
  */
 export const Station_DismissedSchema: GenMessage<Station_Dismissed> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 6);
+  messageDesc(file_weir_v1_search, 23, 6);
 
 /**
  * The consumer group moved past the position without reading a record.
@@ -1183,7 +1532,7 @@ export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
  * Use `create(Station_SkippedSchema)` to create a new message.
  */
 export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 7);
+  messageDesc(file_weir_v1_search, 23, 7);
 
 /**
  * The event was stored from `position`, and retention has since removed it. The station has no time. It is known if
@@ -1205,7 +1554,7 @@ export type Station_Expired = Message<"weir.v1.Station.Expired"> & {
  * Use `create(Station_ExpiredSchema)` to create a new message.
  */
 export const Station_ExpiredSchema: GenMessage<Station_Expired> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 8);
+  messageDesc(file_weir_v1_search, 23, 8);
 
 /**
  * Deliveries were created together with the event's row. There is no such station if no subscription matched, or
@@ -1227,7 +1576,7 @@ export type Station_FannedOut = Message<"weir.v1.Station.FannedOut"> & {
  * Use `create(Station_FannedOutSchema)` to create a new message.
  */
 export const Station_FannedOutSchema: GenMessage<Station_FannedOut> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 9);
+  messageDesc(file_weir_v1_search, 23, 9);
 
 /**
  * A delivery did not succeed, and retention has since removed it with its attempts. The station's time is when the
@@ -1265,7 +1614,7 @@ export type Station_UnsuccessfulDelivery = Message<"weir.v1.Station.Unsuccessful
  * Use `create(Station_UnsuccessfulDeliverySchema)` to create a new message.
  */
 export const Station_UnsuccessfulDeliverySchema: GenMessage<Station_UnsuccessfulDelivery> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 10);
+  messageDesc(file_weir_v1_search, 23, 10);
 
 /**
  * The content of the event, or of its dead letter, was erased.
@@ -1286,7 +1635,7 @@ export type Station_Erased = Message<"weir.v1.Station.Erased"> & {
  * Use `create(Station_ErasedSchema)` to create a new message.
  */
 export const Station_ErasedSchema: GenMessage<Station_Erased> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18, 11);
+  messageDesc(file_weir_v1_search, 23, 11);
 
 /**
  * A record that has not been consumed.
@@ -1322,7 +1671,7 @@ export type InFlight = Message<"weir.v1.InFlight"> & {
  * Use `create(InFlightSchema)` to create a new message.
  */
 export const InFlightSchema: GenMessage<InFlight> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 19);
+  messageDesc(file_weir_v1_search, 24);
 
 /**
  * Request for GetEventChain.
@@ -1351,7 +1700,7 @@ export type GetEventChainRequest = Message<"weir.v1.GetEventChainRequest"> & {
  * Use `create(GetEventChainRequestSchema)` to create a new message.
  */
 export const GetEventChainRequestSchema: GenMessage<GetEventChainRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 20);
+  messageDesc(file_weir_v1_search, 25);
 
 /**
  * Response for GetEventChain.
@@ -1386,7 +1735,7 @@ export type GetEventChainResponse = Message<"weir.v1.GetEventChainResponse"> & {
  * Use `create(GetEventChainResponseSchema)` to create a new message.
  */
 export const GetEventChainResponseSchema: GenMessage<GetEventChainResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 21);
+  messageDesc(file_weir_v1_search, 26);
 
 /**
  * One event in a chain.
@@ -1452,7 +1801,7 @@ export type ChainEvent = Message<"weir.v1.ChainEvent"> & {
  * Use `create(ChainEventSchema)` to create a new message.
  */
 export const ChainEventSchema: GenMessage<ChainEvent> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 22);
+  messageDesc(file_weir_v1_search, 27);
 
 /**
  * A summary of all matching events that can be returned with a page.
@@ -1628,6 +1977,31 @@ export const SearchService: GenService<{
     methodKind: "server_streaming";
     input: typeof ExportEventsRequestSchema;
     output: typeof ExportEventsResponseSchema;
+  },
+  /**
+   * Counts the matching events, in total and by group, and computes exact sums, averages, minimums and maximums, and
+   * each group's latest event. A slow call streams progress messages. The last message has the result, and a call that
+   * fails or is cancelled has none. Check the result's `complete` before you rely on it.
+   *
+   * If the caller may read every event, the call first waits up to five seconds until the events that were accepted
+   * before it are stored. An event that is stored during the call may or may not be counted, but never twice.
+   *
+   * Errors:
+   * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER), or a field or the time zone cannot be used
+   *   (INVALID_AGGREGATION).
+   * - FAILED_PRECONDITION if the events form more than 10,000 groups (TOO_MANY_GROUPS), the groups' keys have more than
+   *   4,000,000 characters together (GROUP_KEYS_TOO_LONG), or the result exceeds 16 MiB (RESULT_TOO_LARGE).
+   * - DEADLINE_EXCEEDED after WEIR_MAX_STREAM_DURATION or when the access token expires, and with QUERY_TIMEOUT if a
+   *   viewer token's call takes more than 10 s.
+   * - UNAVAILABLE, with RetryInfo, if too many aggregations and exports are running (STREAM_CAPACITY), the store is
+   *   unavailable (DATABASE_UNAVAILABLE) or the server stops (SHUTTING_DOWN).
+   *
+   * @generated from rpc weir.v1.SearchService.AggregateEvents
+   */
+  aggregateEvents: {
+    methodKind: "server_streaming";
+    input: typeof AggregateEventsRequestSchema;
+    output: typeof AggregateEventsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_weir_v1_search, 0);

@@ -1,12 +1,12 @@
 import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { type RowIndexes } from "./row-indexes.ts";
 import { toFloat64s, toUint16s } from "./columns.ts";
 import { Dictionary } from "./dictionary.ts";
 import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
-import { forEachInTurns } from "./in-turns.ts";
 
 /** A process's cache of one database's row groups. Groups never change, and recent days are queried repeatedly. */
 export interface GroupCache {

@@ -1,8 +1,9 @@
 import { createGlob } from "#core/filter/strings.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
 
+import { codeRanges } from "./dictionary.ts";
 import { cacheOf, loadInBackground } from "./cache.ts";
-import { codeRanges, forEachInTurns } from "./in-turns.ts";
 import { MAX_BYTES, MAX_GROUPED } from "./read.ts";
 
 /** A row group, with the stored size of its subjects. */

@@ -112,3 +112,11 @@ export class Dictionary {
     this.#slots[slot] = code;
   }
 }
+
+const CODES_PER_RANGE = 16_384;
+
+/** Splits the codes from 1 to `size` into inclusive ranges that each fit in a turn. */
+export function* codeRanges(size: number): Generator<readonly [first: number, last: number]> {
+  for (let first = 1; first <= size; first += CODES_PER_RANGE)
+    yield [first, Math.min(first + CODES_PER_RANGE - 1, size)];
+}

@@ -1,11 +1,11 @@
 import { type SearchQuery } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { estimateRows } from "../planner/estimates.ts";
 import { RARE_TERM_RATIO } from "./terms.ts";
 import { allRows } from "./row-indexes.ts";
 import { createGroupFilter } from "./filter.ts";
-import { forEachInTurns } from "./in-turns.ts";
 import { type GroupMatches, type GroupQuery, MAX_GROUPED, readGroups } from "./read.ts";
 import { estimateEvents } from "../planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "../planner/statistics.ts";

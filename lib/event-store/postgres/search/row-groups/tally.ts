@@ -1,7 +1,8 @@
 import { compareStrings } from "#core/filter/strings.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
 
+import { codeRanges } from "./dictionary.ts";
 import { type Column, type ColumnName } from "./filter.ts";
-import { codeRanges, forEachInTurns } from "./in-turns.ts";
 import { type GroupMatches } from "./read.ts";
 import { type RowIndexes } from "./row-indexes.ts";
 

@@ -27,11 +27,3 @@ export async function forEachInTurns<T>(
     until = now + Math.min(MAX_TURN_MS, Math.max(MIN_TURN_MS, (now - pausedAt) * SHARE));
   }
 }
-
-const CODES_PER_RANGE = 16_384;
-
-/** Splits the codes from 1 to `size` into inclusive ranges that each fit in a turn. */
-export function* codeRanges(size: number): Generator<readonly [first: number, last: number]> {
-  for (let first = 1; first <= size; first += CODES_PER_RANGE)
-    yield [first, Math.min(first + CODES_PER_RANGE - 1, size)];
-}

@@ -1,0 +1,216 @@
+import { expect, test } from "vitest";
+
+import { toErased } from "../erasures/erased.ts";
+import { TENANT_FIELDS } from "../filter/field.ts";
+import { type Sketch, stored } from "../testing/event-sketch.ts";
+import { Aggregation } from "./aggregation.ts";
+import { type AggregateRequest, planAggregation } from "./query.ts";
+import { describeGroup, sortedGroups, totalsOfAll } from "./result.ts";
+
+const EVERY_MEASURE = { sum: "data.v", avg: "data.v", min: "data.v", max: "data.v" };
+
+function start(request: AggregateRequest): Aggregation {
+  const plan = planAggregation(request);
+  if (!plan.ok) throw new Error(plan.violations[0].description);
+  return new Aggregation(plan.value);
+}
+
+function resultOf(aggregation: Aggregation) {
+  const groups = sortedGroups(aggregation).map((group) => describeGroup(aggregation, group));
+  return { ...totalsOfAll(aggregation), groups };
+}
+
+function addUp(request: AggregateRequest, events: readonly Sketch[]) {
+  const aggregation = start(request);
+  for (const event of events) aggregation.addEvent(stored(event));
+  return resultOf(aggregation);
+}
+
+const withValues = (values: readonly string[]): Sketch[] =>
+  values.map((value, at) => ({
+    id: String(at % 2),
+    data: `{"id": "\\"1234567890123456789", "v": ${value}}`,
+  }));
+
+test.each([
+  [["0.1", "0.2"], "0.3"],
+  [["9007199254740993", "1", '"18446744073709551615"'], "18455751272964292609"],
+  [["1e21", "1E-7", "-1e+21"], "0.0000001"],
+  [["1e400", "0.5", "-1e400"], "0.5"],
+  [["0.12345678901234567890", "-1"], "-0.8765432109876543211"],
+  [['"19.90"', "-19.9", "-0"], "0"],
+  [Array<string>(21).fill("999999999999999"), "20999999999999979"],
+  [["0.000000001", "0.000000001", "999999999999999", "999999999999999"], "1999999999999998.000000002"],
+])("the sum of %j is exactly %s, also across groups", (values, sum) => {
+  for (const groupBy of [[], ["id"]])
+    expect(addUp({ sum: "data.v", groupBy }, withValues(values))).toMatchObject({
+      sum,
+      missing: 0,
+      notNumbers: 0,
+    });
+});
+
+test.each([
+  [["1", "2", '"3"', "null"], "2", "1", "3"],
+  [["0", "1", "1"], "0.66666666666666666667", "0", "1"],
+  [["-1", "0", "-1"], "-0.66666666666666666667", "-1", "0"],
+  [["1", "-1"], "0", "-1", "1"],
+  [["0.1", "0.10000000000000000000002"], "0.10000000000000000000001", "0.1", "0.10000000000000000000002"],
+  [["9007199254740993", "9007199254740992"], "9007199254740992.5", "9007199254740992", "9007199254740993"],
+  [['"x"'], undefined, undefined, undefined],
+])("%j have the average %s, the minimum %s and the maximum %s", (values, avg, min, max) => {
+  for (const groupBy of [[], ["id"]]) {
+    const result = addUp({ ...EVERY_MEASURE, groupBy }, withValues(values));
+    expect([result.avg, result.min, result.max]).toEqual([avg, min, max]);
+  }
+});
+
+test("reads every element of an array and every field, and counts an event once", () => {
+  const events = ['{"lines": [{"n": 1}, {"n": "2"}, {"n": "x"}, {"n": null}], "v": "x"}', '{"lines": []}'];
+  expect(
+    addUp(
+      { sum: "data.lines[*].n", max: "data.v" },
+      events.map((data) => ({ data })),
+    ),
+  ).toMatchObject({ count: 2, sum: "3", missing: 1, notNumbers: 1 });
+});
+
+test("groups values as text, largest sum first", () => {
+  const { groups } = addUp(
+    { groupBy: ["data.v"], sum: "data.v" },
+    withValues(["null", "7", "[1]", '"7"', "{}", "7.50", "true"]),
+  );
+  expect(groups.map(({ key, count }) => [...key, count])).toEqual([
+    ["7", 2],
+    ["7.5", 1],
+    ["{…}", 2],
+    ["true", 1],
+    [null, 1],
+  ]);
+});
+
+test.each([
+  ["Europe/Berlin", "day", "2026-10-25T22:59:59.9999Z", "2026-10-25", "2026-10-24T22:00", "2026-10-25T23:00"],
+  ["America/Santiago", "day", "2026-09-06T04:00:00Z", "2026-09-06", "2026-09-06T04:00", "2026-09-07T03:00"],
+  ["Asia/Kathmandu", "day", "2026-11-30T18:15:00Z", "2026-12-01", "2026-11-30T18:15", "2026-12-01T18:15"],
+  ["UTC", "day", "1969-12-31T23:59:59.9995Z", "1969-12-31", "1969-12-31T00:00", "1970-01-01T00:00"],
+  ["Europe/Berlin", "month", "2026-10-31T22:59:59Z", "2026-10", "2026-09-30T22:00", "2026-10-31T23:00"],
+  [
+    "Europe/Berlin",
+    "hour",
+    "2026-10-25T00:30:00Z",
+    "2026-10-25T02:00:00+02:00",
+    "2026-10-25T00:00",
+    "2026-10-25T01:00",
+  ],
+  [
+    "Europe/Berlin",
+    "hour",
+    "2026-10-25T01:30:00Z",
+    "2026-10-25T02:00:00+01:00",
+    "2026-10-25T01:00",
+    "2026-10-25T02:00",
+  ],
+  [
+    "Asia/Kathmandu",
+    "hour",
+    "2026-11-30T18:14:59Z",
+    "2026-11-30T23:00:00+05:45",
+    "2026-11-30T17:15",
+    "2026-11-30T18:15",
+  ],
+  [
+    "Pacific/Chatham",
+    "hour",
+    "2026-04-04T13:50:00Z",
+    "2026-04-05T03:00:00+13:45",
+    "2026-04-04T13:15",
+    "2026-04-04T14:00",
+  ],
+  [
+    "-03:30",
+    "minute",
+    "2026-11-30T00:00:59Z",
+    "2026-11-29T20:30:00-03:30",
+    "2026-11-30T00:00",
+    "2026-11-30T00:01",
+  ],
+  ["", "minute", "2026-11-30T00:00:59Z", "2026-11-30T00:00:00Z", "2026-11-30T00:00", "2026-11-30T00:01"],
+])("in %j, the %s of %s is %s", (timeZone, unit, time, key, from, end) => {
+  const filter = `time >= "${from}:00.000Z" AND time < "${end}:00.000Z"`;
+  const later = { time: `${end}:00Z` };
+  const { groups } = addUp({ groupBy: [unit], timeZone }, [later, { time }, later, later, { time }]);
+  expect(groups).toMatchObject([{ key: [key], count: 2, filter }, { count: 3 }]);
+});
+
+test("columns give the same groups and latest events as whole events", () => {
+  const request = { ...EVERY_MEASURE, groupBy: ["subject", "hour", "type"], latest: true };
+  const values = [1.25, -3, "4.5", null, undefined, 7, 2];
+  const day = Date.UTC(2026, 10, 30);
+  const times = [5, 1, 5, 0, 3_600_000, 4, 2];
+  const events = values.map((v, row) => {
+    const time = new Date(day + times[row]!).toISOString();
+    const event = stored({ subject: `s${row % 2}`, time, data: JSON.stringify({ v }) });
+    const placed = { ...event, position: { ...event.position, partition: 0, offset: BigInt(9 - row) } };
+    return row === 5 ? toErased(placed, 1) : placed;
+  });
+  const [whole, columns] = [start(request), start(request)];
+  for (const event of events.slice(0, 6)) whole.addEvent(event);
+  const rows = [5, 4, 3, 2, 1, 0];
+  const [subjects, hours, types] = columns.keys;
+  columns.addRows({
+    rows,
+    keyIds: [
+      rows.map((row) => subjects!.idOfValue(events[row]!.event.subject)),
+      rows.map((row) => hours!.idOfTime(day + times[row]!)),
+      rows.map((row) => types!.idOfValue(events[row]!.event.type)),
+    ],
+    values: [{ units: [125, -300, NaN, Infinity, NaN, 700, 200], places: 2, valueAt: (row) => values[row] }],
+    erased: [0, 0, 0, 0, 0, 1, 0],
+    positions: {
+      day: BigInt(day) * 1_000n,
+      times: times.map((time) => time * 1_000),
+      partitions: times.map(() => 0),
+      offsets: times.map((_, row) => 9 - row),
+    },
+  });
+  expect(resultOf(whole)).toMatchObject({ count: 6, sum: "2.75", missing: 1, notNumbers: 1, erased: 1 });
+  expect(resultOf(columns)).toEqual(resultOf(whole));
+  for (const each of [whole, columns])
+    expect(sortedGroups(each).map(({ latest }) => latest.offset)).toEqual([9n, 4n, 8n, 5n]);
+});
+
+test("rejects more groups, or longer values, than it can keep", () => {
+  const events = Array.from({ length: 10_001 }, (_, at) => ({
+    id: String(at),
+    type: `t${at % 101}`,
+    source: `s${at % 100}`,
+  }));
+  for (const groupBy of [["id"], ["type", "source"]]) {
+    expect(addUp({ groupBy }, events.slice(1)).groups).toHaveLength(10_000);
+    expect(() => addUp({ groupBy }, events)).toThrow("more than 10,000 groups");
+  }
+  const long = events.slice(0, 5).map(({ id }) => ({ id, subject: "s".repeat(950_000) }));
+  expect(addUp({ groupBy: ["subject"] }, long).groups.map(({ filter }) => filter)).toEqual([undefined]);
+  expect(() => addUp({ groupBy: ["subject", "id"] }, long)).toThrow("exceed 4,000,000 characters");
+});
+
+test.each([
+  [{ sum: "amount" }, "write data.amount."],
+  [{ sum: "" }, 'Cannot sum "".'],
+  [{ avg: "subject" }, "Use data.PATH or ext.NAME."],
+  [{ groupBy: ["type,source"] }, "Name one field"],
+  [{ groupBy: ["typ"] }, "Did you mean type?"],
+  [{ groupBy: ["tags"] }, "several values"],
+  [{ groupBy: ["data.lines[*].sku"] }, "several values"],
+  [{ groupBy: ["time"] }, "use day"],
+  [{ groupBy: ["id", "type", "source", "day"] }, "at most 3 fields"],
+  [{ groupBy: ["day"], timeZone: "Mars" }, 'Unknown time zone "Mars"'],
+])("rejects %j", (request, message) => {
+  expect(() => start(request)).toThrow(message);
+});
+
+test("rejects a field that is hidden from the caller", () => {
+  expect(planAggregation({ groupBy: ["principal"] }).ok).toBe(true);
+  expect(planAggregation({ groupBy: ["principal"] }, TENANT_FIELDS).ok).toBe(false);
+});

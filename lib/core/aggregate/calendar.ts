@@ -1,0 +1,119 @@
+// Times and offsets are in milliseconds, and times count from 1970.
+
+/** The periods to group by, shortest first. */
+export const TIME_UNITS = ["minute", "hour", "day", "month"] as const;
+
+/** One of {@link TIME_UNITS}. */
+export type TimeUnit = (typeof TIME_UNITS)[number];
+
+/** Divides time into the minutes, hours, days or months of a time zone. */
+export interface Calendar {
+  /** A number that is quick to compute. Times with the same number have the same key. */
+  slotOf(time: number): number;
+  /** Such as "2026-11-30T09:00:00+01:00", "2026-11-30" or "2026-11". */
+  keyOf(time: number): string;
+  /** The start of a time's period, and the start of the next. */
+  rangeOf(time: number): readonly [start: number, end: number];
+}
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+const SLOT_MS = { minute: MINUTE_MS, hour: 3_600_000, day: DAY_MS, month: DAY_MS };
+/** Longer than any month, even if a zone changed its offset in that month. */
+const MAX_MONTH_MS = 33 * DAY_MS;
+/** More than the number of offsets in minutes. */
+const OFFSETS = 4_096;
+
+/** Whether {@link createCalendar} knows a zone: an IANA name, or an offset such as "+09:00". */
+export function isTimeZone(timeZone: string): boolean {
+  try {
+    createOffsets(timeZone);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Creates the calendar of a zone that passes {@link isTimeZone}. */
+export function createCalendar(unit: TimeUnit, timeZone: string): Calendar {
+  const exactOffsetAt = createOffsets(timeZone);
+  const isDate = unit === "day" || unit === "month";
+  const slotMs = SLOT_MS[unit];
+  // RFC 3339 cannot express the seconds that some offsets had until 1972.
+  const offsetAt = isDate
+    ? exactOffsetAt
+    : (time: number): number => Math.round(exactOffsetAt(time) / MINUTE_MS) * MINUTE_MS;
+
+  function slotOf(time: number): number {
+    const offset = offsetAt(time);
+    const slot = Math.floor((time + offset) / slotMs);
+    return isDate ? slot : slot * OFFSETS + offset / MINUTE_MS;
+  }
+
+  function keyOf(time: number): string {
+    const offset = offsetAt(time);
+    const local = new Date(Math.floor((time + offset) / slotMs) * slotMs).toISOString();
+    if (isDate) return local.slice(0, local.indexOf("T") - (unit === "day" ? 0 : "-01".length));
+    const hoursAndMinutes = new Date(Math.abs(offset)).toISOString().slice(11, 16);
+    return local.replace(".000Z", offset === 0 ? "Z" : `${offset < 0 ? "-" : "+"}${hoursAndMinutes}`);
+  }
+
+  // Daylight saving time can skip or repeat the start of a period, so its ends are found by bisection.
+  function rangeOf(time: number): [number, number] {
+    const [periodOf, longest] = unit === "month" ? [keyOf, MAX_MONTH_MS] : [slotOf, 3 * slotMs];
+    const period = periodOf(time);
+    return [
+      firstTime(time - longest, time, (each) => periodOf(each) === period),
+      firstTime(time, time + longest, (each) => periodOf(each) !== period),
+    ];
+  }
+
+  return { slotOf, keyOf, rangeOf };
+}
+
+/** The offsets of one UTC day. No zone changes its offset twice in a day. */
+interface DayOffsets {
+  readonly day: number;
+  readonly first: number;
+  readonly last: number;
+  readonly changeTime: number;
+}
+
+/** Returns a function that finds a zone's offset at a time. Intl is slow, so it is asked about each day only once. */
+function createOffsets(timeZone: string): (time: number) => number {
+  if (timeZone === "UTC") return () => 0;
+  const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+  const lookUp = (time: number): number => {
+    const [, sign, hours = 0, minutes = 0, seconds = 0] =
+      /GMT(\D)(\d+):(\d+)(?::(\d+))?/.exec(format.format(time)) ?? [];
+    const offset = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1_000;
+    return sign === "+" ? offset : 0 - offset;
+  };
+  const days = new Map<number, DayOffsets>();
+  const offsetsOf = (day: number): DayOffsets => {
+    const [start, end] = [day * DAY_MS, (day + 1) * DAY_MS];
+    const [first, last] = [lookUp(start), lookUp(end)];
+    const changeTime = first === last ? end : firstTime(start, end, (each) => lookUp(each) !== first);
+    if (days.size === MAX_CACHED_DAYS) days.clear();
+    return days.set(day, { day, first, last, changeTime }).get(day)!;
+  };
+  let known: DayOffsets | undefined;
+  return (time) => {
+    const day = Math.floor(time / DAY_MS);
+    if (known?.day !== day) known = days.get(day) ?? offsetsOf(day);
+    return time < known.changeTime ? known.first : known.last;
+  };
+}
+
+const MAX_CACHED_DAYS = 10_000;
+
+/** The first millisecond that passes a test, which `after` fails and `until` passes. */
+function firstTime(after: number, until: number, test: (time: number) => boolean): number {
+  let [low, high] = [after, until];
+  while (high - low > 1) {
+    const middle = Math.floor((low + high) / 2);
+    if (test(middle)) high = middle;
+    else low = middle;
+  }
+  return high;
+}

@@ -1,0 +1,61 @@
+import { type Decimal, decimalOf, isDecimal, toPlain } from "../filter/decimal.ts";
+import { textOf } from "../filter/evaluate.ts";
+import { type ExaminedEvent, type JsonNode } from "../filter/examine.ts";
+import { someAt } from "../filter/nodes.ts";
+import { printedField } from "../filter/print.ts";
+import { quoteFilterValue } from "../filter/quote.ts";
+import { SEVERITY_NAMES } from "../search/severity.ts";
+import { type KeyField } from "./query.ts";
+
+// Payloads and numbers are read by the code that filters use, so that a group's filter selects exactly its events.
+
+/** The key of all objects and arrays. */
+const NESTED = "{…}";
+
+/** An event's values in a field. Only a path with `[*]` can have several. */
+export function valuesOf(event: ExaminedEvent, field: KeyField): JsonNode[] {
+  if (field.kind !== "data") {
+    const text = field.kind === "severity" ? severityKey(event.severity()) : textOf(event, field);
+    return text === undefined ? [] : [text];
+  }
+  const values: JsonNode[] = [];
+  someAt(event.json() ?? null, field.path, 0, (value) => {
+    values.push(value);
+    return false;
+  });
+  return values;
+}
+
+/** The name of the range that has an OpenTelemetry severity number. */
+export function severityKey(severity: number | undefined): string | undefined {
+  return SEVERITY_NAMES[Math.ceil((severity ?? 0) / 4) - 1];
+}
+
+/** A value as a group's key. Keys are text, so 7 and "7" are one group. Null stands for null and for a missing value. */
+export function keyOf(value: JsonNode | undefined): string | null {
+  if (value === undefined || value === null) return null;
+  if (typeof value === "string" || typeof value === "boolean") return String(value);
+  const number = asDecimal(value);
+  return number === undefined ? NESTED : toPlain(number);
+}
+
+/** The value as a decimal, if it is a JSON number. */
+export function asDecimal(value: JsonNode): Decimal | undefined {
+  if (typeof value === "number") return decimalOf(String(value));
+  return typeof value === "object" && value !== null && isDecimal(value) ? value : undefined;
+}
+
+/** The filter that matches the events that have this key in a field. */
+export function conditionOf(field: KeyField, key: string | null): string {
+  const name = printedField(field);
+  if (key === null) return field.kind === "data" ? `(NOT ${name}:* OR ${name} = null)` : `NOT ${name}:*`;
+  if (field.kind === "severity") return `severity = ${key}`;
+  const asString = `${name} = ${quoteFilterValue(key)}`;
+  if (field.kind !== "data") return asString;
+  if (key === NESTED) {
+    const scalars = ['>= ""', ">= 0", "< 0", "= true", "= false", "= null"].map((test) => `${name} ${test}`);
+    return `(${asString} OR (${name}:* AND NOT (${scalars.join(" OR ")})))`;
+  }
+  const isLiteral = /^(?:true|false|0|-?(?:[1-9]\d*|(?:0|[1-9]\d*)\.\d*[1-9]))$/.test(key);
+  return isLiteral ? `(${asString} OR ${name} = ${key})` : asString;
+}

@@ -1,0 +1,120 @@
+import { compareDecimals, type Decimal, decimalOf } from "../filter/decimal.ts";
+import { type JsonNode } from "../filter/examine.ts";
+import { numberOf } from "../filter/nodes.ts";
+import { asDecimal } from "./fields.ts";
+
+/** Scaled integers are below this, because doubles keep decimals of up to 15 digits distinct and in order. */
+export const MAX_UNITS = 1e15;
+/** The power of ten for each number of decimal places that a scaled integer can have. */
+export const POWERS: readonly number[] = Array.from({ length: 10 }, (_, places) => Number(`1e${places}`));
+const MAX_PARTIAL_SUM = Number.MAX_SAFE_INTEGER - MAX_UNITS;
+const AVERAGE_DIGITS = 20;
+
+/** The fewest decimal places, at least `from`, that make a payload's number an integer below {@link MAX_UNITS}; or -1. */
+export function placesOf(number: number, from: number): number {
+  for (let places = from; places < POWERS.length; places += 1) {
+    const units = Math.round(number * POWERS[places]!);
+    if (Math.abs(units) >= MAX_UNITS) break;
+    if (units / POWERS[places]! === number) return places;
+  }
+  return -1;
+}
+
+/** Accumulates the numbers of one field exactly. Short numbers are added as doubles, and the others as big integers. */
+export class Numbers {
+  #count = 0;
+  /** The sum is `#units` × 10^-`#places` + `#bigUnits` × 10^-`#bigPlaces`. */
+  #units = 0;
+  #places = 0;
+  #bigUnits = 0n;
+  #bigPlaces = 0;
+  #min = Infinity;
+  #max = -Infinity;
+  #bigMin: Decimal | undefined;
+  #bigMax: Decimal | undefined;
+
+  /** Adds a value as `number()` reads it in a filter. Returns false if it is no number. */
+  add(value: JsonNode): boolean {
+    const places = typeof value === "number" ? placesOf(value, this.#places) : -1;
+    if (places >= 0) {
+      this.addScaled(Math.round((value as number) * POWERS[places]!), places);
+      return true;
+    }
+    // Both readers limit the exponent.
+    const number = typeof value === "string" ? numberOf(value) : asDecimal(value);
+    if (number === undefined) return false;
+    this.#count += 1;
+    const units = BigInt(number.digits);
+    this.#addBig(number.isNegative ? -units : units, number.digits.length - number.exponent);
+    this.#widen(number);
+    return true;
+  }
+
+  /** Adds `units` × 10^-`places`, where `units` is an integer below {@link MAX_UNITS} and `places` an index of {@link POWERS}. */
+  addScaled(units: number, places: number): void {
+    if (places !== this.#places || Math.abs(this.#units) > MAX_PARTIAL_SUM) this.#carry(places);
+    this.#count += 1;
+    this.#units += units;
+    const number = units / POWERS[places]!;
+    if (number < this.#min) this.#min = number;
+    if (number > this.#max) this.#max = number;
+  }
+
+  /** Adds all the numbers of another accumulator. */
+  merge(other: Numbers): void {
+    other.#carry(other.#places);
+    this.#count += other.#count;
+    this.#addBig(other.#bigUnits, other.#bigPlaces);
+    this.#min = Math.min(this.#min, other.#min);
+    this.#max = Math.max(this.#max, other.#max);
+    for (const number of [other.#bigMin, other.#bigMax]) if (number !== undefined) this.#widen(number);
+  }
+
+  /** 0 if there are no numbers. The other measures are then undefined. */
+  get sum(): Decimal {
+    this.#carry(this.#places);
+    return decimalOf(`${this.#bigUnits}e-${this.#bigPlaces}`)!;
+  }
+
+  /** Rounded half away from zero to 20 significant digits, or to as many as the sum has if that is more. */
+  get avg(): Decimal | undefined {
+    if (this.#count === 0) return undefined;
+    const { isNegative, digits, exponent } = this.sum;
+    const wanted = Math.max(AVERAGE_DIGITS, digits.length);
+    // A count has fewer than 20 digits, so the quotient has more digits than are wanted.
+    const padding = 2 * AVERAGE_DIGITS;
+    const quotient = String(BigInt(digits + "0".repeat(padding)) / BigInt(this.#count));
+    const rounded = (BigInt(quotient.slice(0, wanted + 1)) + 5n) / 10n;
+    const scale = exponent - digits.length - padding + quotient.length - wanted;
+    return decimalOf(`${isNegative ? "-" : ""}${rounded}e${scale}`);
+  }
+
+  get min(): Decimal | undefined {
+    if (this.#min <= this.#max) this.#widen(asDecimal(this.#min)!);
+    return this.#bigMin;
+  }
+
+  get max(): Decimal | undefined {
+    if (this.#min <= this.#max) this.#widen(asDecimal(this.#max)!);
+    return this.#bigMax;
+  }
+
+  #carry(places: number): void {
+    if (this.#units !== 0) this.#addBig(BigInt(this.#units), this.#places);
+    this.#units = 0;
+    this.#places = places;
+  }
+
+  #addBig(units: bigint, places: number): void {
+    if (places > this.#bigPlaces) {
+      this.#bigUnits *= 10n ** BigInt(places - this.#bigPlaces);
+      this.#bigPlaces = places;
+    }
+    this.#bigUnits += places === this.#bigPlaces ? units : units * 10n ** BigInt(this.#bigPlaces - places);
+  }
+
+  #widen(number: Decimal): void {
+    if (this.#bigMin === undefined || compareDecimals(number, this.#bigMin) < 0) this.#bigMin = number;
+    if (this.#bigMax === undefined || compareDecimals(number, this.#bigMax) > 0) this.#bigMax = number;
+  }
+}

@@ -1,0 +1,81 @@
+import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { type StoredEvent } from "#core/event.ts";
+import {
+  type AggregateQuery,
+  type AggregateStep,
+  type CursorsQuery,
+  EXPORT_BATCH,
+} from "#core/store/search.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { read } from "#postgres/db/read.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
+import { type Budget } from "#runtime/budget.ts";
+
+import { scanInto } from "../../scan-aggregate.ts";
+import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
+import { PAGE_INDEX_PREDICATE } from "./planner/page-index.ts";
+import { exportEvents } from "./search.ts";
+
+/** Implements `EventSearch.aggregate`, for a query that has its visibility in its filter. */
+export async function* aggregateEvents(
+  db: Database,
+  { filter, now, plan }: AggregateQuery,
+  budget: Budget | undefined,
+  signal?: AbortSignal,
+): AsyncGenerator<AggregateStep> {
+  const aggregation = new Aggregation(plan);
+  const batches = exportEvents(db, { filter, now, order: "time desc", after: undefined }, budget, signal);
+  yield* scanInto(aggregation, batches, signal);
+  yield { aggregation };
+}
+
+/** Implements `EventSearch.eventsAt`, for a query that has its visibility in its filter. */
+export async function* eventsAt(
+  db: Database,
+  { filter, now, cursors }: CursorsQuery,
+  signal?: AbortSignal,
+): AsyncGenerator<readonly StoredEvent[]> {
+  for (let done = 0; done < cursors.length;) {
+    const batch = cursors.slice(done, done + EXPORT_BATCH.events);
+    const parameters = createParameters();
+    const { bind } = parameters;
+    const times = bind(
+      encodeArray(
+        "timestamptz",
+        batch.map(({ occurredAt }) => occurredAt),
+      ),
+      "timestamptz[]",
+    );
+    const partitions = bind(
+      encodeArray(
+        "int4",
+        batch.map(({ partition }) => partition),
+      ),
+      "int4[]",
+    );
+    const offsets = bind(
+      encodeArray(
+        "int8",
+        batch.map(({ offset }) => offset),
+      ),
+      "int8[]",
+    );
+    const text = `
+select ${EVENT_COLUMNS}, n, total from (
+  select *, sum(data_size::int8) over (order by n) as total,
+    sum(data_size::int8) over (order by n groups between unbounded preceding and 1 preceding) as earlier
+  from unnest(${times}, ${partitions}, ${offsets}) with ordinality as wanted (at_time, at_partition, at_offset, n)
+  cross join lateral (
+    select * from events.event
+    where ${PAGE_INDEX_PREDICATE} and occurred_at = at_time and partition = at_partition and "offset" = at_offset offset 0
+  ) as event
+  where ${filter ? `(${compileFilter(filter, { parameters, now })}) is true` : "true"}
+) as running where coalesce(earlier, 0) < ${EXPORT_BATCH.bytes} order by n`;
+    const rows = await read<EventRow & Record<"n" | "total", string>>(db, parameters.statement(text), signal);
+    const last = rows.at(-1);
+    done += last !== undefined && Number(last.total) >= EXPORT_BATCH.bytes ? Number(last.n) : batch.length;
+    yield rows.map(toStoredEvent);
+  }
+}

@@ -1,0 +1,197 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
+import { type Aggregation } from "#core/aggregate/aggregation.ts";
+import { erasedFilterOf, needsErasable, statedStartOf } from "#core/aggregate/gaps.ts";
+import { AggregateLimitError } from "#core/aggregate/limits.ts";
+import { type AggregatePlan, planAggregation } from "#core/aggregate/query.ts";
+import { totalsOfAll } from "#core/aggregate/result.ts";
+import { TENANT_FIELDS } from "#core/filter/field.ts";
+import { type AggregateQuery, type EventSearch } from "#core/store/search.ts";
+import { seesAllEvents, type Visibility } from "#core/tenants/visibility.ts";
+import { type AggregateEventsRequest, type AggregateEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
+import { callerKey, isViewer } from "../auth/auth.ts";
+import { type ServerContext } from "../context.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
+import { toConnectError } from "../rpc/errors.ts";
+import { createRequestFields } from "../rpc/fields/fields.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
+import { fromMicros } from "../rpc/mappers.ts";
+import { toReadError } from "../rpc/read-errors.ts";
+import { type Viewer } from "../tenants/viewer.ts";
+import { workOf } from "../tenants/work.ts";
+import { toCounts, toGroupMessages } from "./aggregate-groups.ts";
+import { type AdmitExport, type ExportTurns } from "./export-admission.ts";
+
+/** Dependencies of AggregateEvents. */
+export interface AggregateOptions extends Pick<ServerContext, "viewerOf"> {
+  /** Has connections of its own. */
+  readonly exportStore: EventSearch;
+  /** Limits concurrent exports and aggregations: one permit per connection of `exportStore`. */
+  readonly admitExport: AdmitExport;
+  /** Resolves to whether the events that have been accepted so far were stored within a few seconds. */
+  readonly waitForStoring: (signal: AbortSignal) => Promise<boolean>;
+  /** Resolves to false only if no event was ever erased. */
+  readonly mayHaveErased: (signal: AbortSignal) => Promise<boolean>;
+  /** Resolves to the time before which a reader may lack events because of retention, in microseconds since 1970. */
+  readonly keptSince: (visibility: Visibility, signal: AbortSignal) => Promise<bigint | undefined>;
+  /** The time budget of requests with allow_partial, and of one step of an aggregation. */
+  readonly budgetMs: number;
+  readonly schema: ReadSource;
+}
+
+type Response = MessageInitShape<typeof AggregateEventsResponseSchema>;
+
+/** One call's right to read. */
+interface Reading {
+  readonly viewer: Viewer;
+  readonly turns: ExportTurns;
+  readonly signal: AbortSignal;
+  readonly json: boolean;
+}
+
+const PROGRESS_MS = 500;
+/** All of a tenant's viewers share a few searches, so none may keep one for long. */
+const VIEWER_LIMIT_MS = 10_000;
+const COUNT_ONLY: AggregatePlan = {
+  groupings: [],
+  fields: [],
+  measures: new Map(),
+  latest: false,
+  timeZone: "UTC",
+};
+
+/**
+ * Implements AggregateEvents.
+ *
+ * @param json whether the messages will be sent as JSON.
+ */
+export async function* aggregateEvents(
+  options: AggregateOptions,
+  request: AggregateEventsRequest,
+  context: HandlerContext,
+  json: boolean,
+): AsyncGenerator<Response> {
+  const viewer = await options.viewerOf(context);
+  const query = { ...readAggregateQuery(request, viewer), budgetMs: options.budgetMs };
+  const timeout = isViewer(context.values.get(callerKey)) ? AbortSignal.timeout(VIEWER_LIMIT_MS) : undefined;
+  const signal = timeout ? AbortSignal.any([context.signal, timeout]) : context.signal;
+  try {
+    let result: Response | undefined;
+    // The permit is free again before the result is sent, so a client that is slow to take it keeps nobody waiting.
+    {
+      using turns = await options.admitExport(viewer.share, workOf(context), signal);
+      // The backlog would tell a restricted reader about events that it may not see.
+      const storingBehind = seesAllEvents(viewer.visibility) && !(await options.waitForStoring(signal));
+      // If what the viewer sees has changed, the counts so far are of no use.
+      while (result === undefined) {
+        const visibility = await viewer.currentVisibility();
+        result = yield* answer(
+          options,
+          { ...query, visibility },
+          { viewer, turns, signal, json },
+          storingBehind,
+        );
+      }
+    }
+    yield result;
+  } catch (cause) {
+    if (context.signal.aborted) throw abortErrorOf(context.signal);
+    const advice = options.exportStore.adviceFor(query);
+    if (timeout?.aborted) throw tooSlowForViewer(advice);
+    if (cause instanceof AggregateLimitError) throw limitExceeded(cause);
+    throw toReadError(cause, options.schema, advice) ?? cause;
+  }
+}
+
+/** @throws ConnectError listing every violation in the request. */
+function readAggregateQuery(
+  request: AggregateEventsRequest,
+  { isOperator, visibility }: Viewer,
+): AggregateQuery {
+  const fields = createRequestFields();
+  const allowed = isOperator ? undefined : TENANT_FIELDS;
+  const filter = fields.take(readFilter(request.filter, allowed))?.filter;
+  const plan = fields.take(planAggregation(request, allowed));
+  fields.throwIfInvalid();
+  return { filter, plan: plan!, visibility, now: Date.now() };
+}
+
+/** Yields progress messages, and returns the last message; undefined if the query's visibility is no longer the viewer's. */
+async function* answer(
+  options: AggregateOptions,
+  query: AggregateQuery,
+  reading: Reading,
+  storingBehind: boolean,
+): AsyncGenerator<Response, Response | undefined> {
+  const { viewer, turns, signal, json } = reading;
+  const { exportStore: store } = options;
+  let [reportedAt, count] = [performance.now(), 0];
+
+  async function* run(each: AggregateQuery): AsyncGenerator<Response, Aggregation | undefined> {
+    for await (const step of turns.inTurn(store.aggregate(each, signal))) {
+      if ((await viewer.currentVisibility()) !== query.visibility) break;
+      if ("aggregation" in step) return step.aggregation;
+      if (each === query) count = step.count;
+      if (performance.now() - reportedAt < PROGRESS_MS) continue;
+      const value = {
+        count: BigInt(count),
+        ...(step.searchedTo !== undefined && { searchedTo: fromMicros(step.searchedTo) }),
+      };
+      yield { message: { case: "progress", value } };
+      reportedAt = performance.now();
+    }
+    return undefined;
+  }
+
+  const aggregation = yield* run(query);
+  if (aggregation === undefined) return undefined;
+  ({ count } = aggregation);
+  const { plan } = query;
+  const totals = totalsOfAll(aggregation);
+  const { groups, isWhole } = await toGroupMessages(aggregation, {
+    eventsAt: (cursors) => turns.inTurn(store.eventsAt({ ...query, cursors }, signal)),
+    viewer,
+    json,
+    signal,
+  });
+
+  // These come last, so that they also notice what was erased or removed meanwhile.
+  const erasedFilter = erasedFilterOf(query.filter);
+  let possiblyErased = 0;
+  if (erasedFilter !== undefined && (await options.mayHaveErased(signal))) {
+    const erased = yield* run({ ...query, filter: erasedFilter, plan: COUNT_ONLY });
+    if (erased === undefined) return undefined;
+    possiblyErased = Math.max(0, erased.count - totals.erased);
+  }
+  const start = statedStartOf(query);
+  const keptSince = start === undefined ? undefined : await options.keptSince(query.visibility, signal);
+  const hasExpired = keptSince !== undefined && start! < keptSince;
+  const erased = erasedFilter !== undefined || needsErasable(plan) ? totals.erased : 0;
+  const leftOut = totals.missing + totals.notNumbers + erased + possiblyErased;
+  const value = {
+    ...totals,
+    ...toCounts(totals),
+    groups,
+    timeZone: plan.groupings.some(({ kind }) => kind === "period") ? plan.timeZone : "",
+    storingBehind,
+    possiblyErased: BigInt(possiblyErased),
+    ...(hasExpired && { keptSince: fromMicros(keptSince) }),
+    complete: leftOut === 0 && isWhole && !hasExpired && !storingBehind,
+  };
+  return { message: { case: "result", value } };
+}
+
+function limitExceeded({ reason, message, limit }: AggregateLimitError): ConnectError {
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason,
+    message,
+    metadata: { limit: String(limit) },
+  });
+}
+
+function tooSlowForViewer(advice: string): ConnectError {
+  const message = `The aggregation took more than the ${VIEWER_LIMIT_MS / 1_000} s that a viewer token may take. ${advice}`;
+  return toConnectError({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT", message });
+}
