@@ -445,7 +445,7 @@ describe("retry-now", () => {
     expect(await weir(`${recover} --yes`)).toContain(advice);
     expect(await weir(advice!)).toBe("Waiting retries made due: 4.\n");
     expect((await waiting).ackIds).toHaveLength(4);
-    expect(await weir(advice!)).toBe("Waiting retries made due: 0.\n");
+    expect(await weir(advice!)).toMatch(/^No retry had to be brought forward\./);
   });
 
   it("sends a webhook's retry, but does not resume a paused subscription", async () => {

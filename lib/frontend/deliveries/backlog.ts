@@ -42,7 +42,9 @@ export function describeRetried({
   waitingFor,
 }: Omit<RetryWaitingDeliveriesResponse, "$typeName">): string {
   return [
-    `Waiting retries made due: ${count.toLocaleString("en-US")}.`,
+    count === 0
+      ? "No retry had to be brought forward. Any retry that was already due is still in the queue."
+      : `Waiting retries made due: ${count.toLocaleString("en-US")}.`,
     truncated && "That is the limit for one call. Repeat it for the rest.",
     waitingFor,
   ]
