@@ -22,6 +22,8 @@ export interface RestoreRequest {
 interface Decision {
   readonly isOriginal: boolean;
   readonly place?: string | undefined;
+  /** It counts as the original only because a copy would share nothing with the original. */
+  readonly mayBeRehearsal?: boolean;
 }
 
 /**
@@ -44,7 +46,8 @@ export async function confirmRestore(
     if (!yes) await requireYes();
   }
   const original = await readOriginal(db.pool);
-  if (!original.shares && !hasOutboxes) return { isOriginal: true };
+  if (!original.shares && !hasOutboxes)
+    return { isOriginal: true, mayBeRehearsal: !takeOver && processes.length === 0 };
   const place = await findPlace(db.pool, url);
   // A process that is about to refuse a copy is connected too.
   const isServing = processes.length > 0 && !(await isCopy(db.pool));

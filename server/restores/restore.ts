@@ -48,6 +48,9 @@ const LOG_RESTORED =
 const ONLY_A_COPY =
   "Nothing outside this database was changed: no outbox, topic or index. If this is a rehearsal, you are done.";
 
+const SKIP_IN_REHEARSAL =
+  "If this is a rehearsal, you are done. Skip the steps below, after which this database would send real webhooks.";
+
 /**
  * Puts a restored database on hold, unless it is, queues the erasure of the items, and has the outboxes resend what the
  * event log has lost, unless {@link confirmRestore} takes the database for a copy. Returns the report for the operator.
@@ -62,7 +65,7 @@ export async function holdRestored(
 ): Promise<string> {
   await requireSchema(db);
   const ids = outboxes?.databases.map(({ id }) => id) ?? [];
-  const { isOriginal, place } =
+  const { isOriginal, place, mayBeRehearsal } =
     request === undefined ? { isOriginal: true } : await confirmRestore(db, request, ids.length > 0);
   const { hold, hasLog } = await transaction(db, async (tx) => {
     let placed = await placeHold(tx);
@@ -94,6 +97,7 @@ export async function holdRestored(
     CANCELLATIONS_UNDONE,
     ...contents,
     ...warnBeforeStarting((await findHold(db.pool)) ?? hold),
+    ...(mayBeRehearsal ? [SKIP_IN_REHEARSAL] : []),
     `Next:
   1. Start the servers, but no worker yet. If you use an API key, get one that is not on hold:
      ${weirCommand("keys create ID --local")}

@@ -54,6 +54,7 @@ test("places the hold after a yes, and asks neither during the hold nor for its 
 test("with --yes, it says that the database is in use, and goes on", async () => {
   const { code, stdout } = await inTerminal(["--yes"]);
   expect([code, stdout.includes("is in use"), stdout.includes(QUESTION)]).toEqual([0, true, false]);
+  expect(stdout).not.toContain("rehearsal");
   expect(await isOnHold()).toBe(true);
 });
 
@@ -81,4 +82,10 @@ test("no answer in a terminal is no yes", async () => {
     stdout: expect.stringContaining("There was no answer."),
   });
   expect(await isOnHold()).toBe(false);
+});
+
+test("tells a rehearsal to skip the next steps, unless the database takes over", async () => {
+  await using restored = await createTestDatabase();
+  expect((await inTerminal([], undefined, restored.url)).stdout).toMatch(/rehearsal, you are done[^]*Next:/);
+  expect((await inTerminal(["--take-over"], undefined, restored.url)).stdout).not.toContain("rehearsal");
 });
