@@ -104,7 +104,10 @@ function queryStatus({ own }: Connection, { begun }: Progress): Promise<string> 
   return queryText(own, statusStatement(begun!.transactionId), "The inbox");
 }
 
-/** After an SQL error, even one that the handler has caught, COMMIT would roll back and report success. */
+/**
+ * After an SQL error, even one that the handler has caught, COMMIT would roll back and report success. The check is never
+ * sent together with COMMIT, because a query that the handler has not awaited can still arrive, and must prevent the commit.
+ */
 async function checkStatus(connection: Connection, { call, progress }: Attempt): Promise<void> {
   try {
     progress.status = await queryStatus(connection, progress);

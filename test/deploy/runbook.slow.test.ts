@@ -62,6 +62,8 @@ test("the buf curl calls run in order, and get a dead letter's event stored", as
     { recovery: { state: "RECOVERY_STATE_RUNNING" } },
     { recoveries: [{ selection: { finishedSince: "2026-01-01T09:30:00Z" } }] },
     { group: weir.group },
+    { subscription: { state: "SUBSCRIPTION_STATE_PAUSED" } },
+    { subscription: { state: "SUBSCRIPTION_STATE_ACTIVE" } },
     { consumers: [{ generation: "1" }] },
     { consumer: { desiredState: "DESIRED_STATE_RUNNING", members: [{}], partitions: [{}, {}, {}] } },
     changedTo("PAUSED"),
