@@ -25,4 +25,26 @@ export const INTENDED_BREAKS: readonly IntendedBreak[] = [
     step: "If your code reads a dead letter's `expire_time`",
     api: ['Previously present field "22" with name "expire_time" on message "DeadLetter" was deleted.'],
   },
+  {
+    step: "If you run `weir deliveries pull` with its output in a pipe",
+    edits: [
+      { file: "docs/guides/fairness.md", from: "pull mails --limit 2", to: "pull mails --limit 2 --ack" },
+    ],
+  },
+  {
+    step: "If you use Kafka or outboxes, and a script restores Weir's database",
+    edits: [
+      {
+        file: "docs/operating/restore.md",
+        from: "weir restore --erased",
+        to: "weir restore --take-over --erased",
+      },
+      // A rehearsal has no `--take-over`, so it gets no hold.
+      {
+        file: "docs/getting-started/backup.md",
+        from: "Tenants' access, webhooks, pulls and retention are on hold after a restore, since …\n",
+        to: "",
+      },
+    ],
+  },
 ];
