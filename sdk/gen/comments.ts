@@ -703,7 +703,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.admin.v1.GetStatusResponse.findings": "Problems first, then warnings, then notes. Empty if nothing needs attention.",
   "weir.admin.v1.GetStatusResponse.summaries": "The parts that are healthy, and the parts that were skipped. /readyz lists the available dependencies.",
   "weir.admin.v1.Finding": "Something that an operator should know.",
-  "weir.admin.v1.Finding.code": "The kind of finding, such as \"STORING_STOPPED\". Together with `resource`, it identifies the finding for as long as it\nlasts. docs/operating/status.md lists the codes, and more may be added.",
+  "weir.admin.v1.Finding.code": "The kind of finding, such as \"STORING_STOPPED\". Together with `resource`, it identifies the finding for as long as it\nlasts. docs/operating/runbook.md lists the codes, and more may be added.",
   "weir.admin.v1.Finding.severity": "How urgent the finding is.",
   "weir.admin.v1.Finding.resource": "What the finding concerns, such as \"subscriptions/orders\". Empty for the whole installation.",
   "weir.admin.v1.Finding.title": "What was found, in a few words and without a full stop.",

@@ -32,7 +32,7 @@ export interface Check {
 }
 
 /**
- * Every check. docs/operating/status.md lists the codes of their findings.
+ * Every check. docs/operating/runbook.md lists the codes of their findings.
  *
  * @param maxListed limits the long lists of findings. By default, they are short enough for a person to read.
  */

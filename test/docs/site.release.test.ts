@@ -52,12 +52,7 @@ const QUERIES: readonly (readonly [string, readonly string[]])[] = [
   ["do I need kafka", ["docs/operating/kafka.md", "docs/operating/event-log.md"]],
   [
     "consumer lag",
-    [
-      "docs/operating/runbook.md",
-      "docs/operating/lateness.md",
-      "docs/operating/scaling.md",
-      "docs/operating/consumer-groups.md",
-    ],
+    ["docs/operating/runbook.md", "docs/operating/scaling.md", "docs/operating/consumer-groups.md"],
   ],
   ["alert slack", ["docs/operating/alerts.md"]],
   ["max event size", ["docs/reference/ingest.md", "docs/reference/settings.md"]],

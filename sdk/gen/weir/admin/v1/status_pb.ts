@@ -66,7 +66,7 @@ export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE_
 export type Finding = Message<"weir.admin.v1.Finding"> & {
   /**
    * The kind of finding, such as "STORING_STOPPED". Together with `resource`, it identifies the finding for as long as it
-   * lasts. docs/operating/status.md lists the codes, and more may be added.
+   * lasts. docs/operating/runbook.md lists the codes, and more may be added.
    *
    * @generated from field: string code = 1;
    */
