@@ -4,6 +4,7 @@ import { LOG_CHANNEL } from "#event-log/postgres/connections.ts";
 import { openMember } from "#event-log/postgres/member.ts";
 import { silentLogger } from "#runtime/log.ts";
 
+import { makeProcessBusy } from "../support/busy.ts";
 import { useDatabase } from "../support/postgres/fixture.ts";
 import { openOneProcess } from "./one-process.ts";
 
@@ -105,8 +106,9 @@ test("a fetch that a local append overtakes repeats nothing and misses nothing",
   expect(own.received).toEqual(["0 a", "1 b"]);
 });
 
-test("appends in quick succession are fetched together", async () => {
+test("a busy process fetches appends in quick succession together", async () => {
   await using own = await openOneProcess(suite.url);
+  using _busy = makeProcessBusy();
   for (const value of ["a", "b", "c"]) await own.publish(value, { afterMs: 1 });
   expect(own.received).toEqual(["0 a"]);
   await own.fetch();

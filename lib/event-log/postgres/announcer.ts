@@ -1,4 +1,5 @@
 import { type Notifier } from "#postgres/db/notifier.ts";
+import { BATCH_INTERVAL_MS, batchDelayMs } from "#runtime/batching.ts";
 
 /** One partition's batch, whose commit the database has confirmed. */
 export interface Appended {
@@ -31,11 +32,6 @@ export interface Announcement {
  * receives none takes Weir for idle and polls less often, so it would be late to report a backlog.
  */
 const NOTIFY_ANYWAY_MS = 1_000;
-/**
- * If an append begins less than this after the previous one, a local reader is only woken, and can fetch several appends at
- * once. Storing each in a transaction of its own would slow the publishers.
- */
-const MIN_GAP_MS = 4;
 
 /**
  * Returns the function that a sender calls as it begins an append. A partition that is read in this process then needs
@@ -54,7 +50,9 @@ export function createAnnouncer(
 
   return (partitions) => {
     const now = performance.now();
-    const isTooSoon = now - beganAt < MIN_GAP_MS;
+    // If the producer has skipped most of its wait, a local reader is only woken, and can fetch several appends at once.
+    // Storing each in a transaction of its own would slow the publishers.
+    const isTooSoon = batchDelayMs(now - beganAt) > BATCH_INTERVAL_MS / 2;
     beganAt = now;
     const notified = partitions.filter(
       (partition) => now - notifiedAt >= NOTIFY_ANYWAY_MS || readersOf(partition).length === 0,

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { batchDelayMs } from "#runtime/batching.ts";
 import { EVENT_BACK_OFF_MS, repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
@@ -32,11 +33,6 @@ const POLL_MS = 1_000;
 /** How much of one partition a fetch returns, unless its first batch is larger. */
 const PARTITION_BYTES = 262_144;
 const MAX_PARTITIONS = 32;
-/**
- * The time from a fetch that finds several records to the next. Under load, fetching and storing after every append costs so
- * much CPU that events arrive later than with this wait.
- */
-const BUSY_INTERVAL_MS = 8;
 
 /** Runs one statement at a time, for all partitions that are due. */
 export function createFetcher(
@@ -92,7 +88,8 @@ export function createFetcher(
       if (next > from && position.offset === from && onFetched(partition, fetched)) position.offset = next;
       if (position.offset < end) due.add(partition);
     }
-    const restMs = startedAt + BUSY_INTERVAL_MS - performance.now();
+    const restMs = batchDelayMs(performance.now() - startedAt);
+    // The publisher of a single record may be waiting for its delivery, and would send nothing during the wait.
     if (count > 1 && restMs > 0) await sleep(restMs);
   }
 

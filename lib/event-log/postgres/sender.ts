@@ -27,7 +27,6 @@ interface AppendRow {
 
 /** `within` makes a wait abortable, and requires a time limit. The pool's own timeouts end the wait long before this one. */
 const GIVE_UP_MS = 600_000;
-const BUSY_INTERVAL_MS = 8;
 
 /**
  * Appends each batch in one statement, which commits by itself, and notifies other processes in the same round trip.
@@ -115,7 +114,7 @@ export function createPostgresSender(
 
   return {
     destination: "PostgreSQL",
-    busyIntervalMs: BUSY_INTERVAL_MS,
+    hasCostlyBatches: true,
     describeUnreachable: (error) => outageOf(appends, error).text,
     get isConnected() {
       return isConnected;

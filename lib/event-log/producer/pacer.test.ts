@@ -4,6 +4,7 @@ import { createPacer, type Pacer } from "./pacer.ts";
 
 const RUN_MS = 60_000;
 const APPEND_MS = 2.5;
+const whileBusy = (elapsedMs: number): number => Math.max(0, 8 - elapsedMs);
 
 /** Simulates a queue. With `roundTripMs`, each publisher sends its next record that long after the answer. */
 function simulate(pacer: Pacer | undefined, first: readonly number[], roundTripMs?: number) {
@@ -29,23 +30,23 @@ const spaced = (length: number, gapMs: number): number[] =>
   Array.from({ length }, (_, index) => index * gapMs);
 
 test("500 records a second are mostly sent every 8 ms", () => {
-  const { batches } = simulate(createPacer(8), spaced(RUN_MS / 2, 2));
+  const { batches } = simulate(createPacer(whileBusy), spaced(RUN_MS / 2, 2));
   expect(RUN_MS / batches).toBeGreaterThan(6);
   expect(RUN_MS / batches).toBeLessThanOrEqual(8);
 });
 
 test("a few bursts a second never wait", () => {
   const bursts = spaced(600, 100).flatMap((at) => [at, at, at + 3, at + 6]);
-  expect(simulate(createPacer(8), bursts)).toEqual(simulate(undefined, bursts));
+  expect(simulate(createPacer(whileBusy), bursts)).toEqual(simulate(undefined, bursts));
 });
 
 test("a lone publisher, such as that of an ordered key, never waits", () => {
-  expect(simulate(createPacer(8), [0], 0.5)).toEqual(simulate(undefined, [0], 0.5));
+  expect(simulate(createPacer(whileBusy), [0], 0.5)).toEqual(simulate(undefined, [0], 0.5));
 });
 
 test.for([2, 4, 8, 32])("%i publishers that wait for each answer keep their rate", (clients) => {
   for (const roundTripMs of [0.5, 2, 4, 10]) {
     const run = (pacer?: Pacer): number => simulate(pacer, spaced(clients, 0.05), roundTripMs).records;
-    expect(run(createPacer(8)) / run()).toBeGreaterThan(0.93);
+    expect(run(createPacer(whileBusy)) / run()).toBeGreaterThan(0.93);
   }
 });

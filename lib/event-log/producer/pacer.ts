@@ -1,3 +1,5 @@
+import { BATCH_INTERVAL_MS, type BatchDelay } from "#runtime/batching.ts";
+
 /** Decides how long a queue waits for more records. Times are in milliseconds, by `performance.now()`. */
 export interface Pacer {
   /** Counts a queued record. */
@@ -11,15 +13,15 @@ const MEASURE_MS = 1_000;
 /** For how long that rate is trusted. */
 const PACE_MS = 10_000;
 /** Waiting pays from this many batches in an interval. */
-const BUSY_BATCHES = 1.5;
+const MIN_BATCHES = 1.5;
 /** The share of the measured rate that must keep arriving, less two standard deviations of random arrivals. */
 const MIN_SHARE = 0.95;
 
 /**
- * Spaces the batches of a busy queue by `intervalMs`, for as long as records arrive as fast as they did without that.
+ * Spaces the batches of a queue by `delayMs`, for as long as records arrive as fast as they did without that.
  * Publishers that wait for each answer fall behind within a few batches, which ends the waiting.
  */
-export function createPacer(intervalMs: number): Pacer {
+export function createPacer(delayMs: BatchDelay): Pacer {
   let since = -Infinity;
   let records = 0;
   let batches = 0;
@@ -42,10 +44,11 @@ export function createPacer(intervalMs: number): Pacer {
           begin(now, undefined);
       } else if (elapsed >= MEASURE_MS) {
         // A lone publisher's records never share a batch.
-        const isBusy = records > batches && batches >= (BUSY_BATCHES * elapsed) / intervalMs;
-        begin(now, isBusy ? records / elapsed : undefined);
+        const canGain = records > batches && batches >= (MIN_BATCHES * elapsed) / BATCH_INTERVAL_MS;
+        begin(now, canGain ? records / elapsed : undefined);
       }
-      sentAt = rate === undefined ? now : Math.max(now, sentAt + intervalMs);
+      const waitMs = delayMs(now - sentAt);
+      sentAt = rate === undefined ? now : now + waitMs;
       return sentAt - now;
     },
   };

@@ -14,8 +14,8 @@ export interface Sender {
   readonly destination: string;
   /** The public text for a failure of `connect`, if the sender knows more than the error says. */
   readonly describeUnreachable?: (error: unknown) => string;
-  /** The time between batches under steady load, if a batch costs the log much more than a record does. */
-  readonly busyIntervalMs?: number;
+  /** Whether a batch costs the log so much more than a record does that a busy process should wait for larger ones. */
+  readonly hasCostlyBatches?: boolean;
   /** If false, `connect` must succeed before the next `send`. */
   readonly isConnected: boolean;
   /** Why a reachable log is rejecting every record. Records are still sent. */

@@ -1,5 +1,6 @@
 import { setImmediate as turn, setTimeout as sleep } from "node:timers/promises";
 
+import { batchDelayMs } from "#runtime/batching.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -47,7 +48,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   const { sender, topic, log } = options;
   const connected = Promise.withResolvers<void>();
   const stop = new AbortController();
-  const pacer = sender.busyIntervalMs === undefined ? undefined : createPacer(sender.busyIntervalMs);
+  const pacer = sender.hasCostlyBatches ? createPacer(batchDelayMs) : undefined;
   let waiting = new Set<PendingRecord>();
   /** Set while the queue is idle. */
   let wake: PromiseWithResolvers<void> | undefined;

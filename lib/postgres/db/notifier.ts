@@ -1,20 +1,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type pg from "pg";
 
+import { batchDelayMs } from "#runtime/batching.ts";
+
 import { type Listener } from "./listener.ts";
 
 /** Sends notifications on one channel. Those to other processes can be lost, so listeners must also poll. */
 export interface Notifier {
   /**
    * Calls this process's listeners before it returns, and only then. Other processes get the first notification at once, and
-   * later ones in batches every 25 ms. Of the waiting payloads with the same `key`, they get only the last.
+   * later ones in batches, one at a time. Of the waiting payloads with the same `key`, they get only the last.
    */
   send(payload: string, key?: string): void;
   /** The statement that notifies only the other processes. Run it outside a transaction. */
   notifyingOthers(payloads: readonly string[]): pg.QueryConfig;
 }
-
-const INTERVAL_MS = 25;
 
 // NOTIFY holds a server-wide lock until its transaction commits, so it runs on its own and does not wait for the disk.
 const NOTIFY = `
@@ -43,9 +43,10 @@ export function createNotifier(
     while (waiting.size > 0) {
       const statement = notifyingOthers([...waiting.values()]);
       waiting.clear();
-      const interval = sleep(INTERVAL_MS, undefined, { ref: false });
+      const startedAt = performance.now();
       await pool.query(statement).catch((error: unknown) => onError?.(error));
-      await interval;
+      const restMs = batchDelayMs(performance.now() - startedAt);
+      if (restMs > 0) await sleep(restMs, undefined, { ref: false });
     }
     isSending = false;
   }

@@ -8,6 +8,7 @@ import { throttleHints } from "#postgres/log/progress-demand.ts";
 import { createProgressHints, listenForActivity, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
+import { makeProcessBusy } from "../../support/busy.ts";
 import { silentLogger } from "../../support/logger.ts";
 import {
   createProxy,
@@ -69,7 +70,7 @@ async function untilListening(): Promise<void> {
 }
 
 describe("progress hints", () => {
-  test("are coalesced after the first, and end with the latest offset", async () => {
+  test("of a busy process are coalesced after the first, and end with the latest offset", async () => {
     const client = new pg.Client({ connectionString: suite.url });
     await client.connect();
     cleanUp.push(() => client.end());
@@ -77,6 +78,7 @@ describe("progress hints", () => {
     client.on("notification", ({ payload }) => updates.push(payload ?? ""));
     await client.query(`listen ${PROGRESS_CHANNEL}`);
     const hints = createProgressHints(withoutProbeTimeout(suite.db), silentLogger);
+    using _busy = makeProcessBusy();
     hints.passed(3, 7n);
     await expect.poll(() => updates).toEqual(["3:7"]);
     for (let offset = 1; offset <= 1_000; offset += 1) {

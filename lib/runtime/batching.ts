@@ -1,0 +1,32 @@
+import { performance } from "node:perf_hooks";
+
+// The rule for waiting so that events share a batch. Appends, fetches and notifications follow it. A wait saves CPU time and
+// costs latency, so it pays only in a process that is short of CPU time. Each of them runs one batch at a time, so batches
+// also form without a wait if it is the database that is slow.
+
+/** The time from the start of one batch to the start of the next, in a busy process. */
+export const BATCH_INTERVAL_MS = 8;
+/** A process is busy if its event loop worked for more than this share of the last sample. */
+const BUSY_SHARE = 0.5;
+/** The shortest sample. */
+const SAMPLE_MS = 250;
+
+/** Given how long ago the previous batch began, returns how long the next one waits. Both are in milliseconds. */
+export type BatchDelay = (elapsedMs: number) => number;
+
+/** Applies the rule to an event loop. `readLoop` returns for how many milliseconds it has been idle and active in all. */
+export function createBatchDelay(
+  readLoop: () => { readonly idle: number; readonly active: number },
+): BatchDelay {
+  let sampled = readLoop();
+  let isBusy = false;
+  return (elapsedMs) => {
+    const loop = readLoop();
+    const [idle, active] = [loop.idle - sampled.idle, loop.active - sampled.active];
+    if (idle + active >= SAMPLE_MS) [sampled, isBusy] = [loop, active > BUSY_SHARE * (idle + active)];
+    return isBusy ? Math.max(0, BATCH_INTERVAL_MS - elapsedMs) : 0;
+  };
+}
+
+/** The rule for this process. */
+export const batchDelayMs: BatchDelay = createBatchDelay(() => performance.eventLoopUtilization());
