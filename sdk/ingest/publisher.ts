@@ -26,7 +26,10 @@ export interface PublisherOptions {
   readonly batchEvents?: number | undefined;
   /** The maximum size of a batch in bytes. A larger event is sent alone. Default 1,000,000. Weir's limit is 8 MiB. */
   readonly batchBytes?: number | undefined;
-  /** How long an event waits for other events to join its batch, in milliseconds. Default 5. */
+  /**
+   * How long an event waits for other events to join its batch, in milliseconds. By default, it waits only until 5 ms after
+   * the previous batch was sent, so a quiet publisher sends it at once.
+   */
   readonly lingerMs?: number | undefined;
   /** The buffer's capacity in events, including the events in flight. Default 10,000. */
   readonly bufferEvents?: number | undefined;
@@ -108,9 +111,9 @@ export function createPublisher(
   const clientOptions = isShared ? {} : client;
   const getToken = isShared && typeof client.token === "function" ? client.token : undefined;
   checkKeys(options, PUBLISHER_KEYS);
-  const { batchEvents = 256, batchBytes = 1_000_000, lingerMs = 5, timeoutMs = 120_000 } = options;
+  const { batchEvents = 256, batchBytes = 1_000_000, lingerMs, timeoutMs = 120_000 } = options;
   const { bufferEvents = 10_000, bufferBytes = 2 ** 25, onFull = "wait", onRefused, signal: stop } = options;
-  const numeric = { batchEvents, batchBytes, timeoutMs, bufferEvents, bufferBytes, lingerMs };
+  const numeric = { batchEvents, batchBytes, timeoutMs, bufferEvents, bufferBytes, lingerMs: lingerMs ?? 0 };
   for (const [name, value] of Object.entries(numeric)) {
     const minimum = name === "lingerMs" ? 0 : 1;
     if (!(value >= minimum)) throw new RangeError(`${name} must be at least ${minimum}, not ${value}`);

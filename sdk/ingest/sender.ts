@@ -22,6 +22,8 @@ const MAX_CALLS_PER_TOKEN = 4;
 const MAX_CALLS = 32;
 /** Applies even if the client has no timeout, because a few hanging calls would block all sending. */
 const MAX_CALL_MS = 60_000;
+/** Without `lingerMs`, a batch that is not full waits until this long after the previous one was sent. */
+const BATCH_INTERVAL_MS = 5;
 /** The field number of BatchCreateEventsRequest.events. */
 const EVENTS_FIELD = 1;
 
@@ -64,7 +66,7 @@ export interface SenderOptions {
   readonly pending: PendingEvents;
   readonly timers: Timers;
   readonly limits: Readonly<BatchLimits>;
-  readonly lingerMs: number;
+  readonly lingerMs: number | undefined;
 }
 
 /** The backoff after a failed call. It applies only to that call's token, because the cause may be the token's own rate limit. */
@@ -88,7 +90,7 @@ export function createSender(options: SenderOptions): Sender {
   const { open: queued } = queues;
   /** The token of each running call. */
   const tokensInFlight: string[] = [];
-  let queueMovedAt = -Infinity;
+  let [sentAt, queueMovedAt] = [-Infinity, -Infinity];
   let backoff: TokenBackoff | undefined;
   /** Runs while queued events wait for others to join their batch. */
   let linger: Timer | undefined;
@@ -104,8 +106,11 @@ export function createSender(options: SenderOptions): Sender {
 
   const sendAfterLinger = (): void => {
     if (queued.events === 0 || linger !== undefined) return;
-    const timer = (linger = timers.set(lingerMs, sendNow));
-    node?.backUpTimer(lingerMs, () => linger === timer && sendNow());
+    // A test's fake clock can be behind `sentAt`.
+    const elapsedMs = Math.abs(performance.now() - sentAt);
+    const waitMs = lingerMs ?? Math.max(0, BATCH_INTERVAL_MS - elapsedMs);
+    const timer = (linger = timers.set(waitMs, sendNow));
+    node?.backUpTimer(waitMs, () => linger === timer && sendNow());
   };
 
   const stopLinger = (): void => {
@@ -173,6 +178,7 @@ export function createSender(options: SenderOptions): Sender {
 
   const send = async (token: string, batch: readonly Entry[]): Promise<void> => {
     tokensInFlight.push(token);
+    sentAt = performance.now();
     const call = new AbortController();
     const countdown = { remaining: batch.length, onSettled: () => call.abort() };
     for (const entry of batch) {
