@@ -55,6 +55,11 @@ const COMPARED_WITH_RELEASE: readonly Benchmark[] = [
     load: () => import("./publish/run.ts"),
   },
   {
+    name: "rates",
+    measures: "Latency and CPU time between services from 20 events a second up, and the highest rate",
+    load: () => import("./hop/rates.ts"),
+  },
+  {
     name: "small",
     measures: "Latency, CPU time, idle work and disk space at low rates",
     load: () => import("./pipeline/small.ts"),

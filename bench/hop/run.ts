@@ -1,13 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
-import { checkOutReleased } from "../../test/support/programs/released.ts";
-import { startClient } from "../support/child-task.ts";
 import { DELAYS_MS, install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
-import { currentVersion, type Version, VERSION_OPTIONS, versionAt } from "../support/versions.ts";
+import { type Version, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
-import type { Load, LoadResult, Receiving, ServicesOptions } from "./services-task.ts";
+import type { LoadResult, Receiving } from "./services-task.ts";
+import { openVersions, startServices } from "./services.ts";
 import { printRoundTrips, printTurns, takeTurn, type Turn } from "./turns.ts";
 
 // `npm run bench -- hop`: from one service to the next, without a backlog. bench/README.md describes the options.
@@ -24,8 +23,6 @@ const CASES = {
 type Case = keyof typeof CASES;
 
 const MIN_WARM_UP_RATE = 100;
-/** Lets a turn include the acknowledgement of its last event. */
-const SETTLE_MS = 150;
 
 interface Running {
   readonly name: string;
@@ -60,7 +57,6 @@ export async function run(args: readonly string[]): Promise<void> {
   const cases = choose(values.only, Object.keys(CASES) as Case[]);
   const origins = choose(values.from, ["publish", "outbox"], "from");
   const distances = choose(values.distances, ["near", "far"], "distances");
-  const chosen = choose(values.versions, ["current", "released"], "versions");
   const timing: Timing = {
     rounds: positive(values, "rounds"),
     seconds: positive(values, "seconds"),
@@ -69,10 +65,8 @@ export async function run(args: readonly string[]): Promise<void> {
     quietSeconds: positive(values, "quiet-seconds"),
   };
   const outboxDatabase = values["same-database"] ? "weir" : "postgres";
-  using released = chosen.includes("released") ? await checkOutReleased(values.against) : undefined;
-  const versions = new Map<string, Version>();
-  if (chosen.includes("current")) versions.set("current", await currentVersion());
-  if (released !== undefined) versions.set(values.against, await versionAt(released.root));
+  await using checkouts = new AsyncDisposableStack();
+  const versions = await openVersions(values, checkouts);
   await using broker = values.kafka ? await openBroker() : undefined;
 
   for (const distance of distances) {
@@ -106,21 +100,8 @@ async function* measure(
 ): AsyncGenerator<{ rate?: number; results: Map<string, Turn[]> }> {
   await using stack = new AsyncDisposableStack();
   const subscription = `${origin}-${which}`;
-  const starting = running.map(async ({ name, version: { root }, weir }) => {
-    const services = await startClient("hop/services-task.ts", {
-      ...CASES[which],
-      root,
-      baseUrl: `http://127.0.0.1:${weir.port}`,
-      token: weir.token,
-      subscription,
-      outboxUrl: origin === "outbox" ? weir.outboxUrl : undefined,
-    } satisfies ServicesOptions);
-    stack.defer(async () => {
-      await services[Symbol.asyncDispose]();
-      await weir.clients.subscriptions.deleteSubscription({ name: `subscriptions/${subscription}` });
-    });
-    const send = async (load: Load): Promise<LoadResult> =>
-      sleep(SETTLE_MS, (await services.ask(load)) as LoadResult);
+  const starting = running.map(async ({ name, version, weir }) => {
+    const { send } = stack.use(await startServices(version, weir, { ...CASES[which], origin, subscription }));
     const perSecond = Math.max(MIN_WARM_UP_RATE, ...rates);
     await send({ count: perSecond * warmUpSeconds, perSecond, seed: 0 });
     return { name, weir, send, turns: [] as Turn[] };
@@ -131,7 +112,8 @@ async function* measure(
     new Map(contenders.map(({ name, turns }) => [name, turns.splice(0)]));
   const quietMs = quietSeconds * 1_000;
   if (which === "idle") {
-    const idle = (): Promise<LoadResult> => sleep(quietMs, { latencies: [], cpuSeconds: 0 });
+    const idle = (): Promise<LoadResult> =>
+      sleep(quietMs, { latencies: [], seconds: quietSeconds, cpuSeconds: 0 });
     await idle();
     await Promise.all(contenders.map(async ({ weir, turns }) => turns.push(await takeTurn(weir, idle))));
     yield { results: takeResults() };

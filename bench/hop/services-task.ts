@@ -43,6 +43,10 @@ export interface ServicesOptions extends Receiving {
 export interface Load {
   readonly count: number;
   readonly perSecond: number;
+  /** The rate in the second half of each second, if it differs. */
+  readonly peakPerSecond?: number;
+  /** Replaces the schedule: so many callers each send their next event as soon as the last one is accepted. */
+  readonly callers?: number;
   readonly seed: number;
 }
 
@@ -50,6 +54,8 @@ export interface Load {
 export interface LoadResult {
   /** Of each event, in milliseconds. */
   readonly latencies: readonly number[];
+  /** Until the last event arrived. */
+  readonly seconds: number;
   /** Of the producer and the consumers together. */
   readonly cpuSeconds: number;
 }
@@ -92,25 +98,41 @@ async function send(index: number): Promise<number> {
   return sentAt;
 }
 
+/** The milliseconds after which so many events of a load are due. */
+function timeOf(events: number, { perSecond, peakPerSecond = perSecond }: Load): number {
+  const meanRate = (perSecond + peakPerSecond) / 2;
+  const rest = events % meanRate;
+  const early = Math.min(rest, perSecond / 2);
+  return 1_000 * (Math.floor(events / meanRate) + early / perSecond + (rest - early) / peakPerSecond);
+}
+
 /** Sends each event at a random moment of its share of the time, so that none keeps step with a timer of Weir's. */
-async function measure({ count, perSecond, seed }: Load): Promise<LoadResult> {
-  const cpuBefore = process.cpuUsage();
+async function measure(load: Load): Promise<LoadResult> {
+  const { count, callers, seed } = load;
+  const [cpuBefore, began] = [process.cpuUsage(), performance.now()];
   const random = createRandom(seed);
   using _deadline = setTimeout(
     () => {
       throw new Error(`Some events of ${subscription} did not arrive within a minute.`);
     },
-    (count * 1_000) / perSecond + ARRIVAL_TIMEOUT_MS,
+    timeOf(count, load) + ARRIVAL_TIMEOUT_MS,
   );
-  const sending = Array.from({ length: count }, async (_, place) => {
-    await sleep((place * 1_000 + random(1_000)) / perSecond);
+  const arriving: Promise<number>[] = [];
+  async function sendNext(): Promise<void> {
     const arrival = Promise.withResolvers<number>();
-    const sentAt = await send(arrivals.push(arrival.resolve) - 1);
-    return (await arrival.promise) - sentAt;
-  });
-  const latencies = await Promise.all(sending);
+    const sent = send(arrivals.push(arrival.resolve) - 1);
+    arriving.push(sent.then(async (sentAt) => (await arrival.promise) - sentAt));
+    await sent;
+  }
+  await Promise.all(
+    Array.from({ length: callers ?? count }, async (_, place) => {
+      if (callers === undefined) await sleep(timeOf(place + random(1_000) / 1_000, load)).then(sendNext);
+      else while (arriving.length < count) await sendNext();
+    }),
+  );
+  const latencies = await Promise.all(arriving);
   const { user, system } = process.cpuUsage(cpuBefore);
-  return { latencies, cpuSeconds: (user + system) / 1e6 };
+  return { latencies, seconds: (performance.now() - began) / 1_000, cpuSeconds: (user + system) / 1e6 };
 }
 
 function receive(event: unknown): void {

@@ -1,0 +1,123 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+
+import { install, type Installation } from "../support/installation.ts";
+import { choose, positive } from "../support/options.ts";
+import { ratiosOf } from "../support/rounds.ts";
+import { percentile, spreadOf } from "../support/statistics.ts";
+import { VERSION_OPTIONS } from "../support/versions.ts";
+import { openBroker } from "../support/weir.ts";
+import { openVersions, type Services, startServices } from "./services.ts";
+import { takeTurn } from "./turns.ts";
+
+// `npm run bench -- rates`: what waiting for batches costs and saves, from a trickle of events to the highest rate.
+// bench/README.md describes the options.
+
+const PATHS = ["publish", "outbox", "webhook", "separate", "kafka"] as const;
+
+/** A `Load` without its length. With `callers`, the rate only sets the number of events. */
+const LOADS = {
+  "20": { perSecond: 20 },
+  "200": { perSecond: 200 },
+  "400": { perSecond: 400 },
+  "600": { perSecond: 600 },
+  "1500": { perSecond: 1_500 },
+  swing: { perSecond: 20, peakPerSecond: 1_500 },
+  few: { perSecond: 1_000, callers: 4 },
+  many: { perSecond: 4_000, callers: 500 },
+} as const;
+type LoadName = keyof typeof LOADS;
+
+/** Weir adapts its waits to the last second's load, and it has just been idle during the other version's turn. */
+const LEAD_IN_SECONDS = 1;
+const WARM_UP_RATE = 600;
+
+interface Contender {
+  readonly weir: Installation;
+  readonly services: Services;
+}
+
+/** Runs the benchmark with the command-line arguments that follow its name. */
+export async function run(args: readonly string[]): Promise<void> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      ...VERSION_OPTIONS,
+      only: { type: "string" },
+      loads: { type: "string" },
+      rounds: { type: "string", default: "5" },
+      seconds: { type: "string", default: "3" },
+      "warm-up-seconds": { type: "string", default: "8" },
+    },
+  });
+  const loads = choose(values.loads, Object.keys(LOADS) as LoadName[], "loads");
+  const [rounds, seconds] = [positive(values, "rounds"), positive(values, "seconds")];
+  const warmUp = {
+    count: WARM_UP_RATE * positive(values, "warm-up-seconds"),
+    perSecond: WARM_UP_RATE,
+    seed: 0,
+  };
+  await using checkouts = new AsyncDisposableStack();
+  const versions = await openVersions(values, checkouts);
+
+  for (const path of choose(values.only, PATHS)) {
+    await using stack = new AsyncDisposableStack();
+    const broker = path === "kafka" ? stack.use(await openBroker()) : undefined;
+    const origin = path === "outbox" ? "outbox" : "publish";
+    const options = { serve: path !== "separate", ...(path === "outbox" && { outboxDatabase: "postgres" }) };
+    const receiving = { origin, subscription: `rates-${path}`, isWebhook: path === "webhook" } as const;
+    const contenders: Contender[] = [];
+    for (const version of versions.values()) {
+      const weir = stack.use(await install(version, broker, {}, options));
+      contenders.push({ weir, services: stack.use(await startServices(version, weir, receiving)) });
+    }
+    await Promise.all(contenders.map(({ services }) => services.send(warmUp)));
+    printLine(path, [...versions.keys()], versions.size > 1 ? "  ratio (range)" : "");
+    for (const load of loads) {
+      const results = new Map(contenders.map((each) => [each, [] as Record<string, number>[]]));
+      for (let round = 1; round <= rounds; round++)
+        for (const each of round % 2 === 0 ? contenders.toReversed() : contenders)
+          results.get(each)!.push(await measure(each, load, seconds, round));
+      printResults(load, [...results.values()]);
+    }
+  }
+}
+
+async function measure(
+  { weir, services }: Contender,
+  name: LoadName,
+  seconds: number,
+  seed: number,
+): Promise<Record<string, number>> {
+  const load = { peakPerSecond: LOADS[name].perSecond, ...LOADS[name], seed };
+  const meanRate = (load.perSecond + load.peakPerSecond) / 2;
+  const leadIn = "callers" in load ? 0 : LEAD_IN_SECONDS;
+  const sending = services.send({ ...load, count: meanRate * (leadIn + seconds) });
+  await Promise.race([sending, sleep(leadIn * 1_000)]);
+  const { cpu } = await takeTurn(weir, () => sending);
+  const result = await sending;
+  const latencies = result.latencies.slice(meanRate * leadIn);
+  return {
+    ...("callers" in load
+      ? { "events/s": latencies.length / result.seconds }
+      : { "p50, ms": percentile(latencies, 0.5), "p99, ms": percentile(latencies, 0.99) }),
+    "CPU, ms an event": ((cpu.weir + cpu.postgres) * 1_000) / latencies.length,
+  };
+}
+
+/** Prints each version's medians, and the median and range of the rounds' ratios. */
+function printResults(load: LoadName, versions: readonly (readonly Record<string, number>[])[]): void {
+  for (const what of Object.keys(versions[0]![0]!)) {
+    const columns = versions.map((rounds) => rounds.map((figures) => figures[what]!));
+    const ratio = columns[1] && ratiosOf(columns[0]!, columns[1]);
+    printLine(
+      `  ${load.padEnd(6)}${what}`,
+      columns.map((column) => spreadOf(column).median.toFixed(2)),
+      ratio ? `  ${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})` : "",
+    );
+  }
+}
+
+function printLine(label: string, cells: readonly string[], ratio: string): void {
+  process.stdout.write(`${label.padEnd(26)}${cells.map((cell) => cell.padStart(10)).join("")}${ratio}\n`);
+}
