@@ -11,6 +11,7 @@ import { type AggregateGroup, AggregateGroupSchema } from "#gen/weir/v1/search_p
 import { forEachInTurns } from "#runtime/in-turns.ts";
 import { shownTo, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
+import { type WorkMeter } from "../tenants/work.ts";
 
 /** The context of {@link toGroupMessages}. */
 export interface GroupsContext {
@@ -19,6 +20,7 @@ export interface GroupsContext {
   readonly viewer: Pick<Viewer, "isOperator">;
   /** Whether the messages will be sent as JSON. */
   readonly json: boolean;
+  readonly work: WorkMeter;
   readonly signal: AbortSignal;
 }
 
@@ -33,7 +35,7 @@ const GROUP_BYTES = 100;
  */
 export async function toGroupMessages(
   aggregation: Aggregation,
-  { eventsAt, viewer, json, signal }: GroupsContext,
+  { eventsAt, viewer, json, work, signal }: GroupsContext,
 ): Promise<{ readonly groups: AggregateGroup[]; readonly isWhole: boolean }> {
   let bytes = 0;
   const addBytes = (more: number): void => {
@@ -41,6 +43,7 @@ export async function toGroupMessages(
     if (bytes > MAX_RESULT_BYTES) throw new AggregateLimitError("RESULT_TOO_LARGE");
   };
 
+  const startedAt = performance.now();
   const sorted = sortedGroups(aggregation);
   const groups: AggregateGroup[] = [];
   await forEachInTurns(sorted, signal, (group) => {
@@ -49,6 +52,7 @@ export async function toGroupMessages(
     addBytes(GROUP_BYTES + Buffer.byteLength([...key, filter, sum, avg, min, max].join("")));
     groups.push(create(AggregateGroupSchema, { ...totals, ...toCounts(totals), key: key.map(toValue) }));
   });
+  work.record({ readMs: performance.now() - startedAt });
   if (!aggregation.plan.latest) return { groups, isWhole: true };
 
   const cursors = sorted.map(({ latest }) => latest);

@@ -12,14 +12,15 @@ import { type AggregateEventsRequest, type AggregateEventsResponseSchema } from 
 import { callerKey, isViewer } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
-import { abortErrorOf } from "../http/deadlines.ts";
+import { abortErrorOf, deadlineExceeded } from "../http/deadlines.ts";
+import { callKey, onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createRequestFields } from "../rpc/fields/fields.ts";
 import { readFilter } from "../rpc/fields/filter.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type Viewer } from "../tenants/viewer.ts";
-import { workOf } from "../tenants/work.ts";
+import { type WorkMeter, workOf } from "../tenants/work.ts";
 import { toCounts, toGroupMessages } from "./aggregate-groups.ts";
 import { type AdmitExport, type ExportTurns } from "./export-admission.ts";
 
@@ -46,6 +47,7 @@ type Response = MessageInitShape<typeof AggregateEventsResponseSchema>;
 interface Reading {
   readonly viewer: Viewer;
   readonly turns: ExportTurns;
+  readonly work: WorkMeter;
   readonly signal: AbortSignal;
   readonly json: boolean;
 }
@@ -53,6 +55,7 @@ interface Reading {
 const PROGRESS_MS = 500;
 /** All of a tenant's viewers share a few searches, so none may keep one for long. */
 const VIEWER_LIMIT_MS = 10_000;
+const SENDING_MS = 5_000;
 const COUNT_ONLY: AggregatePlan = {
   groupings: [],
   fields: [],
@@ -74,25 +77,20 @@ export async function* aggregateEvents(
 ): AsyncGenerator<Response> {
   const viewer = await options.viewerOf(context);
   const query = { ...readAggregateQuery(request, viewer), budgetMs: options.budgetMs };
-  const timeout = isViewer(context.values.get(callerKey)) ? AbortSignal.timeout(VIEWER_LIMIT_MS) : undefined;
+  const work = workOf(context);
+  const timeout = isViewer(context.values.get(callerKey)) ? startViewerTimeout(context) : undefined;
   const signal = timeout ? AbortSignal.any([context.signal, timeout]) : context.signal;
   try {
+    // It is held until the result has been sent, which limits the number of results in memory.
+    using turns = await options.admitExport(viewer.share, work, signal);
+    // The backlog would tell a restricted reader about events that it may not see.
+    const storingBehind = seesAllEvents(viewer.visibility) && !(await options.waitForStoring(signal));
+    const reading = { viewer, turns, work, signal, json };
     let result: Response | undefined;
-    // The permit is free again before the result is sent, so a client that is slow to take it keeps nobody waiting.
-    {
-      using turns = await options.admitExport(viewer.share, workOf(context), signal);
-      // The backlog would tell a restricted reader about events that it may not see.
-      const storingBehind = seesAllEvents(viewer.visibility) && !(await options.waitForStoring(signal));
-      // If what the viewer sees has changed, the counts so far are of no use.
-      while (result === undefined) {
-        const visibility = await viewer.currentVisibility();
-        result = yield* answer(
-          options,
-          { ...query, visibility },
-          { viewer, turns, signal, json },
-          storingBehind,
-        );
-      }
+    // If what the viewer sees has changed, the counts so far are of no use.
+    while (result === undefined) {
+      const visibility = await viewer.currentVisibility();
+      result = yield* answer(options, { ...query, visibility }, reading, storingBehind);
     }
     yield result;
   } catch (cause) {
@@ -124,7 +122,7 @@ async function* answer(
   reading: Reading,
   storingBehind: boolean,
 ): AsyncGenerator<Response, Response | undefined> {
-  const { viewer, turns, signal, json } = reading;
+  const { viewer, turns, signal } = reading;
   const { exportStore: store } = options;
   let [reportedAt, count] = [performance.now(), 0];
 
@@ -150,10 +148,8 @@ async function* answer(
   const { plan } = query;
   const totals = totalsOfAll(aggregation);
   const { groups, isWhole } = await toGroupMessages(aggregation, {
+    ...reading,
     eventsAt: (cursors) => turns.inTurn(store.eventsAt({ ...query, cursors }, signal)),
-    viewer,
-    json,
-    signal,
   });
 
   // These come last, so that they also notice what was erased or removed meanwhile.
@@ -189,6 +185,16 @@ function limitExceeded({ reason, message, limit }: AggregateLimitError): Connect
     message,
     metadata: { limit: String(limit) },
   });
+}
+
+/** Returns a signal that ends the computing. If the client does not take its messages, the call ends a little later. */
+function startViewerTimeout({ values, signal }: HandlerContext): AbortSignal {
+  const timer = setTimeout(
+    () => values.get(callKey)?.abort(deadlineExceeded()),
+    VIEWER_LIMIT_MS + SENDING_MS,
+  );
+  onAbort(signal, () => clearTimeout(timer));
+  return AbortSignal.timeout(VIEWER_LIMIT_MS);
 }
 
 function tooSlowForViewer(advice: string): ConnectError {

@@ -19,16 +19,18 @@ export function searchFeature(context: ServerContext): FeatureParts {
   context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, semaphore.waiting]]));
   const exportDatabase = openPool(context, "export", READING);
   const store = context.storeOn(database);
+  const exportStore = context.storeOn(exportDatabase);
+  const retention = { database: exportDatabase, store: exportStore, topic: context.persist.topic };
   const search = createSearchService({
     database,
     store,
-    exportStore: context.storeOn(exportDatabase),
+    exportStore,
     schema,
     semaphore,
     admitExport: createExportAdmission(exports, tenantsOnly),
     waitForStoring: (signal) => waitForStoring(context, signal),
-    mayHaveErased: (signal) => hasErasedItems(database, signal),
-    keptSince: (_, signal) => findKeptSince(store, context.persist.topic, signal),
+    mayHaveErased: (signal) => hasErasedItems(exportDatabase, signal),
+    keptSince: (visibility, signal) => findKeptSince(retention, visibility, signal),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,

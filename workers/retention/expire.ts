@@ -9,6 +9,7 @@ import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
 import { type DeliveryCursor, findNeeded, fromTime, purgeFinished } from "#postgres/retention/deliveries.ts";
 import { forgetExpired, recordExpired } from "#postgres/retention/expired-ranges.ts";
+import { recordExpiredTime } from "#postgres/retention/expired-times.ts";
 import { keepEvents, pruneKeptEvents } from "#postgres/retention/kept-events.ts";
 import { type PartitionProgress, pauseStoring, type StoringProgress } from "#postgres/retention/storing.ts";
 
@@ -94,8 +95,19 @@ async function runPass(expiry: Expiry, pass: Pass): Promise<StoringProgress> {
   const progress = await pass.step(pauseStoring);
   for (const partition of pass.isCaughtUp ? [] : progress.partitions)
     await recordOffsets(expiry, pass, storedSince(partition, pass.since, expiry.log));
+  if (!pass.isCaughtUp) await recordIfNotEmpty(expiry, pass);
   await keepNeededEvents(expiry, pass);
   return progress;
+}
+
+/** Records the end of the period if it has events, so that aggregations can say what they lack. */
+async function recordIfNotEmpty({ events }: Expiry, { period, step }: Pass): Promise<void> {
+  // No event has an empty source, so this key is before all those at the start of the period.
+  const after = { occurredAt: BigInt(period.from) * 1_000n, source: "", eventId: "" };
+  await step(async (tx) => {
+    const [first] = await events.listKeys(tx, { after, before: BigInt(period.before) * 1_000n }, 1);
+    if (first !== undefined) await recordExpiredTime(tx, period.before, true);
+  });
 }
 
 /** The offsets of a partition that may have been stored since `since`, or ever. */

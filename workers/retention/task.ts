@@ -5,6 +5,7 @@ import { type EventReader } from "#core/store/store.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
+import { recordExpiredTime } from "#postgres/retention/expired-times.ts";
 import { pruneKeptEvents } from "#postgres/retention/kept-events.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -90,6 +91,7 @@ export function retentionTask(options: RetentionOptions): Task {
         return isWaiting;
       };
       const starts = await retention.logStarts();
+      await recordExpiredTime(db.pool, periodOfSize(cutoff.getTime(), periodSize(age)).from, false);
       await expireEvents({ db, store, events, cutoff, mustWait: wait, drop, log: starts, signal });
       if (isDone) doneDay = day;
     },

@@ -63,14 +63,15 @@ export const SEARCH = defineGroup({
       default: "4",
       unit: "exports",
       description:
-        "How many exports run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further exports fail with UNAVAILABLE. A tenant's export counts only while it fetches, and eight times as many tenant exports can be open.",
+        "How many exports and aggregations run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further ones fail with UNAVAILABLE. Those of tenants and viewers count only while they fetch, and eight times as many of them can be open.",
     },
     exportStatementTimeoutMs: {
       name: "WEIR_SEARCH_EXPORT_STATEMENT_TIMEOUT",
       schema: duration("100ms", "1h"),
       default: "1m",
       unit: "duration",
-      description: "How long one export statement may run. Each statement fetches a few hundred events.",
+      description:
+        "How long one statement of an export or aggregation may run. Each statement fetches a few hundred events.",
     },
   },
   rules: [

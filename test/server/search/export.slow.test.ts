@@ -187,7 +187,8 @@ describe("ExportEvents", () => {
     await blocker.connect();
     const active = async (): Promise<number> => {
       const { rows } = await observer.query<{ count: number }>(
-        "select count(*)::int as count from pg_stat_activity where application_name = 'weir server export' and state = 'active'",
+        `select count(*)::int as count from pg_stat_activity
+          where datname = current_database() and application_name = 'weir server export' and state = 'active'`,
       );
       return rows[0]!.count;
     };
@@ -233,7 +234,8 @@ describe("ExportEvents", () => {
     let [last, same] = ["", 0];
     const idlePolls = async (): Promise<number> => {
       const { rows } = await observer.query<{ at: string }>(
-        "select max(query_start)::text as at from pg_stat_activity where application_name = 'weir server export'",
+        `select max(query_start)::text as at from pg_stat_activity
+          where datname = current_database() and application_name = 'weir server export'`,
       );
       const { at } = rows[0]!;
       same = at === last ? same + 1 : 0;

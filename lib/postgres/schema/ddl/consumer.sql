@@ -230,6 +230,13 @@ COMMENT ON TABLE consumer.expired_range IS 'Offsets whose events were stored, an
 COMMENT ON COLUMN consumer.expired_range.log_since IS 'Identifies the log, as in consumer.checkpoint.';
 COMMENT ON COLUMN consumer.expired_range.to_offset IS 'One past the last offset.';
 
+CREATE TABLE consumer.expired_time (
+    expired_before timestamp with time zone NOT NULL,
+    had_events boolean NOT NULL
+);
+COMMENT ON TABLE consumer.expired_time IS 'Times before which retention has removed all events, or is about to. Unlike the oldest period of the store, they do not go back when a late event arrives. Rows are kept forever.';
+COMMENT ON COLUMN consumer.expired_time.had_events IS 'True for the end of a period that had events. False for the start of the retention period, which does not depend on any event.';
+
 CREATE TABLE consumer.foreign_letter (
     "time" timestamp with time zone NOT NULL,
     "offset" bigint NOT NULL,
@@ -411,6 +418,9 @@ ALTER TABLE ONLY consumer.dead_letter
 ALTER TABLE ONLY consumer.expired_range
     ADD CONSTRAINT expired_range_pkey PRIMARY KEY (topic, partition, log_since, to_offset);
 
+ALTER TABLE ONLY consumer.expired_time
+    ADD CONSTRAINT expired_time_pkey PRIMARY KEY (expired_before, had_events);
+
 ALTER TABLE ONLY consumer.foreign_letter
     ADD CONSTRAINT foreign_letter_pkey PRIMARY KEY (topic, partition, "offset");
 
@@ -465,6 +475,7 @@ COMMENT ON INDEX consumer.dead_letter_position_idx IS 'Finds the dead letters th
 CREATE INDEX dead_letter_reason_page_idx ON consumer.dead_letter USING btree (group_id, reason, "time" DESC, topic, partition, "offset");
 COMMENT ON INDEX consumer.dead_letter_reason_page_idx IS 'Lists the dead letters of a consumer group that have one reason, by time.';
 COMMENT ON INDEX consumer.expired_range_pkey IS 'Finds the expired ranges from an offset on, for the audit, journeys and rewinds. Ranges never overlap, so their ends order them.';
+COMMENT ON INDEX consumer.expired_time_pkey IS 'Finds the latest time, for what an aggregation may lack.';
 
 CREATE INDEX foreign_letter_page_idx ON consumer.foreign_letter USING btree (topic, "time" DESC, partition, "offset");
 COMMENT ON INDEX consumer.foreign_letter_page_idx IS 'Lists the foreign records of a topic by time, among its dead letters.';
