@@ -15,6 +15,11 @@ const COMPARED_WITH_RELEASE: readonly Benchmark[] = [
     load: () => import("./search/after-load.ts"),
   },
   {
+    name: "aggregate",
+    measures: "Sums of a million events beside plain SQL, and what their columns cost storing",
+    load: () => import("./aggregate/run.ts"),
+  },
+  {
     name: "consume",
     measures: "How fast the SDK drains pull subscriptions",
     load: () => import("./deliveries/consume.ts"),

@@ -21,14 +21,12 @@ import {
 } from "./queries.ts";
 import { measureScans } from "./scans.ts";
 import { measureServer, startSearchServer } from "./server.ts";
-import { measureStats } from "./stats.ts";
 import { openSearchStore, type SearchStore } from "./store.ts";
 import { percentile } from "../support/statistics.ts";
 
 // `npm run bench -- search`: measures search latency over a million events or more. Each scenario runs many queries of
 // one kind with different values, each once for warm-up. Targets apply to the p95.
 // `--scans` runs only the searches that no index serves (scans.ts), and `--opensearch` compares the stores (opensearch.ts).
-// `--stats` compares `weir.stats` with the export (stats.ts).
 
 /** A scenario's latency, in milliseconds. */
 export interface Latency {
@@ -49,7 +47,6 @@ export async function run(args: readonly string[]): Promise<void> {
       times: { type: "string", default: "200" },
       only: { type: "string", default: "" },
       scans: { type: "boolean", default: false },
-      stats: { type: "boolean", default: false },
       opensearch: { type: "boolean", default: false },
       explain: { type: "boolean", default: false },
       "under-load": { type: "boolean", default: false },
@@ -57,10 +54,6 @@ export async function run(args: readonly string[]): Promise<void> {
   });
   const [rows, times] = [Number(values.rows), Number(values.times)];
   await using store = await openSearchStore(rows);
-  if (values.stats) {
-    await using server = await startSearchServer(store);
-    return await measureStats(server);
-  }
   if (values.scans) {
     await using server = await startSearchServer(store);
     return await measureScans(server, rows);

@@ -4,7 +4,6 @@ import { createConnectTransport } from "@connectrpc/connect-node";
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService, Summary } from "#gen/weir/v1/search_pb.ts";
 
-import { freePort } from "../../dev/process/ports.ts";
 import { printRow } from "../support/report.ts";
 import { END } from "./events.ts";
 import { inRounds, MEASURED_MS, type Prepared } from "./queries.ts";
@@ -16,20 +15,22 @@ import { startServer } from "../support/weir.ts";
 export interface SearchServer extends AsyncDisposable {
   readonly baseUrl: string;
   readonly token: string;
+  readonly pid: number;
   readonly client: Client<typeof SearchService>;
   readonly overview: Client<typeof OverviewService>;
 }
+
+/** An aggregation waits until the log's events are stored, so the server needs a log. Every run uses the same. */
+const EMPTY_LOG = { WEIR_TOPIC_EVENTS: "bench.events", WEIR_TOPIC_DEAD_LETTERS: "bench.dlq" };
 
 /** Starts a server with default limits unless `env` changes them, from this checkout or the one in `root`. */
 export async function startSearchServer(
   store: SearchStore,
   { env, root }: { readonly env?: Readonly<Record<string, string>>; readonly root?: string } = {},
 ): Promise<SearchServer> {
-  // Searches need no Kafka.
-  const broker = { address: `127.0.0.1:${await freePort()}`, [Symbol.asyncDispose]: async () => {} };
   const server = await startServer(
-    broker,
-    { WEIR_DATABASE_URL: store.url, WEIR_SEARCH_FACET_EXTENSIONS: "tenant,region", ...env },
+    undefined,
+    { WEIR_DATABASE_URL: store.url, WEIR_SEARCH_FACET_EXTENSIONS: "tenant,region", ...EMPTY_LOG, ...env },
     "weir.v1.SearchService",
     root,
   );
@@ -47,6 +48,7 @@ export async function startSearchServer(
   return {
     baseUrl,
     token: server.token,
+    pid: server.pid,
     client: createClient(SearchService, transport),
     overview: createClient(OverviewService, transport),
     [Symbol.asyncDispose]: async () => await server[Symbol.asyncDispose](),

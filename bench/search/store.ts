@@ -251,6 +251,13 @@ async function passCheckpoints(url: string, rows: number): Promise<void> {
   }
 }
 
+/** Builds the row groups again, as this checkout builds them. */
+export async function regroup({ url }: SearchStore): Promise<void> {
+  await using db = open(url, {});
+  await db.pool.query("truncate events.row_group; update events.rollup_era set grouped_offset = 0");
+  await updateRollups(url);
+}
+
 /** Brings the rollups and row groups up to date, as the maintain role does. */
 async function updateRollups(url: string): Promise<void> {
   await using db = open(url, {});

@@ -17,6 +17,7 @@ import {
 } from "../../test/support/local-services.ts";
 import { silentLogger } from "../../test/support/logger.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
+import { versionAt } from "./versions.ts";
 
 /** The broker that a benchmark uses. */
 export interface BenchBroker extends AsyncDisposable {
@@ -57,10 +58,11 @@ export interface BenchServer extends AsyncDisposable {
  * Starts a server with its own topics and waits until `service` is ready. Disposing of it stops it and deletes the
  * topics. Unless `env` names a database, it gets a PostgreSQL of its own, without which it would create no topic.
  *
+ * @param broker Without one, the event log is in PostgreSQL.
  * @param root The folder with its source. Default: this checkout.
  */
 export async function startServer(
-  { address }: BenchBroker,
+  broker: BenchBroker | undefined,
   env: Readonly<Record<string, string>> = {},
   service: string = INGEST,
   root: string = join(import.meta.dirname, "../.."),
@@ -70,7 +72,7 @@ export async function startServer(
   stack.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
   const run = randomUUID().slice(0, 8);
   const [topic, deadLetterTopic] = [`bench.events.${run}`, `bench.dlq.${run}`];
-  if (service === INGEST) stack.defer(() => deleteTopics(address, [topic, deadLetterTopic]));
+  if (broker && service === INGEST) stack.defer(() => deleteTopics(broker.address, [topic, deadLetterTopic]));
   let url = env["WEIR_DATABASE_URL"];
   if (url === undefined) {
     url = stack.use(await startDurablePostgres()).url;
@@ -81,13 +83,13 @@ export async function startServer(
   const server = await startChild({
     name: "server",
     command: process.execPath,
-    args: ["--disable-warning=TimeoutNegativeWarning", ...profiling("server"), "server/main.ts"],
+    args: [...(await versionAt(root)).nodeFlags("server"), ...profiling("server"), "server/main.ts"],
     cwd: root,
     env: {
       ...process.env,
       WEIR_PORT: String(port),
       WEIR_LOG_FORMAT: "json",
-      WEIR_KAFKA_BROKERS: address,
+      WEIR_KAFKA_BROKERS: broker?.address,
       WEIR_DATABASE_URL: url,
       WEIR_TOPIC_EVENTS: topic,
       WEIR_TOPIC_DEAD_LETTERS: deadLetterTopic,

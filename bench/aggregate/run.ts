@@ -1,0 +1,39 @@
+import { parseArgs } from "node:util";
+
+import { openSearchStore, regroup } from "../search/store.ts";
+import { choose, positive } from "../support/options.ts";
+import { VERSION_OPTIONS } from "../support/versions.ts";
+import { measureCold, measureScan, measureSums } from "./queries.ts";
+import { measureIngest, measureStore } from "./writing.ts";
+
+// `npm run bench -- aggregate`: times AggregateEvents over the week of events that `week` searches, and measures what
+// aggregations cost storing and ingest.
+
+const DAYS = 7;
+const QUERIES = { sums: measureSums, cold: measureCold, scan: measureScan } as const;
+
+/** Runs the benchmark with the command-line arguments that follow its name. */
+export async function run(args: readonly string[]): Promise<void> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      ...VERSION_OPTIONS,
+      events: { type: "string", default: "1000000" },
+      only: { type: "string" },
+      alone: { type: "boolean", default: false },
+      regroup: { type: "boolean", default: false },
+    },
+  });
+  const [events, rounds] = [positive(values, "events"), positive(values, "rounds")];
+  const parts = choose(values.only, ["sums", "cold", "scan", "store", "ingest"]);
+  const queries = parts.filter((part) => part !== "store" && part !== "ingest");
+  if (queries.length > 0) {
+    await using store = await openSearchStore(events, DAYS);
+    if (values.regroup) await regroup(store);
+    await using db = store.open({});
+    const against = values.alone ? undefined : values.against;
+    for (const part of queries) await QUERIES[part]({ store, db, rounds, against });
+  }
+  if (parts.includes("store")) await measureStore(values, events);
+  if (parts.includes("ingest")) await measureIngest(rounds, events);
+}
