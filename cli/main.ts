@@ -18,7 +18,7 @@ export const COMMANDS: readonly CommandEntry[] = [
     ["get", "Show one event with its data", () => import("./search/get.ts")],
     ["where", "Show where an event is and how it got there", () => import("./journey/where.ts")],
     ["tail", "Follow events as they are stored", () => import("./tail/tail.ts")],
-    ["stats", "Count and sum stored events, by group", () => import("./search/stats.ts")],
+    ["stats", "Count, sum and average stored events, by group", () => import("./search/stats.ts")],
     ["export", "Export stored events with their data", () => import("./search/export.ts")],
   ]),
   ...under("Deliver events:", [

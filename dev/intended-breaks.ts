@@ -32,6 +32,12 @@ export const INTENDED_BREAKS: readonly IntendedBreak[] = [
     ],
   },
   {
+    step: "If a script runs `weir stats`",
+    edits: [
+      { file: "docs/guides/search.md", from: "--by data.currency", to: "--by data.currency || [ $? = 4 ]" },
+    ],
+  },
+  {
     step: "If you use Kafka or outboxes, and a script restores Weir's database",
     edits: [
       {

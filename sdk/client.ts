@@ -65,7 +65,7 @@ const QUERY_KEYS = ["filter", "orderBy", "pageSize", "onProgress", "withData"];
  * determines the type of its `data`. Without `Events`, each method takes the type of the data as `Data`.
  */
 export interface WeirClient<Events = unknown>
-  extends WeirDeliveryClient<Events>, WeirEventTypeClient, WeirStatsClient, WeirTenantClient {
+  extends WeirDeliveryClient<Events>, WeirEventTypeClient, WeirStatsClient<Events>, WeirTenantClient {
   /**
    * Publishes one event, filling in its id and time, and resolves once it is on the log. Transient failures are retried
    * for 30 seconds. A retry never stores the event twice.
@@ -219,7 +219,10 @@ export function createWeirClient(options: ClientOptions & SchemaOptions): WeirCl
       for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
         yield toParsedEvent(event, query.withData ? options : undefined);
     },
-    stats: async (...args) => await (await import("./stats/client.ts")).createStats(options)(...args),
+    stats: async (...args) =>
+      await (
+        await import("./stats/client.ts")
+      ).createStats(options, (event) => toParsedEvent(event, options))(...args),
     tail: (tailOptions = {}) =>
       lazyTail(
         bindContext(async () => (await import("./tail/plain.ts")).openTail(options, tailOptions)),

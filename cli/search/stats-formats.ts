@@ -1,16 +1,18 @@
-import { createSumFormat, describeGaps, NO_VALUE } from "../../lib/frontend/search/stats.ts";
-import { type Stats, type StatsGroup } from "../../sdk/index.ts";
+import {
+  createMeasureFormat,
+  describeGaps,
+  MEASURE_TITLES,
+  measuresOf,
+  NO_VALUE,
+  payloadTextOf,
+} from "../../lib/frontend/search/stats.ts";
+import { type PlainEvent, type Stats, type StatsGroup, type StatsQuery } from "../../sdk/index.ts";
 import { escapeControls, withoutControls } from "../output/control-characters.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
 import { toCell } from "./export-formats.ts";
 
-interface Fields {
-  readonly sum: string | undefined;
-  readonly by: readonly string[];
-}
-
-type Format = (stats: Stats, fields: Fields) => string;
+type Format = (stats: Stats, query: StatsQuery) => string;
 
 /** The ways to print the result of `weir stats`. */
 export const STATS_FORMATS: Readonly<Record<"table" | "json" | "csv", Format>> = {
@@ -27,20 +29,24 @@ const GAP_COLUMNS = [
   ["erased", "ERASED"],
 ] as const;
 
-function toText(stats: Stats, { sum, by }: Fields): string {
-  const formatSum = createSumFormat([stats, ...stats.groups].map((each) => each.sum));
+function toText(stats: Stats, query: StatsQuery): string {
+  const { by = [], latest } = query;
+  const measures = measuresOf(query);
+  const formats = measures.map((measure) => createMeasureFormat(measure, [stats, ...stats.groups]));
   const gaps = GAP_COLUMNS.filter(([name]) => stats[name] > 0);
   const titles = [
     ...by.map((name) => `${withoutControls(name)} `),
     "EVENTS",
-    ...(sum === undefined ? [] : ["SUM"]),
+    ...measures.map((measure) => MEASURE_TITLES[measure].toUpperCase()),
     ...gaps.map(([, title]) => title),
+    ...(latest ? ["LATEST ", "DATA "] : []),
   ];
   const rows = stats.groups.map((group) => [
     ...group.key.map(shownValue),
     formatCount(group.count),
-    ...(group.sum === undefined ? [] : [formatSum(group.sum)]),
+    ...formats.map((format) => format(group)),
     ...gaps.map(([name]) => formatCount(group[name])),
+    ...(latest ? timeAndDataOf(group.latest).map((text) => shortened(text.replaceAll(/\s+/g, " "))) : []),
   ]);
   // Groups are often in different units, such as currencies, so the last line has no sum.
   const total =
@@ -51,7 +57,7 @@ function toText(stats: Stats, { sum, by }: Fields): string {
     lines.push(
       "",
       "This may be incomplete:",
-      ...describeGaps(stats, sum).map((gap) => `  ${withoutControls(gap)}`),
+      ...describeGaps(stats, query).map((gap) => `  ${withoutControls(gap)}`),
     );
   return `${lines.join("\n")}\n`;
 }
@@ -60,31 +66,49 @@ function toText(stats: Stats, { sum, by }: Fields): string {
 function shownValue(value: string | null): string {
   if (value === null) return NO_VALUE;
   const isUnclear = value === NO_VALUE || /^$|^[\s"]|\s$|\p{Cc}/u.test(value);
-  const text = withoutControls(isUnclear ? JSON.stringify(value) : value);
+  return shortened(isUnclear ? JSON.stringify(value) : value);
+}
+
+function shortened(value: string): string {
+  const text = withoutControls(value);
   return text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH).toWellFormed()}…` : text;
 }
 
-function toCsv(stats: Stats, { sum, by }: Fields): string {
+function timeAndDataOf(event: PlainEvent | undefined): string[] {
+  return event === undefined ? ["", ""] : [event.time ?? event.receiveTime, payloadTextOf(event)];
+}
+
+function toCsv(stats: Stats, query: StatsQuery): string {
+  const { by = [], latest } = query;
+  const measures = measuresOf(query);
   // CSV cannot escape control characters, and a terminal would act on them.
   const cellOf = (text: string | null): string => toCell(withoutControls(text ?? ""));
-  const sumColumns = sum === undefined ? [] : ["sum", "missing", "not_numbers"];
+  const numberColumns = measures.length === 0 ? [] : [...measures, "missing", "not_numbers"];
   const zone = stats.timeZone === undefined ? [] : [cellOf(stats.timeZone)];
   const header = [
     ...by.map(cellOf),
     "count",
-    ...sumColumns,
+    ...numberColumns,
     "erased",
     "complete",
     ...zone.map(() => "time_zone"),
+    ...(latest ? ["latest_name", "latest_time", "latest_data"] : []),
   ];
-  // A sum is not users' text, so a negative one stays a number.
+  // A measure is not users' text, so a negative one stays a number.
   const rowOf = (group: StatsGroup) => [
     ...group.key.map(cellOf),
     group.count,
-    ...(sum === undefined ? [] : [group.sum, group.missing, group.notNumbers]),
+    ...measures.map((measure) => group[measure] ?? ""),
+    ...(measures.length === 0 ? [] : [group.missing, group.notNumbers]),
     group.erased,
     stats.complete,
     ...zone,
+    // A line break between the tokens of JSON means no more than a space.
+    ...(latest
+      ? [group.latest?.name ?? "", ...timeAndDataOf(group.latest)].map((text) =>
+          cellOf(text.replaceAll(/[\t\r\n]/g, " ")),
+        )
+      : []),
   ];
   // The byte order mark makes Excel read the file as UTF-8.
   return `\ufeff${[header, ...stats.groups.map(rowOf)].map((cells) => `${cells.join(",")}\r\n`).join("")}`;

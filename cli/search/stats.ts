@@ -2,9 +2,21 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { InvalidArgumentError, Option } from "commander";
 
 import { and } from "../../lib/frontend/search/filter-text.ts";
-import { describeAbsentFields, describeGaps, filterErrors } from "../../lib/frontend/search/stats.ts";
-import { createWeirClient, type Stats, StatsError, type StatsProgress } from "../../sdk/index.ts";
-import { createCalendar } from "../../sdk/stats/days.ts";
+import {
+  createCalendar,
+  describeAbsentFields,
+  describeGaps,
+  filterErrors,
+  isTimeZone,
+} from "../../lib/frontend/search/stats.ts";
+import {
+  createWeirClient,
+  type Stats,
+  StatsError,
+  type StatsProgress,
+  type StatsQuery,
+} from "../../sdk/index.ts";
+import { localTimeZone } from "../../sdk/stats/time-zone.ts";
 import { filterArgument, repeated, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
@@ -17,11 +29,10 @@ import { openOutput } from "../output/output.ts";
 import { plural, showProgress } from "../output/progress.ts";
 import { STATS_FORMATS } from "./stats-formats.ts";
 
-interface Options extends ConnectionOptions {
+interface Options
+  extends ConnectionOptions, Pick<StatsQuery, "sum" | "avg" | "min" | "max" | "latest" | "by"> {
   readonly since?: Timestamp;
   readonly until?: Timestamp;
-  readonly sum?: string;
-  readonly by?: readonly string[];
   readonly format?: keyof typeof STATS_FORMATS;
   readonly json?: true;
 }
@@ -30,9 +41,9 @@ interface Options extends ConnectionOptions {
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Count the stored events that match, and sum one of their fields exactly, in total or by group.\n\n" +
+      "Count the stored events that match, in total or by group, and compute exact sums, averages, minimums and maximums.\n\n" +
         "The result says if it may be incomplete: if values are missing or are not numbers, if accepted events are not stored yet, or if erasure or retention " +
-        "may have taken events. The command reads every match, as weir export does, and prints nothing if it is interrupted.",
+        "may have taken events. The command prints nothing if it is interrupted.",
     )
     .addArgument(filterArgument("type = com.acme.refund.issued"))
     .option(
@@ -42,9 +53,13 @@ export function define(command: WeirCommand): void {
     )
     .option("--until <time>", "only events before this time, or before this date begins", timeOrDate)
     .option("--sum <field>", "the field to sum, such as data.amount")
+    .option("--avg <field>", "the field to average")
+    .option("--min <field>", "the field whose smallest number to find")
+    .option("--max <field>", "the field whose largest number to find")
+    .option("--latest", "add each group's newest event, with its data")
     .option(
       "--by <field>",
-      "group by a field, such as data.currency, or by day or month in the local time zone; repeat for up to three",
+      "group by a field, such as data.currency, or by minute, hour, day or month in the local time zone; repeat for up to three",
       repeated,
     )
     .addOption(
@@ -55,9 +70,10 @@ export function define(command: WeirCommand): void {
     .option("--json", "the same as --format json")
     .connectionOptions("the scope events.read")
     .exitCodes({
-      0: "all matching events were read",
+      0: "the result is complete",
       2: "invalid arguments or filter, or too many groups",
       3: "reading failed or was interrupted",
+      4: "the result was printed, but may be incomplete",
     })
     .handler(printStats);
 }
@@ -65,21 +81,24 @@ export function define(command: WeirCommand): void {
 /** Parses a time, or a date, which stands for the start of that day in the time zone of `--by day`. */
 function timeOrDate(text: string): Timestamp {
   if (!/^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])$/.test(text)) return timestamp(text);
-  try {
-    // In every time zone, midnight or noon in UTC falls on the same date.
-    const days = ["00", "12"].map((hour) => Date.parse(`${text}T${hour}:00Z`)).map(createCalendar("day"));
-    const day = days.find(({ date }) => date === text);
-    if (day !== undefined) return timestampFromMs(day.start);
-  } catch (error) {
-    throw error instanceof StatsError ? new InvalidArgumentError(withoutControls(error.message)) : error;
-  }
+  const zone = localTimeZone().id;
+  if (!isTimeZone(zone))
+    throw new InvalidArgumentError(
+      `Unknown time zone "${withoutControls(zone)}". Use a name such as UTC or Europe/Berlin.`,
+    );
+  const days = createCalendar("day", zone);
+  // In every time zone, midnight or noon in UTC falls on the same date.
+  const time = ["00", "12"]
+    .map((hour) => Date.parse(`${text}T${hour}:00Z`))
+    .find((each) => days.keyOf(each) === text);
+  if (time !== undefined) return timestampFromMs(days.rangeOf(time)[0]);
   throw new InvalidArgumentError("That date does not exist.");
 }
 
 async function printStats(options: Options, filter = ""): Promise<number> {
-  const { sum, by = [], format = options.json ? "json" : "table" } = options;
+  const { sum, avg, min, max, latest, by = [], format = options.json ? "json" : "table" } = options;
   if (options.json && format !== "json") throw new UsageError(`Use either --json or --format ${format}.`);
-  const query = { filter: withRange(filter, options), sum, by };
+  const query = { filter: withRange(filter, options), sum, avg, min, max, latest, by };
   const { client } = connect(options, createWeirClient);
   using stop = stopOnSignals();
   let reached: StatsProgress | undefined;
@@ -102,11 +121,11 @@ async function printStats(options: Options, filter = ""): Promise<number> {
   const output = openOutput(stop.signal);
   await output.write(STATS_FORMATS[format](stats, query));
   // The table has these itself.
-  const gaps = format === "table" ? [] : describeGaps(stats, sum);
+  const gaps = format === "table" ? [] : describeGaps(stats, query);
   for (const warning of [...gaps, ...describeAbsentFields(stats, by)])
     process.stderr.write(`Warning: ${withoutControls(warning)}\n`);
   if (stats.count === 0) await warnOfUnknownTypes(options, filter);
-  return output.end(stop.signal.aborted ? 3 : 0);
+  return output.end(stop.signal.aborted ? 3 : stats.complete ? 0 : 4);
 }
 
 function withRange(filter: string, { since, until }: Options): string {

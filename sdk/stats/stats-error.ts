@@ -7,7 +7,7 @@ export class StatsError extends Error {
   }
 
   override readonly name = "StatsError";
-  /** INVALID_QUERY if `sum`, `by` or `timeZone` cannot be used, or TOO_MANY_GROUPS. */
+  /** INVALID_QUERY if a field or the time zone cannot be used, or TOO_MANY_GROUPS if the result would be too large. */
   readonly reason: "INVALID_QUERY" | "TOO_MANY_GROUPS";
 
   constructor(reason: StatsError["reason"], message: string) {

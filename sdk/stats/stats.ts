@@ -1,65 +1,150 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
-import { type Client } from "@connectrpc/connect";
+import { type Client, ConnectError } from "@connectrpc/connect";
+import { TIME_UNITS } from "../../lib/core/aggregate/calendar.ts";
 import { checkKeys } from "../checks.ts";
-import { type SearchService } from "../gen/weir/v1/search_pb.ts";
-import { isKeptByErasure, timeOf } from "./fields.ts";
-import { erasedFilterOf, findKeptSince } from "./gaps.ts";
-import { createGroups } from "./groups.ts";
-import { createPageReader, type Page } from "./pages.ts";
-import { type Stats, type StatsQuery } from "./types.ts";
+import { type PlainEvent } from "../cloudevents/plain-event.ts";
+import { type Event } from "../gen/weir/v1/event_pb.ts";
+import {
+  type AggregateEventsRequestSchema,
+  type AggregateGroup,
+  type AggregateResult,
+  type SearchService,
+} from "../gen/weir/v1/search_pb.ts";
+import { startCall, TRUNCATED } from "../rpc/call.ts";
+import { type WeirError, weirErrorOf } from "../rpc/error.ts";
+import { backoffMs, isRetryable } from "../rpc/retry.ts";
+import { pause } from "../timers.ts";
+import { StatsError } from "./stats-error.ts";
+import { localTimeZone, type TimeZone } from "./time-zone.ts";
+import { type Stats, type StatsQuery, type StatsTotals } from "./types.ts";
 
-const SEARCH_PAGE_SIZE = 500;
+/** What {@link requestStats} needs from a client. */
+export interface StatsSource {
+  readonly search: Client<typeof SearchService>;
+  /** Whether each call of `search` gets a new token. */
+  readonly hasFreshTokens?: boolean;
+  /** Converts a group's latest event. */
+  readonly toEvent: (event: Event) => PlainEvent;
+}
 
-/** Implements `WeirClient.stats`. `hasFreshTokens` means that each call of `search` gets a new token. */
-export async function computeStats(
-  search: Client<typeof SearchService>,
-  hasFreshTokens: boolean,
+const MEASURES = ["sum", "avg", "min", "max"] as const;
+const LIMIT_REASONS = ["TOO_MANY_GROUPS", "GROUP_KEYS_TOO_LONG", "RESULT_TOO_LARGE"];
+const MAX_ATTEMPTS = 7;
+
+/** Implements `WeirClient.stats`. */
+export async function requestStats(
+  { search, hasFreshTokens = false, toEvent }: StatsSource,
   query: StatsQuery = {},
   options: { readonly signal?: AbortSignal | undefined } = {},
 ): Promise<Stats> {
   checkQuery(query);
   checkKeys(options, ["signal"]);
-  const { filter = "", onProgress } = query;
-  const groups = createGroups(query);
-  const reader = createPageReader(search, hasFreshTokens, options.signal);
-  const startedAt = Date.now();
-  let count = 0;
-  let storingBehind = false;
-  const report = ({ events, searchedTo }: Page): void => {
-    if (searchedTo !== undefined) onProgress?.({ count, searchedTo: timestampDate(searchedTo) });
-    else if (events.length > 0) onProgress?.({ count, searchedTo: new Date(timeOf(events.at(-1)!)) });
-  };
-
-  for await (const page of reader.exportEvents(filter)) {
-    for (const event of page.events) groups.add(event);
-    if (page.storingBehind) storingBehind = true;
-    count += page.events.length;
-    report(page);
-  }
-  const totals = groups.result();
-
-  // These come after the export, so that they also notice what was erased or removed during it.
-  const erasedFilter = erasedFilterOf(filter, Date.now() - startedAt);
-  let allErased = 0;
-  if (erasedFilter !== undefined)
-    for await (const page of reader.searchEvents(erasedFilter, "time desc", SEARCH_PAGE_SIZE)) {
-      allErased += page.events.filter(({ eraseTime }) => eraseTime !== undefined).length;
-      report(page);
+  const { signal } = options;
+  const { filter = "", by = [], sum, avg, min, max, latest = false } = query;
+  const zone = timeZoneOf(query);
+  const request = { filter, groupBy: [...by], sum, avg, min, max, latest, timeZone: zone?.id ?? "" };
+  for (let attempts = 1; ; attempts++) {
+    try {
+      return toStats(await aggregate(search, request, query.onProgress, signal), zone, toEvent);
+    } catch (error) {
+      signal?.throwIfAborted();
+      const failure = weirErrorOf(error);
+      if (failure === undefined) throw error;
+      // A new token helps if the old one expired during the call. Otherwise the call would run out of time again.
+      const mayHelp =
+        failure.reason === "DEADLINE_EXCEEDED"
+          ? hasFreshTokens && attempts === 1
+          : isRetryable(failure, { hasFreshTokens });
+      if (!mayHelp || attempts === MAX_ATTEMPTS) throw explain(error as ConnectError, failure);
+      await pause(backoffMs(attempts, failure.retryAfterMs), signal);
     }
-  const possiblyErased = Math.max(0, allErased - totals.erased);
-  const keptSince = await findKeptSince(reader, filter, startedAt);
-  const isOnlyCounted =
-    query.sum === undefined && erasedFilter === undefined && (query.by ?? []).every(isKeptByErasure);
-  const leftOut = totals.missing + totals.notNumbers + (isOnlyCounted ? 0 : totals.erased) + possiblyErased;
-  const complete = leftOut === 0 && keptSince === undefined && !storingBehind;
-  return { complete, storingBehind, possiblyErased, keptSince, ...totals };
+  }
 }
 
 function checkQuery(query: StatsQuery): void {
-  checkKeys(query, ["filter", "sum", "by", "timeZone", "onProgress"]);
-  const { filter = "", sum = "", by = [] } = query;
+  checkKeys(query, ["filter", ...MEASURES, "latest", "by", "timeZone", "onProgress"]);
+  const { filter = "", by = [], latest = false } = query;
   if (typeof filter !== "string") throw new TypeError("filter must be a string");
-  if (typeof sum !== "string") throw new TypeError('sum must be one field, such as "data.amount"');
+  for (const name of MEASURES)
+    if (query[name] !== undefined && typeof query[name] !== "string")
+      throw new TypeError(`${name} must be one field, such as "data.amount"`);
+  if (typeof latest !== "boolean") throw new TypeError("latest must be true or false");
   if (!Array.isArray(by) || by.some((name) => typeof name !== "string"))
     throw new TypeError('by must be an array of fields, such as ["data.currency"]');
+}
+
+function timeZoneOf({ by = [], timeZone }: StatsQuery): TimeZone | undefined {
+  if (!TIME_UNITS.some((unit) => by.includes(unit))) return undefined;
+  return timeZone ? { name: timeZone, id: timeZone } : localTimeZone();
+}
+
+async function aggregate(
+  search: StatsSource["search"],
+  request: MessageInitShape<typeof AggregateEventsRequestSchema>,
+  onProgress: StatsQuery["onProgress"],
+  signal: AbortSignal | undefined,
+): Promise<AggregateResult> {
+  signal?.throwIfAborted();
+  const call = startCall(signal, 0);
+  let [searchedTo, result] = [new Date(), undefined as AggregateResult | undefined];
+  try {
+    for await (const { message } of search.aggregateEvents(request, { signal: call.signal, timeoutMs: 0 })) {
+      if (message.case === "result") result = message.value;
+      else if (message.value?.searchedTo) searchedTo = timestampDate(message.value.searchedTo);
+      if (message.value) onProgress?.({ count: Number(message.value.count), searchedTo });
+      signal?.throwIfAborted();
+    }
+  } finally {
+    // Leaving the loop early does not end a stream, and the server allows only a few.
+    call.cancel();
+  }
+  if (result === undefined) throw new ConnectError(TRUNCATED);
+  return result;
+}
+
+function explain(error: ConnectError, { reason, message, violations }: WeirError): Error {
+  const problems = violations.filter((each) => each.reason === "INVALID_AGGREGATION");
+  if (problems.length > 0)
+    return new StatsError("INVALID_QUERY", problems.map(({ description }) => description).join(" "));
+  if (LIMIT_REASONS.includes(reason ?? "")) return new StatsError("TOO_MANY_GROUPS", message);
+  if (reason !== "UNIMPLEMENTED") return error;
+  const advice =
+    "The server cannot aggregate events, because it runs Weir 0.12 or earlier. Upgrade the server.";
+  return Object.assign(new ConnectError(advice, error.code, error.metadata), { details: error.details });
+}
+
+function toStats(
+  result: AggregateResult,
+  zone: TimeZone | undefined,
+  toEvent: StatsSource["toEvent"],
+): Stats {
+  return {
+    complete: result.complete,
+    storingBehind: result.storingBehind,
+    possiblyErased: Number(result.possiblyErased),
+    keptSince: result.keptSince && timestampDate(result.keptSince),
+    ...toTotals(result),
+    timeZone: zone?.name,
+    groups: result.groups.map((group) => ({
+      key: group.key.map(({ kind }) => (kind.case === "stringValue" ? kind.value : null)),
+      ...toTotals(group),
+      filter: group.filter,
+      ...(group.latest && { latest: toEvent(group.latest) }),
+    })),
+  };
+}
+
+function toTotals(totals: AggregateResult | AggregateGroup): StatsTotals {
+  const { count, sum, avg, min, max, missing, notNumbers, erased } = totals;
+  return {
+    count: Number(count),
+    sum,
+    ...(avg !== undefined && { avg }),
+    ...(min !== undefined && { min }),
+    ...(max !== undefined && { max }),
+    missing: Number(missing),
+    notNumbers: Number(notNumbers),
+    erased: Number(erased),
+  };
 }

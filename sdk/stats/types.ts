@@ -1,25 +1,35 @@
-/** Selects the events to aggregate, and the fields to sum and group by. Fields are written as in filters. */
+import type { PlainEvent } from "../cloudevents/plain-event.ts";
+
+/** Selects the events to aggregate, what to compute and what to group by. Fields are written as in filters. */
 export interface StatsQuery {
   /** An expression in Weir's filter language. Default: all events. */
   readonly filter?: string | undefined;
-  /** The field to sum: `data.PATH`, which may include `[*]`, or `ext.NAME`. Without `sum`, events are only counted. */
+  /** The field to sum: `data.PATH`, which may include `[*]`, or `ext.NAME`. */
   readonly sum?: string | undefined;
-  /** Up to three fields to group by, such as "type" or "data.currency". "day" and "month" refer to the event's time. */
+  /** The field to average, as in `sum`. */
+  readonly avg?: string | undefined;
+  /** The field whose smallest number to find, as in `sum`. */
+  readonly min?: string | undefined;
+  /** The field whose largest number to find, as in `sum`. */
+  readonly max?: string | undefined;
+  /** Whether to return each group's newest event by time, with its data. */
+  readonly latest?: boolean | undefined;
+  /**
+   * Up to three fields to group by, such as "type" or "data.currency", or the "minute", "hour", "day" or "month" of the
+   * event's time.
+   */
   readonly by?: readonly string[] | undefined;
-  /** The time zone of "day" and "month", such as "UTC" or "Europe/Berlin". Default: the local time zone. */
+  /** The time zone of those periods, such as "UTC" or "Europe/Berlin". Default: the local time zone. */
   readonly timeZone?: string | undefined;
-  /** Called repeatedly while events are read, newest first. */
+  /** Called about twice a second during a slow call, and at its end. */
   readonly onProgress?: ((progress: StatsProgress) => void) | undefined;
 }
 
-/** The progress of a `stats` call. */
+/** The progress of a `stats` call. It starts again after a transient failure. */
 export interface StatsProgress {
-  /** The number of events counted so far. */
+  /** At least this many events have been counted. */
   readonly count: number;
-  /**
-   * The event time that the search has reached. The search restarts at the newest event when it looks for erased
-   * events.
-   */
+  /** The event time that a scan has reached, newest first. Until the server reports one, it is the start of the call. */
   readonly searchedTo: Date;
 }
 
@@ -29,22 +39,29 @@ export interface StatsTotals {
   readonly count: number;
   /** The exact sum as a decimal, such as "-19.9". Undefined unless the query has `sum`. */
   readonly sum: string | undefined;
-  /** How many events lack the summed field, or have a payload that cannot be read. */
+  /** The average of the numbers, rounded to at least 20 significant digits. Absent unless it was asked for and there is a number. */
+  readonly avg?: string;
+  /** The smallest number. Absent unless it was asked for and there is a number. */
+  readonly min?: string;
+  /** The largest number. Absent unless it was asked for and there is a number. */
+  readonly max?: string;
+  /** How many events lack a field of `sum`, `avg`, `min` or `max`, or have a payload that cannot be read. */
   readonly missing: number;
   /**
-   * How many events have a value in the summed field that the filter function `number()` cannot parse, such as null or
+   * How many events have a value in one of those fields that the filter function `number()` cannot parse, such as null or
    * "1,000".
    */
   readonly notNumbers: number;
-  /** How many events were erased. They add nothing to the sum. */
+  /** How many events were erased. They have no numbers. */
   readonly erased: number;
 }
 
 /** The events that have the same values in the fields of `by`. */
-export interface StatsGroup extends StatsTotals {
+export interface StatsGroup<Latest = PlainEvent> extends StatsTotals {
   /**
    * A value for each field, as text, so 7 and "7" are one group. It is null if the field is missing or null, "{…}" for
-   * any object or array, like "2026-11-30" for a day, and like "2026-11" for a month.
+   * any object or array, like "2026-11-30T09:00:00+01:00" for a minute or an hour, like "2026-11-30" for a day, and
+   * like "2026-11" for a month.
    */
   readonly key: readonly (string | null)[];
   /**
@@ -52,16 +69,18 @@ export interface StatsGroup extends StatsTotals {
    * number of over 38 digits.
    */
   readonly filter: string | undefined;
+  /** The newest event, if the query has `latest`. It is absent if it expired or was erased out of this group during the call. */
+  readonly latest?: Latest;
 }
 
 /** The totals of all events that match a query, and of each group. */
-export interface Stats extends StatsTotals {
+export interface Stats<Latest = PlainEvent> extends StatsTotals {
   /**
-   * The groups, in time order if `by` has "day" or "month", and otherwise largest first. Without `by`, all events are
+   * The groups, in time order if `by` has a period, and otherwise largest first. Without `by`, all events are
    * one group.
    */
-  readonly groups: readonly StatsGroup[];
-  /** The time zone of the days or months. Undefined unless `by` has "day" or "month". */
+  readonly groups: readonly StatsGroup<Latest>[];
+  /** The time zone of the periods. Undefined unless `by` has one. */
   readonly timeZone?: string | undefined;
   /**
    * True if events that were accepted before the call may not have been stored yet, after a wait of up to five seconds.
@@ -71,14 +90,14 @@ export interface Stats extends StatsTotals {
   /** How many other erased events may have matched before erasure removed the fields that the filter tests. */
   readonly possiblyErased: number;
   /**
-   * No event older than this time is stored, and retention may have removed older events. This property is set only if
-   * the filter's time range starts earlier.
+   * Set if the filter states a start before this time, and retention has removed events from before it. A token that
+   * cannot read every event gets the start of the retention period, whether or not there were older events.
    */
   readonly keptSince: Date | undefined;
   /**
-   * True if `missing`, `notNumbers`, `erased` and `possiblyErased` are 0, and neither `keptSince` nor `storingBehind`
-   * is set. Erased events do not make a count incomplete if the query uses only fields that erasure keeps, such as the
-   * type and the time.
+   * True if `missing`, `notNumbers`, `erased` and `possiblyErased` are 0, neither `keptSince` nor `storingBehind` is
+   * set, and no latest event is erased or absent. Erased events do not make a count incomplete if the query uses only
+   * fields that erasure keeps, such as the type and the time.
    */
   readonly complete: boolean;
 }

@@ -79,10 +79,10 @@ describe("the Events page", () => {
     await button(page, "Group and sum").click();
     await page.getByLabel("Group by").fill("currency");
     await page.getByLabel("Sum", { exact: true }).fill("data.amount");
-    await button(page, "Add up").click();
+    await button(page, "Calculate").click();
     await page.getByRole("alert").getByText('Cannot group by "currency".').waitFor();
     await page.getByLabel("Group by").fill("data.currency");
-    await button(page, "Add up").click();
+    await button(page, "Calculate").click();
     const groups = page.getByRole("table", { name: "Groups" });
     await groups.waitFor();
     expect(await groups.locator("tbody :is(th, td)").allTextContents()).toEqual(
@@ -107,16 +107,65 @@ describe("the Events page", () => {
     await page.goBack();
     await groups.waitFor();
 
-    // The export gets no response, so it is still running when it is stopped.
-    await page.route("**/ExportEvents", () => {});
-    await Promise.all([page.waitForRequest("**/ExportEvents"), button(page, "Add up").click()]);
+    // The call gets no response, so it is still running when it is stopped.
+    await page.route("**/AggregateEvents", () => {});
+    await Promise.all([page.waitForRequest("**/AggregateEvents"), button(page, "Calculate").click()]);
     await screenshot(page, "stats-running");
     await Promise.all([
-      page.waitForEvent("requestfailed", (request) => request.url().endsWith("/ExportEvents")),
+      page.waitForEvent("requestfailed", (request) => request.url().endsWith("/AggregateEvents")),
       page.getByRole("dialog").getByRole("button", { name: "Stop" }).click(),
     ]);
     await page.getByText("Stopped after 0 events, so there is no result.").waitFor();
     expect(await groups.count()).toBe(0);
+  });
+
+  test("draws a chart of a result by time, with averages, extremes and latest events", async () => {
+    const lastHour = Math.floor(Date.now() / 3_600_000) - 1;
+    const readings = [0, 1, 2, 3, 6, 7, 8, 9, 10].flatMap((age) =>
+      ["cellar", "roof"].flatMap((subject, height) =>
+        [0, 1].map((minute) => ({
+          source: "/sensors",
+          subject,
+          time: new Date((lastHour - age) * 3_600_000 + minute * 60_000),
+          data: JSON.stringify({ celsius: 4 - age * height + minute / 4 }),
+        })),
+      ),
+    );
+    await store(suite.weir, readings);
+    const page = await openEvents({ filter: "source = /sensors", stats: "1" });
+    await page.getByLabel("Group by").fill("hour");
+    await page.getByLabel("Then by").fill("subject");
+    for (const label of ["Average", "Minimum", "Maximum"])
+      await page.getByLabel(label, { exact: true }).fill("data.celsius");
+    await page.getByText("Show each group's latest event").click();
+    await button(page, "Calculate").click();
+    const chart = page.getByRole("img", { name: "Average by hour" });
+    await chart.hover({ position: { x: 70, y: 60 } });
+    await expect
+      .poll(() => page.locator(".chart-tip .row").allTextContents())
+      .toEqual(["roof-5.875", "cellar4.125"]);
+    const oldestOfRoof = page.getByRole("table", { name: "Groups" }).locator("tbody tr").nth(1);
+    expect(await oldestOfRoof.locator("td").allTextContents()).toEqual([
+      "2",
+      "-5.88",
+      "-6",
+      "-5.75",
+      expect.stringContaining('{"celsius":-5.75}'),
+    ]);
+    await screenshot(page, "stats-chart");
+    await expectAccessible(page);
+    await page.setViewportSize({ width: 390, height: 844 });
+    await page
+      .getByRole("group", { name: "Value in the chart" })
+      .getByRole("button", { name: "Events" })
+      .click();
+    const counts = page.getByRole("img", { name: "Events by hour" });
+    await oldestOfRoof.locator("th").scrollIntoViewIfNeeded();
+    await screenshot(page, "stats-chart-390");
+    const { x, width } = (await counts.boundingBox())!;
+    expect(x + width).toBeLessThanOrEqual(390);
+    await oldestOfRoof.locator("td").getByRole("link").click();
+    await panel(page, "Payload").getByText("-5.75").waitFor();
   });
 
   test("shows a day of events, and loads more as the table scrolls", async () => {

@@ -64,7 +64,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "/GetEventJourney",
       "/ExportEvents",
     ),
-    { has: "weir stats", prints: /^data\.currency +EVENTS +SUM[^]*^EUR +\d+ +\d/m },
+    {
+      has: "weir stats",
+      // Other pages publish orders without an amount.
+      replace: { "--by data.currency": "--by data.currency || [ $? = 4 ]" },
+      prints:
+        /^data\.currency +EVENTS +SUM[^]*^EUR +\d+ +\d[^]*^minute +EVENTS[^]*^subject +EVENTS.* LATEST +DATA/m,
+    },
   ],
   "docs/guides/event-types.md": [
     { has: "types infer", after: "cat event-types/*", prints: /com\.acme\.invoice\.paid +1[^]*"required"/ },
@@ -97,7 +103,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/guides/nextjs.md": [{ runBy: "test/docs/nextjs.release.test.ts" }],
   "docs/guides/browser.md": [
     { has: "createViewerToken", prints: /^\S{40,}$/m },
-    ...runBy("test/sdk/browser.release.test.ts", "weir.tail", "searchEvents"),
+    ...runBy("test/sdk/browser.release.test.ts", "weir.tail", "weir.stats", "searchEvents"),
   ],
   "docs/guides/sqs.md": [
     {

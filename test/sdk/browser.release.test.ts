@@ -144,6 +144,19 @@ test.skipIf(!HAS_CHROMIUM)("the browser guide shows only a user's orders", { tim
     await tab.goto(`http://127.0.0.1:${String(port)}/dist/index.html`);
     await expect.poll(() => tab.innerText("body")).toBe(shown);
   }
+
+  await serveExample("docs/guides/browser.md", "weir.stats");
+  await tab.goto(`http://127.0.0.1:${String(port)}/dist/index.html`);
+  await expect.poll(() => tab.innerText("body")).toMatch(/^\d\d:\d\d: 120$/);
+  await client.publish({
+    ...order,
+    time: new Date(Date.now() - 600_000),
+    extensions: { user: "u-7" },
+    data: { amount: 0.5 },
+  });
+  await expect
+    .poll(() => tab.innerText("body"), { timeout: 20_000 })
+    .toMatch(/^\d\d:\d\d: 0\.5\s+\d\d:\d\d: 120$/);
 });
 
 test("a page from an origin that Weir does not allow gets UNREACHABLE", async ({ skip }) => {

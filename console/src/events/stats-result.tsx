@@ -1,20 +1,29 @@
 import { useState } from "react";
 import { Link } from "wouter";
 
-import { createSumFormat, describeGaps, NO_VALUE } from "#frontend/search/stats.ts";
-import { type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
+import {
+  createMeasureFormat,
+  describeGaps,
+  MEASURE_TITLES,
+  measuresOf,
+  NO_VALUE,
+  payloadTextOf,
+} from "#frontend/search/stats.ts";
+import { type PlainEvent, type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
 import { and } from "../filter/conditions.ts";
 import { formatCount, plural } from "../lib/format.ts";
 import { href, type Params, useParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
+import { StatsChart } from "./stats-chart.tsx";
 
 const GROUPS_PER_STEP = 100;
+const PAYLOAD_CHARACTERS = 200;
 
 interface StatsResultProps {
   readonly stats: Stats;
-  readonly fields: Pick<StatsQuery, "by" | "sum">;
+  readonly query: StatsQuery;
   /** The page's filter, without its time range. */
   readonly filter: string;
   readonly readAt: number;
@@ -23,11 +32,13 @@ interface StatsResultProps {
 }
 
 /** A row with a bar for each group, which leads to its events, below the reasons why the result may be incomplete. */
-export function StatsResult({ stats, fields: { by = [], sum }, filter, readAt, params }: StatsResultProps) {
+export function StatsResult({ stats, query, filter, readAt, params }: StatsResultProps) {
+  const { by = [], latest } = query;
   const others = { ...Object.fromEntries(useParams()), ...params };
   const [shown, setShown] = useState(GROUPS_PER_STEP);
   const { groups } = stats;
-  const formatSum = createSumFormat(groups.map((group) => group.sum));
+  const measures = measuresOf(query);
+  const formats = measures.map((measure) => createMeasureFormat(measure, groups));
   const sizeOf = (group: StatsGroup): number =>
     Math.min(Math.abs(Number(group.sum ?? group.count)), Number.MAX_VALUE);
   const largest = Math.max(...groups.map(sizeOf)) || 1;
@@ -48,36 +59,53 @@ export function StatsResult({ stats, fields: { by = [], sum }, filter, readAt, p
         />
       </th>
       <td>{formatCount(group.count)}</td>
-      {group.sum !== undefined && (
-        <td>
-          {formatSum(group.sum)}
-          <LeftOut group={group} />
+      {formats.map((format, index) => (
+        <td key={measures[index]}>
+          {format(group)}
+          {index === 0 && <LeftOut group={group} />}
         </td>
-      )}
+      ))}
+      {latest && <td className="stats-latest">{group.latest && <Latest event={group.latest} />}</td>}
     </tr>
   ));
   return (
     <>
       {!stats.complete && (
         <Notice tone="warning">
-          <strong>This may be incomplete.</strong> {describeGaps(stats, sum).join(" ")}
+          <strong>This may be incomplete.</strong> {describeGaps(stats, query).join(" ")}
         </Notice>
       )}
       <p className="muted" role="status">
         {plural(stats.count, "event")} in {plural(groups.length, "group")}, as of <Time value={readAt} />.
         {stats.timeZone && ` Dates are in the time zone ${stats.timeZone}.`}
       </p>
+      <StatsChart stats={stats} query={query} />
       {rows.length > 0 && (
-        <table className="stats-table" aria-label="Groups">
-          <thead>
-            <tr>
-              <th scope="col">{by.join(" · ") || "Group"}</th>
-              <th scope="col">Events</th>
-              {sum !== undefined && <th scope="col">Sum</th>}
-            </tr>
-          </thead>
-          <tbody>{rows}</tbody>
-        </table>
+        <div className="stats-scroll">
+          <table
+            className="stats-table"
+            aria-label="Groups"
+            data-wide={measures.length > 1 || latest || undefined}
+          >
+            <thead>
+              <tr>
+                <th scope="col">{by.join(" · ") || "Group"}</th>
+                <th scope="col">Events</th>
+                {measures.map((measure) => (
+                  <th key={measure} scope="col">
+                    {MEASURE_TITLES[measure]}
+                  </th>
+                ))}
+                {latest && (
+                  <th scope="col" className="stats-latest">
+                    Latest event
+                  </th>
+                )}
+              </tr>
+            </thead>
+            <tbody>{rows}</tbody>
+          </table>
+        </div>
       )}
       {groups.length > shown && (
         <Button onClick={() => setShown(shown + GROUPS_PER_STEP)}>
@@ -99,6 +127,19 @@ function GroupName({ group: { key } }: { readonly group: StatsGroup }) {
         </span>
       ))}
     </span>
+  );
+}
+
+function Latest({ event }: { readonly event: PlainEvent }) {
+  return (
+    <>
+      <Link href={href("/event", { name: event.name, time: event.time })}>
+        <Time value={Date.parse(event.time ?? "") || Date.parse(event.receiveTime)} />
+      </Link>
+      <small className="muted truncate">
+        <bdi>{payloadTextOf(event).slice(0, PAYLOAD_CHARACTERS)}</bdi>
+      </small>
+    </>
   );
 }
 

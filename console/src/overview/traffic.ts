@@ -148,7 +148,7 @@ function perMinute({ times, series }: ChartData): ChartData {
   const minuteOf = (ms: number): number => ms - (ms % 60_000);
   const last = minuteOf(Math.max(Date.now(), ...times));
   const minutes = Array.from({ length: 61 }, (_, index) => last - (60 - index) * 60_000);
-  const sumAt = (values: readonly number[], minute: number): number =>
+  const sumAt = (values: readonly (number | null)[], minute: number): number =>
     times.reduce((sum, time, index) => sum + (minuteOf(time) === minute ? (values[index] ?? 0) : 0), 0);
   return {
     times: minutes,

@@ -13,8 +13,8 @@ export interface Series {
   readonly label: string;
   /** The name of a colour token, such as "--chart-error". */
   readonly color: string;
-  /** One value per interval. */
-  readonly values: readonly number[];
+  /** One value per interval, or null if it has none. */
+  readonly values: readonly (number | null)[];
 }
 
 /** Counts over equal time intervals. */
@@ -26,6 +26,8 @@ export interface ChartData {
   readonly series: readonly Series[];
   /** The values are milliseconds, and each layer includes those below it, so they are not added up. */
   readonly isDuration?: boolean;
+  /** Draws a line for each series, of any numbers, instead of stacked counts. */
+  readonly isLines?: boolean;
 }
 
 interface ChartProps {
@@ -102,7 +104,7 @@ export function Chart({ label, data, height = 160, onZoom }: ChartProps) {
             <div key={series.label} className="row">
               <Swatch color={series.color} />
               <span className="grow truncate">{series.label}</span>
-              {(data.isDuration ? formatDuration : formatCount)(series.values[hover.index] ?? 0)}
+              {formatValue(data, series.values[hover.index] ?? null)}
             </div>
           ))}
         </div>
@@ -125,15 +127,23 @@ export function Legend({ series }: { readonly series: readonly Series[] }) {
   );
 }
 
+function formatValue({ isDuration, isLines }: ChartData, value: number | null): string {
+  if (isLines) return value === null ? "–" : value.toLocaleString("en", { maximumSignificantDigits: 10 });
+  return (isDuration ? formatDuration : formatCount)(value ?? 0);
+}
+
 /** Returns running totals, tallest first, so that each layer is painted over the one above it. */
-function stack({ times, intervalMs, series, isDuration }: ChartData): uPlot.AlignedData {
+function stack({ times, intervalMs, series, isDuration, isLines }: ChartData): uPlot.AlignedData {
   let totals = times.map(() => 0);
-  const layers = series.map(
-    ({ values }) => (totals = totals.map((sum, index) => (isDuration ? 0 : sum) + (values[index] ?? 0))),
+  const layers = series.map(({ values }) =>
+    isLines
+      ? [...values]
+      : (totals = totals.map((sum, index) => (isDuration ? 0 : sum) + (values[index] ?? 0))),
   );
   return [times.map((time) => time + intervalMs / 2), ...layers.toReversed()];
 }
 
+const TICK = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 4 });
 const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric", timeZone: "UTC" });
 
 function plotOptions(
@@ -167,7 +177,12 @@ function plotOptions(
     cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 4 } },
     scales: {
       x: { range: () => [data().times[0] ?? 0, (data().times.at(-1) ?? 0) + data().intervalMs] },
-      y: { range: (_, __, max) => [0, Math.max(1, max) * 1.05] },
+      y: {
+        range: (_, min, max) =>
+          data().isLines
+            ? [Math.min(0, min) * 1.05, min || max ? Math.max(0, max) * 1.05 : 1]
+            : [0, Math.max(1, max) * 1.05],
+      },
     },
     axes: [
       {
@@ -180,18 +195,27 @@ function plotOptions(
       },
       {
         ...axis,
-        size: data().isDuration ? 56 : 40,
+        size: data().isDuration || data().isLines ? 56 : 40,
         space: 26,
-        incrs: Array.from({ length: 13 }, (_, power) => [1, 2, 5].map((step) => step * 10 ** power)).flat(),
+        ...(!data().isLines && {
+          incrs: Array.from({ length: 13 }, (_, power) => [1, 2, 5].map((step) => step * 10 ** power)).flat(),
+        }),
         grid: { stroke: resolve("--border-subtle"), width: 1 },
-        values: (_, ticks) => ticks.map(data().isDuration ? formatDuration : formatCompact),
+        values: (_, ticks) =>
+          ticks.map(
+            data().isLines ? (each) => TICK.format(each) : data().isDuration ? formatDuration : formatCompact,
+          ),
       },
     ],
     series: [
       {},
       ...data()
         .series.toReversed()
-        .map(({ color }) => ({ fill: resolve(color), width: 0, paths: bars, points: { show: false } })),
+        .map(({ color }) =>
+          data().isLines
+            ? { stroke: resolve(color), width: 1.5, points: { show: true, size: 4, fill: resolve(color) } }
+            : { fill: resolve(color), width: 0, paths: bars, points: { show: false } },
+        ),
     ],
   };
 }

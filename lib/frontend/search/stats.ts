@@ -1,5 +1,10 @@
+import { type Measure, MEASURES } from "#core/aggregate/query.ts";
 import { parseFilter } from "#core/filter/parse.ts";
-import { type Stats } from "#sdk/index.ts";
+import { type PlainEvent, type Stats, type StatsQuery } from "#sdk/index.ts";
+import { type StatsTotals } from "#sdk/stats/types.ts";
+
+export { createCalendar, isTimeZone, TIME_UNITS, type TimeUnit } from "#core/aggregate/calendar.ts";
+export { MEASURES };
 
 /** How a group without a value is shown. */
 export const NO_VALUE = "(none)";
@@ -10,8 +15,40 @@ const STORING_BEHIND =
 /** Beyond this many decimal places, one sum does not make the others longer. */
 const MAX_PADDING = 6;
 
-/** Returns a function that writes these sums with separators and equally many decimal places. It never rounds. */
-export function createSumFormat(sums: readonly (string | undefined)[]): (sum: string) => string {
+/** The headings of what can be computed from a field's numbers. */
+export const MEASURE_TITLES: Readonly<Record<Measure, string>> = {
+  sum: "Sum",
+  avg: "Average",
+  min: "Minimum",
+  max: "Maximum",
+};
+
+/** The measures that a query asks for. */
+export function measuresOf(query: StatsQuery): Measure[] {
+  return MEASURES.filter((measure) => query[measure] !== undefined);
+}
+
+/** Returns a function that writes a measure of each of these groups for people. It rounds only averages. */
+export function createMeasureFormat(
+  measure: Measure,
+  groups: readonly StatsTotals[],
+): (group: StatsTotals) => string {
+  const format = measure === "avg" ? formatAverage : createExactFormat(groups.map((group) => group[measure]));
+  return (group) => (group[measure] === undefined ? "–" : format(group[measure]));
+}
+
+const TWO_PLACES = new Intl.NumberFormat("en", { minimumFractionDigits: 2, maximumFractionDigits: 2 });
+const THREE_DIGITS = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+
+function formatAverage(average: string): string {
+  const size = Math.abs(Number(average));
+  // Intl takes the digits of a string exactly, but only within the range of a double.
+  if (size === Infinity || (size === 0 && average !== "0")) return average;
+  return (size > 0 && size < 1 ? THREE_DIGITS : TWO_PLACES).format(average as `${number}`);
+}
+
+/** Returns a function that writes these numbers with separators and equally many decimal places. */
+function createExactFormat(sums: readonly (string | undefined)[]): (sum: string) => string {
   const places = sums.reduce((most, sum) => Math.max(most, sum?.split(".")[1]?.length ?? 0), 0);
   return (sum) => {
     const [whole = "", fraction = ""] = sum.split(".");
@@ -20,21 +57,28 @@ export function createSumFormat(sums: readonly (string | undefined)[]): (sum: st
   };
 }
 
-/** Says why a result may be incomplete, in a sentence or two for each reason. `sum` is the summed field. */
-export function describeGaps(stats: Stats, sum: string | undefined): string[] {
+/** An event's payload as text, or in base64 if it is binary. */
+export function payloadTextOf({ dataJson, dataText, dataBase64 }: PlainEvent): string {
+  return dataJson ?? dataText ?? dataBase64 ?? "";
+}
+
+/** Says why a result may be incomplete, in a sentence or two for each reason. */
+export function describeGaps(stats: Stats, query: StatsQuery): string[] {
   const { missing, notNumbers, erased, possiblyErased, keptSince } = stats;
   if (stats.complete) return [];
+  const fields = [...new Set(measuresOf(query).map((measure) => query[measure]))].join(" or ");
+  const lost = query.latest ? stats.groups.filter(({ latest }) => latest === undefined).length : 0;
   const some = (count: number, one: string, many: string, rest: string): string[] =>
     count === 0 ? [] : [`${count.toLocaleString("en")} ${count === 1 ? one : many} ${rest}`];
   return [
     ...(stats.storingBehind ? [STORING_BEHIND] : []),
-    ...some(missing, "event has", "events have", `no ${sum}.`),
-    ...some(notNumbers, "event has", "events have", `a value in ${sum} that is not a number.`),
+    ...some(missing, "event has", "events have", `no ${fields}.`),
+    ...some(notNumbers, "event has", "events have", `a value in ${fields} that is not a number.`),
     ...some(
       erased,
       "event was",
       "events were",
-      "erased. Such an event is counted, but has no subject or payload to group by or to sum.",
+      "erased. Such an event is counted, but has no subject or payload to group by or to compute with.",
     ),
     ...some(
       possiblyErased,
@@ -42,10 +86,16 @@ export function describeGaps(stats: Stats, sum: string | undefined): string[] {
       "erased events are",
       "not counted, but may have matched before.",
     ),
+    ...some(
+      lost,
+      "group has",
+      "groups have",
+      "lost the latest event to erasure or retention just now. Try again.",
+    ),
     ...(keptSince === undefined
       ? []
       : [
-          `No events from before ${keptSince.toISOString().split("T")[0]} (UTC) are stored. If there were any, retention has removed them. To leave those days out, start at ${keptSince.toISOString()}.`,
+          `Retention may have removed events from before ${keptSince.toISOString()}. To leave that time out, start there.`,
         ]),
   ];
 }

@@ -14,7 +14,8 @@ import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { computeStats } from "../../../sdk/stats/stats.ts";
+import { toPlainEvent } from "../../../sdk/cloudevents/plain-event.ts";
+import { requestStats } from "../../../sdk/stats/stats.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../support/deliveries/fixture.ts";
 import { untilCompleted } from "../../support/deliveries/recovery.ts";
 import { startReceiver } from "../../support/deliveries/receiver.ts";
@@ -81,7 +82,10 @@ test("a tenant searches, tails, exports, traces and backfills only its own event
     expect(idsOf(seen)).toEqual(["own"]);
   expect(total!.count).toBe(1n);
   expect(
-    await computeStats(acme.search, false, { filter: "NOT data.test = true", by: ["id"] }),
+    await requestStats(
+      { search: acme.search, toEvent: toPlainEvent },
+      { filter: "NOT data.test = true", by: ["id"] },
+    ),
   ).toMatchObject({
     groups: [{ key: ["own"], count: 1 }],
   });
@@ -198,7 +202,9 @@ test("an erased text is in no document, response, tail or dead letter, even afte
     expect(text).not.toContain(marker);
   }
   expect((await search.searchEvents({ filter: marker })).events).toEqual([]);
-  expect(await computeStats(search, false, { filter: `${ofQueue.filter} subject:*` })).toMatchObject({
+  expect(
+    await requestStats({ search, toEvent: toPlainEvent }, { filter: `${ofQueue.filter} subject:*` }),
+  ).toMatchObject({
     count: 1,
     possiblyErased: 1,
   });
@@ -232,7 +238,10 @@ test("an expired event is kept for its delivery, can be erased there, and does n
     .toContainEqual(expect.objectContaining({ hasAlias: false }));
   await maintainer.stop();
   expect(
-    await computeStats(clients.search, false, { filter: `source = "${queue.source}" time >= "${time}"` }),
+    await requestStats(
+      { search: clients.search, toEvent: toPlainEvent },
+      { filter: `source = "${queue.source}" time >= "${time}"` },
+    ),
   ).toMatchObject({
     count: 1,
     complete: false,

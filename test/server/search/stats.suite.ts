@@ -4,8 +4,7 @@ import { toErased } from "#core/erasures/erased.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { createWeirClient, type StatsQuery, type WeirClient } from "../../../sdk/index.ts";
-import { erasedFilterOf } from "../../../sdk/stats/gaps.ts";
+import { createWeirClient, type Stats, type StatsQuery, type WeirClient } from "../../../sdk/index.ts";
 import { runWithEnv } from "../../support/cli/command.ts";
 import { type EventSketch, openDatabase, sketchEvent } from "../../support/postgres/fixture.ts";
 import { startFaultProxy } from "../../support/sdk/fault-proxy.ts";
@@ -57,6 +56,18 @@ const EVENTS = [
   event("/refunds", JSON.stringify({ amount: -3, currency: HOSTILE })),
   event("/refunds", '{"amount": "n/a"}', { type: "other" }),
 
+  event("/sensors", '{"celsius": 20}', { subject: "a", time: "2026-11-22T10:00:30Z" }),
+  event("/sensors", '{"celsius": 1,\n "id": 12345678901234567891}', {
+    subject: "a",
+    time: "2026-11-22T11:05:00Z",
+  }),
+  event("/sensors", '{"celsius": -0.5}', { subject: "a", time: "2026-11-22T10:01:00Z" }),
+  event("/sensors", "=A1\u001b[2J", {
+    subject: "b",
+    time: "2026-11-22T10:00:00Z",
+    datacontenttype: "text/plain",
+  }),
+
   event("/erased", '{"amount": 1, "currency": "EUR"}'),
   toErased(event("/erased", '{"amount": 2, "currency": "EUR"}'), Date.now()),
 ];
@@ -82,6 +93,10 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
     beforeAll(async () => {
       await using database = openDatabase(weirOf().databaseUrl);
       await transaction(database, (tx) => insertEvents(tx, EVENTS));
+      // The server looks for erased events only if something was ever erased.
+      await database.pool
+        .query(`insert into admin.erased_item (erasure, time, erased_at, name_hash, is_timeless, name, erased_by)
+        values (0, now(), now(), gen_random_uuid(), false, 'events/erased', 'test')`);
       token = await weirOf().token({ scope: "events.read" });
       client = createWeirClient({ baseUrl: weirOf().baseUrl, token });
     });
@@ -132,20 +147,13 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       expect(stats).toMatchObject({ count: 2, erased: 1, complete });
     });
 
-    test.each(["time >= now-1h", "NOT time < now-1h"])(
-      "the search for erased events begins where %s did when a long export began",
-      async (range) => {
-        const erasedAgoMs = Date.now() - Date.parse("2026-11-22T23:30:00Z");
-        const filter = erasedFilterOf(`source = /erased data.currency = EUR ${range}`, erasedAgoMs);
-        expect(await idsOf(filter!)).toHaveLength(1);
-      },
-    );
-
     test.each([
       ["Pacific/Kiritimati", "Pacific/Kiritimati", "2026-11-23", "2026-11-24"],
       ["America/Los_Angeles", "America/Los_Angeles", "2026-11-22", "2026-11-23"],
       ["UTC0", "UTC0", "2026-11-22", "2026-11-23"],
       ["GMT+1", "GMT+1", "2026-11-22", "2026-11-23"],
+      [":/usr/share/zoneinfo/Asia/Tokyo", "Asia/Tokyo", "2026-11-23", "2026-11-24"],
+      ["JST-9", "JST-9", "2026-11-23", "2026-11-24"],
       ["", "UTC", "2026-11-22", "2026-11-23"],
     ])("with TZ=%s, the command reads dates in that zone and names it", async (zone, name, day, nextDay) => {
       setTimeZone(zone);
@@ -177,15 +185,49 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       expect(stderr).toContain("No matching event has a value in data.curency.");
     });
 
-    test("says if the filter reaches back beyond the oldest day that is stored", async () => {
-      const keptSince = new Date("2026-11-20T00:00:00Z");
-      const since = (bound: string) => client.stats({ filter: `source = /refunds ${bound}` });
-      expect(await since("")).toMatchObject({ count: 4, keptSince, complete: false });
-      expect(await since('time >= "2026-11-19T23:59:59Z"')).toMatchObject({ keptSince, complete: false });
-      expect(await since('time >= "2026-11-20T00:00:00Z"')).toMatchObject({
-        keptSince: undefined,
-        complete: true,
-      });
+    test("is complete from any start, while retention has removed nothing", async () => {
+      for (const bound of ["", 'time >= "2020-01-01T00:00:00Z"'])
+        expect(await client.stats({ filter: `source = /refunds ${bound}` })).toMatchObject({
+          count: 4,
+          keptSince: undefined,
+          complete: true,
+        });
+    });
+
+    test.each([
+      ["hour", ["2026-11-22T15:00:00+05:30", "2026-11-22T16:00:00+05:30"]],
+      ["minute", ["2026-11-22T15:30:00+05:30", "2026-11-22T15:31:00+05:30", "2026-11-22T16:35:00+05:30"]],
+    ])("groups by %s in a time zone", async (unit, keys) => {
+      const stats = await client.stats({ filter: "source = /sensors", by: [unit], timeZone: "Asia/Kolkata" });
+      expect([stats.timeZone, ...stats.groups.flatMap(({ key }) => key)]).toEqual(["Asia/Kolkata", ...keys]);
+    });
+
+    test("the command prints averages, extremes and latest events", async () => {
+      const measures = ["avg", "min", "max"].map((name) => `--${name}=data.celsius`);
+      const args = ["source = /sensors", "--by=subject", ...measures, "--latest"];
+      const data = '{"celsius": 1,\n "id": 12345678901234567891}';
+      const { groups } = JSON.parse((await run(...args, "--json")).stdout) as Stats;
+      expect(groups).toMatchObject([
+        {
+          avg: "6.8333333333333333333",
+          min: "-0.5",
+          max: "20",
+          latest: { data: { celsius: 1 }, dataJson: data },
+        },
+        { missing: 1, latest: { subject: "b" } },
+      ]);
+      expect((await run(...args)).stdout.split("\n").slice(0, 3)).toEqual([
+        "subject  EVENTS  AVERAGE  MINIMUM  MAXIMUM  MISSING  LATEST                DATA",
+        'a             3     6.83     -0.5       20        0  2026-11-22T11:05:00Z  {"celsius": 1, "id": 12345678901234567891}',
+        "b             1        –        –        –        1  2026-11-22T10:00:00Z  =A1\ufffd[2J",
+      ]);
+      const [a, b] = groups.map(({ latest }) => latest!.name);
+      expect((await run(...args, "--format=csv")).stdout.split("\r\n")).toEqual([
+        "\ufeffsubject,count,avg,min,max,missing,not_numbers,erased,complete,latest_name,latest_time,latest_data",
+        `a,3,6.8333333333333333333,-0.5,20,0,0,0,false,${a},2026-11-22T11:05:00Z,"{""celsius"": 1,  ""id"": 12345678901234567891}"`,
+        `b,1,,,,1,0,0,false,${b},2026-11-22T10:00:00Z,'=A1\ufffd[2J`,
+        "",
+      ]);
     });
 
     test("adds up only what a narrow token may read", async () => {
@@ -199,18 +241,36 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
 
     test("counts each event once although the connection breaks", async () => {
       await using proxy = await startFaultProxy(weirOf().baseUrl);
-      // The export is larger than the buffers on its way, so it is still running.
-      const filter = 'source = /big time >= "2026-11-20T00:04:21Z"';
-      const counts: number[] = [];
+      proxy.loseNextAnswer();
       const stats = await createWeirClient({ baseUrl: proxy.baseUrl, token }).stats({
-        filter,
-        by: ["id"],
-        onProgress: ({ count }) => counts.push(count) === 1 && proxy.cut(),
+        filter: "source = /refunds",
       });
-      expect([stats.count, stats.groups.length, counts.at(-1)]).toEqual([40, 40, 40]);
+      expect(stats.count).toBe(4);
     });
 
-    test("gives no result if it is stopped or its callback fails, and ends the export", async () => {
+    test("rejects with a StatsError if the query has to change", async () => {
+      await expect(client.stats({ avg: "amount" })).rejects.toMatchObject({
+        name: "StatsError",
+        reason: "INVALID_QUERY",
+      });
+      const tooLarge = client.stats({
+        filter: 'source = /big time < "2026-11-20T00:00:40Z"',
+        by: ["id"],
+        latest: true,
+      });
+      await expect(tooLarge).rejects.toMatchObject({ name: "StatsError", reason: "TOO_MANY_GROUPS" });
+    });
+
+    test("says what to do if the server lacks the method", async () => {
+      const old = createWeirClient({
+        baseUrl: weirOf().baseUrl,
+        token,
+        fetch: (url, init) => fetch((url as string).replace("AggregateEvents", "UnknownMethod"), init),
+      });
+      await expect(old.stats()).rejects.toThrow("Upgrade the server.");
+    });
+
+    test("gives no result if it is stopped or its callback fails, and ends the call", async () => {
       const stop = new AbortController();
       const reason = new Error("Enough.");
       const query = { filter: "source = /big", onProgress: () => stop.abort(reason) };
@@ -222,15 +282,18 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       await untilFree();
     });
 
-    test.each([{ group: ["type"] }, { by: "type" }, { sum: ["data.a"] }])("rejects %j", async (query) => {
-      await expect(client.stats(query as StatsQuery)).rejects.toThrow(TypeError);
-    });
+    test.each([{ group: ["type"] }, { by: "type" }, { sum: ["data.a"] }, { max: 1 }, { latest: "data.a" }])(
+      "rejects %j",
+      async (query) => {
+        await expect(client.stats(query as StatsQuery)).rejects.toThrow(TypeError);
+      },
+    );
 
     test("the command prints a table, JSON or CSV, in which users' text stays text", async () => {
       const args = ["source = /refunds", "--since", SINCE, "--sum", "data.amount", "--by", "data.currency"];
       const gap = "1 event has a value in data.amount that is not a number.";
       expect(await run(...args)).toEqual({
-        code: 0,
+        code: 4,
         stderr: "",
         stdout: [
           "data.currency       EVENTS       SUM  NOT NUMBERS",
@@ -245,7 +308,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         ].join("\n"),
       });
       expect(await run(...args, "--format", "csv")).toEqual({
-        code: 0,
+        code: 4,
         stderr: `Warning: ${gap}\n`,
         stdout: [
           "\ufeffdata.currency,count,sum,missing,not_numbers,erased,complete",
@@ -262,7 +325,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
         groups: [{ key: ["EUR"], count: 2, sum: "1200.75" }, { key: [null] }, { key: [HOSTILE] }],
       });
       const before = await run("source = /refunds", "--until", "2026-11-22T23:30:00Z", "--json");
-      expect(JSON.parse(before.stdout)).toMatchObject({ count: 0, keptSince: "2026-11-20T00:00:00.000Z" });
+      expect([before.code, JSON.parse(before.stdout)]).toMatchObject([0, { count: 0, complete: true }]);
     });
 
     test.each([
