@@ -51,6 +51,8 @@ export {
 } from "./gen/weir/admin/v1/outbox_pb.ts";
 export {
   type Finding,
+  type FindingAction,
+  FindingActionKind,
   FindingSeverity,
   type GetStatusResponse,
   type PartSummary,

@@ -13,6 +13,8 @@ export interface Check {
   readonly resource?: string;
   /** Since when the finding has held, in RFC 3339, if Weir knows. */
   readonly since?: string;
+  /** The steps that `detail` recommends. */
+  readonly actions?: readonly { readonly purpose: string; readonly command: string }[];
   /** The values in `detail`, for programs. */
   readonly figures?: object;
 }
@@ -68,14 +70,17 @@ const STATUSES: Readonly<Partial<Record<FindingSeverity, Check["status"]>>> = {
 /** Shows the server's judgement. A severity that a later server adds counts as a problem. */
 export function showStatus({ findings, summaries }: GetStatusResponse): Check[] {
   return [
-    ...findings.map(({ part, severity, title, detail, lastError, code, resource, since }): Check => ({
-      name: part,
-      status: STATUSES[severity] ?? "problem",
-      detail: `${title}. ${lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}${detail}`,
-      code,
-      resource,
-      ...(since && { since: time(since) }),
-    })),
+    ...findings.map(
+      ({ part, severity, title, detail, lastError, code, resource, since, actions }): Check => ({
+        name: part,
+        status: STATUSES[severity] ?? "problem",
+        detail: `${title}. ${lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}${detail}`,
+        code,
+        resource,
+        ...(since && { since: time(since) }),
+        ...(actions.length > 0 && { actions: actions.map(({ purpose, command }) => ({ purpose, command })) }),
+      }),
+    ),
     ...summaries.map(({ part, skipped, detail }): Check => ({
       name: part,
       status: skipped ? "skipped" : "ok",

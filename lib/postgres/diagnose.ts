@@ -31,9 +31,7 @@ import {
 import { describeTooOld, TOO_OLD_REMEDY } from "./schema/minimum-version.ts";
 
 /** A finding without the name of its check. */
-type Result =
-  | { readonly status: "ok"; readonly message: string }
-  | { readonly status: "note" | "problem"; readonly message: string; readonly remedy: string };
+type Result = Omit<Finding, "check">;
 
 /** The checks of one database by name, in the order in which they run. */
 export type Checks = Readonly<

@@ -4,7 +4,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { readSizeTrend } from "#postgres/retention/sizes.ts";
 
-import { type Finding } from "../status/finding.ts";
+import { type StatusFinding } from "../status/finding.ts";
 
 const WARNING_PERCENT = 80;
 const WORSE_PERCENTS = [90, 95];
@@ -18,7 +18,7 @@ export async function checkCapacity(
   database: Database,
   ownCapacity: number | undefined,
   signal?: AbortSignal,
-): Promise<Finding[]> {
+): Promise<StatusFinding[]> {
   const { retention, bytesPerDay = 0, ...workers } = await readSizeTrend(database, signal);
   const [capacity, now] = [ownCapacity ?? workers.capacity, Date.now()];
   const notes = retention === undefined ? [] : noteRemovals(retention, now);
@@ -27,7 +27,7 @@ export async function checkCapacity(
   return [...warnOfSize({ now, bytes, capacity, bytesPerDay, retention }), ...notes];
 }
 
-function warnOfSize(outlook: Outlook): Finding[] {
+function warnOfSize(outlook: Outlook): StatusFinding[] {
   const { bytes, capacity, bytesPerDay, retention } = outlook;
   const percent = Math.floor((100 * bytes) / capacity);
   const fullDay = bytes < capacity ? forecastFullDay(outlook) : undefined;
@@ -36,16 +36,17 @@ function warnOfSize(outlook: Outlook): Finding[] {
     fullDay === undefined
       ? ""
       : ` At ${formatBytes(bytesPerDay)} a day, it will be full around ${dateOf(fullDay)}.`;
-  const remedy = remedyFor(retention);
-  const detail = `The database takes ${formatBytes(bytes)} of ${formatBytes(capacity)} (${percent}%).${forecast} Enlarge the disk and raise WEIR_DATABASE_CAPACITY, or ${remedy} for the workers to delete old events.`;
+  const remedy = `Enlarge the disk and raise WEIR_DATABASE_CAPACITY, or ${remedyFor(retention)} for the workers to delete old events.`;
+  const message = `The database takes ${formatBytes(bytes)} of ${formatBytes(capacity)} (${percent}%).${forecast}`;
   return [
     {
       code: "DATABASE_FILLING",
-      severity: "warning",
+      status: "warning",
       resource: "",
       level: WORSE_PERCENTS.filter((each) => percent >= each).length,
       title: "The database is filling up",
-      detail,
+      message,
+      remedy,
     },
   ];
 }
@@ -58,7 +59,7 @@ function remedyFor(retention: RetentionPlan | undefined): string {
 }
 
 /** Names the next removal, and the largest if that is a later one. */
-function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): Finding[] {
+function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): StatusFinding[] {
   const byTime = Map.groupBy(periods, (period) => Math.max(now, expiryTime(period, age)));
   const removals = Array.from(byTime, ([time, due]) => ({
     when: time === now ? "in its next run" : `on ${dateOf(time)}`,
@@ -69,17 +70,17 @@ function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): Findi
   const amounts = Array.from(named, ({ bytes, when }) => `${formatBytes(bytes)} ${when}`).join(
     ", and its largest amount of ",
   );
-  const detail = drop
+  const message = drop
     ? `Retention will free ${amounts}.`
     : `Retention will detach ${amounts}. That frees no space until you drop the tables, because WEIR_RETENTION_DROP is false.`;
   return [
     {
       code: "RETENTION_SCHEDULED",
-      severity: "note",
+      status: "note",
       resource: "",
-      part: "retention",
+      check: "retention",
       title: "Old events will expire",
-      detail,
+      message,
     },
   ];
 }

@@ -4,8 +4,9 @@ import { ALERT_SUBSCRIPTION } from "#core/alerts/event.ts";
 import { type ObservedFinding } from "#core/alerts/tracking.ts";
 import { recordObservation } from "#postgres/alerts/tracking.ts";
 import { type Database, isDistant } from "#postgres/db/pool.ts";
+import { detailOf } from "#runtime/finding.ts";
 
-import { type Finding, type Judgement } from "../status/finding.ts";
+import { type StatusFinding, type Judgement } from "../status/finding.ts";
 
 // This folder connects the status checks (../status/) to alerts. The watch passes on what each round of checks has found,
 // and lib/core/alerts/tracking.ts decides what to announce. An alert cannot report that alerting itself is broken, so
@@ -70,29 +71,29 @@ export function createAlertWatch(
 }
 
 /** Whether a finding means that a subscription for alerts may not deliver the next one. */
-export function isBrokenChannel({ resource, severity, isWorking }: Finding): boolean {
-  return ALERT_SUBSCRIPTION.test(resource) && severity !== "note" && !isWorking;
+export function isBrokenChannel({ resource, status, isWorking }: StatusFinding): boolean {
+  return ALERT_SUBSCRIPTION.test(resource) && status !== "note" && !isWorking;
 }
 
 function toObserved({ findings }: Judgement): Map<string, ObservedFinding[]> {
   const observed = ({
     code,
-    severity,
+    status,
     resource,
     title,
-    detail,
     level = 0,
     newestAt,
-  }: Finding): ObservedFinding | [] =>
-    severity === "note"
+    ...text
+  }: StatusFinding): ObservedFinding | [] =>
+    status === "note"
       ? []
       : {
           code,
-          severity: `FINDING_SEVERITY_${severity.toUpperCase()}`,
+          severity: `FINDING_SEVERITY_${status.toUpperCase()}`,
           resource,
           title,
-          detail,
-          level: severity === "problem" ? PROBLEM_LEVEL + level : level,
+          detail: detailOf(text),
+          level: status === "problem" ? PROBLEM_LEVEL + level : level,
           newestAt,
         };
   return new Map(Array.from(findings, ([check, found]) => [check, found.flatMap(observed)]));

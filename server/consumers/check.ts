@@ -3,14 +3,14 @@ import { listGroups } from "#postgres/consumers/checkpoints.ts";
 import { listSkipped } from "#postgres/consumers/skips.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { type Finding, type Report, type Summary } from "../status/finding.ts";
+import { type StatusFinding, type Report, type Summary } from "../status/finding.ts";
 import { observedState, toConsumerMessage } from "./mappers.ts";
 import { type GroupLog, type SnapshotSources, takeSnapshot } from "./snapshot.ts";
 
 /** Finds the consumer groups that are not running, have a live worker with an error, or have skipped events that can still be stored. */
 export async function checkConsumers(sources: SnapshotSources, signal: AbortSignal): Promise<Report> {
   const groups = [...new Set([sources.group, ...(await listGroups(sources.database))])].toSorted();
-  const [findings, summaries]: [Finding[], Summary[]] = [[], []];
+  const [findings, summaries]: [StatusFinding[], Summary[]] = [[], []];
   for (const snapshot of await Promise.all(groups.map((group) => takeSnapshot(sources, group, signal)))) {
     const { group, members, control } = snapshot;
     const resource = formatConsumerName(group);
@@ -28,10 +28,11 @@ export async function checkConsumers(sources: SnapshotSources, signal: AbortSign
     else
       findings.push({
         code: "CONSUMER_NOT_RUNNING",
-        severity: "problem",
+        status: "problem",
         resource,
         title: `Consumer group ${group}: ${state === "RUNNING" ? "failing" : (state?.toLowerCase() ?? "no workers")}`,
-        detail: `Workers: ${live.length}, lag: ${lag}. To see more, run: weir consumers show ${group}`,
+        message: `Workers: ${live.length}, lag: ${lag}.`,
+        actions: [{ purpose: "To see more", command: `weir consumers show ${group}`, kind: "VIEW" }],
         since: control.desired === "RUNNING" ? undefined : control.changedAt,
         ...(lastError !== "" && { lastError }),
       });
@@ -45,7 +46,7 @@ async function findSkipped(
   sources: SnapshotSources,
   { ranges }: GroupLog,
   signal: AbortSignal,
-): Promise<Finding[]> {
+): Promise<StatusFinding[]> {
   const firsts = new Map<number, bigint>();
   let records = 0n;
   for (const { partition, from, to, kind } of await listSkipped(sources.database, sources, signal)) {
@@ -60,13 +61,17 @@ async function findSkipped(
   return [
     {
       code: "EVENTS_SKIPPED",
-      severity: "note",
+      status: "note",
       resource: "",
-      part: "skipped events",
+      check: "skipped events",
       title: "A reset has skipped events",
-      detail:
-        `The event log still has records that were neither stored nor delivered: up to ${records.toLocaleString("en")}. ` +
-        `To store and deliver them, run: ${weirCommand(`consumers restart ${sources.group} --to ${target}`)}`,
+      message: `The event log still has records that were neither stored nor delivered: up to ${records.toLocaleString("en")}.`,
+      actions: [
+        {
+          purpose: "To store and deliver them",
+          command: weirCommand(`consumers restart ${sources.group} --to ${target}`),
+        },
+      ],
     },
   ];
 }

@@ -7,7 +7,7 @@ import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { READING, type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
-import { type Finding } from "../status/finding.ts";
+import { type StatusFinding } from "../status/finding.ts";
 
 const INTERVAL_MS = 5_000;
 const STATE_LABELS = { ACTIVE: "active", PAUSED: "paused", DISABLED: "disabled" } as const;
@@ -97,15 +97,15 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
 }
 
 /** Finds that subscriptions exist, and no worker has the deliver role. */
-export async function checkDeliverRole(database: Database, signal: AbortSignal): Promise<Finding[]> {
+export async function checkDeliverRole(database: Database, signal: AbortSignal): Promise<StatusFinding[]> {
   // Cheaper than the overview, and usually enough.
   if ((await listDeliveryWorkers(database, signal)).length > 0) return [];
   if (!lacksWorker(await readOverview(database, signal))) return [];
-  const [title, detail] = [
+  const [title, message] = [
     "No worker has the deliver role",
     `No webhook is sent, and no expectation is checked. ${START_WORKER}`,
   ];
-  return [{ code: "DELIVER_ROLE_MISSING", severity: "problem", resource: "", part: "server", title, detail }];
+  return [{ code: "DELIVER_ROLE_MISSING", status: "problem", resource: "", check: "server", title, message }];
 }
 
 function lacksWorker({ workers, states, hasTenants }: DeliveryOverview): boolean {

@@ -136,8 +136,7 @@ async function checkLostEvents({
   return outbox.outboxes.flatMap(({ id }) => {
     const since = losses?.get(id);
     if (since === undefined) return [];
-    const { title, detail } = describeLoss(id, since);
-    return { check: "Lost events", status: "problem", message: `${title}.`, remedy: detail };
+    return { check: "Lost events", status: "problem", ...describeLoss(id, since) };
   });
 }
 

@@ -17,9 +17,8 @@ export async function checkDisk({
   const trend = await readSizeTrend(db).catch(() => undefined);
   if (trend === undefined) return [];
   const check = "Disk";
-  const warning = (await checkCapacity(db, database.capacity)).find(({ severity }) => severity === "warning");
-  if (warning !== undefined)
-    return [{ check, status: "note", message: `${warning.title}.`, remedy: warning.detail }];
+  const warning = (await checkCapacity(db, database.capacity)).find(({ status }) => status === "warning");
+  if (warning !== undefined) return [{ ...warning, check }];
   const growth =
     trend.bytesPerDay === undefined
       ? "its growth will be known when workers have run for four days"

@@ -1,4 +1,4 @@
-import { type Finding } from "#runtime/finding.ts";
+import { adviceOf, type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { hideCredentials } from "#runtime/log.ts";
 
@@ -10,7 +10,8 @@ export function isHealthy(findings: readonly Finding[]): boolean {
 }
 
 /** One line for each finding, one for its remedy, and a summary. */
-export function formatText(findings: readonly Finding[]): string {
+export function formatText(found: readonly Finding[]): string {
+  const findings = found.map(toPrinted);
   const lines = findings.flatMap((finding) => [
     `${finding.status.padEnd(LABEL_WIDTH)}${finding.check}: ${finding.message}`,
     ...("remedy" in finding ? [`${" ".repeat(LABEL_WIDTH)}Remedy: ${finding.remedy}`] : []),
@@ -25,8 +26,20 @@ export function formatText(findings: readonly Finding[]): string {
 
 /** One JSON object on one line. */
 export function formatJson(findings: readonly Finding[]): string {
-  const report = { ok: isHealthy(findings), findings };
+  const report = { ok: isHealthy(findings), findings: findings.map(toPrinted) };
   return `${JSON.stringify(report, (_key, value: unknown) => (typeof value === "string" ? printable(value) : value))}\n`;
+}
+
+/** The documented form, which has no warnings or titles, and whose remedy includes the commands. */
+function toPrinted({ check, status, title, message, ...advice }: Finding): Finding {
+  const remedy = adviceOf(advice);
+  return {
+    check,
+    status: status === "warning" ? "note" : status,
+    message: title === undefined ? message : `${title}. ${message}`,
+    ...(remedy !== "" && { remedy }),
+    ...(advice.actions && { actions: advice.actions.map(({ purpose, command }) => ({ purpose, command })) }),
+  };
 }
 
 /** Findings quote tokens' claims and other servers' errors, which must not leak a credential or control a terminal. */

@@ -26,12 +26,7 @@ export async function checkStoring(
       snapshot,
       await createCheckpointAges(database, persist)(signal),
     );
-    return findings.map(({ title, detail }) => ({
-      check: "Storing",
-      status: "problem",
-      message: `${title}.`,
-      remedy: detail,
-    }));
+    return findings.map((each) => ({ ...each, check: "Storing" }));
   } catch {
     // The other checks report a database or a log that is unavailable or not set up.
     return [];

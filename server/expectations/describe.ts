@@ -3,16 +3,11 @@ import { formatChildName } from "#core/subscriptions/name.ts";
 import { type FollowUpDestination, isExpectation } from "#core/subscriptions/subscription.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 
+import { type StatusFinding } from "../status/finding.ts";
 import { formatTime } from "../status/problem.ts";
 
 /** A condition in sentences. They are published in alerts, so they quote nothing from an event. */
-export interface Description {
-  readonly detail: string;
-  /** What to do, with the commands. */
-  readonly advice: string;
-  /** If events are missing, their filter. */
-  readonly missingFilter?: string;
-}
+export type Description = Pick<StatusFinding, "message" | "remedy" | "actions" | "missingFilter">;
 
 /** Describes a condition that is about expected events. Returns undefined for any other. */
 export function describeExpectation(view: SubscriptionView): Description | undefined {
@@ -23,13 +18,13 @@ export function describeExpectation(view: SubscriptionView): Description | undef
   if (!isExpectation(subscription.destination)) return undefined;
   if (condition === "CATCHING_UP")
     return {
-      detail: "The events from its start time on are being checked.",
-      advice: `To see its progress, run: weir subscriptions get ${id}`,
+      message: "The events from its start time on are being checked.",
+      actions: [{ purpose: "To see its progress", command: `weir subscriptions get ${id}`, kind: "VIEW" }],
     };
   if (condition !== "LATE" || lateness === null) return undefined;
   return {
-    detail: `Weir has not yet looked for the follow-ups of ${countEvents(lateness)}, although the deadline has long passed.`,
-    advice:
+    message: `Weir has not yet looked for the follow-ups of ${countEvents(lateness)}, although the deadline has long passed.`,
+    remedy:
       "Weir looks for follow-ups once the persist worker has caught up. If there is no consumer lag, read the log of a worker with the deliver role.",
   };
 }
@@ -41,11 +36,18 @@ function describeSilence({ subscription, lastMatchAt, watchedSince, outage }: Su
       : `the last event came at ${formatTime(lastMatchAt)}`;
   const period = outage?.map((time) => formatTime(BigInt(time))).join(" to ");
   const cause = period ? ` The likely cause is that Weir itself was unavailable from about ${period}.` : "";
+  const command = `weir subscriptions update ${subscription.id} --expect-every DURATION`;
   return {
-    detail: `An event is expected every ${formatMillis(subscription.expectEveryMs!)}, but ${last}.${cause}`,
-    advice: period
-      ? "Resend any event that could not be published during the outage. The next event clears this warning."
-      : `Check its producer. If such a gap is normal, allow more time with: weir subscriptions update ${subscription.id} --expect-every DURATION`,
+    message: `An event is expected every ${formatMillis(subscription.expectEveryMs!)}, but ${last}.${cause}`,
+    ...(period
+      ? {
+          remedy:
+            "Resend any event that could not be published during the outage. The next event clears this warning.",
+        }
+      : {
+          remedy: "Check its producer.",
+          actions: [{ purpose: "To allow more time, if such a gap is normal", command, kind: "EDIT" }],
+        }),
     missingFilter: subscription.filter,
   };
 }
@@ -60,8 +62,21 @@ function describeOverdue({ subscription: { id, destination }, overdue }: Subscri
       `The field to match is missing in ${countEvents({ count: withoutValue, isCapped: false })}.`,
   ];
   return {
-    detail: sentences.filter(Boolean).join(" ").replace(/^at/, "At"),
-    advice: `A follow-up that comes late still counts. To dismiss an overdue delivery, use \`weir deliveries cancel DELIVERY\`. To list the overdue deliveries, run: weir deliveries list ${id} --overdue`,
+    message: sentences.filter(Boolean).join(" ").replace(/^at/, "At"),
+    remedy: "A follow-up that comes late still counts.",
+    actions: [
+      {
+        purpose: `To dismiss ${count === 1 ? "it" : "the oldest"}`,
+        command: `weir deliveries cancel ${name}`,
+        kind: "CANCEL",
+        resource: name,
+      },
+      {
+        purpose: "To list the overdue deliveries",
+        command: `weir deliveries list ${id} --overdue`,
+        kind: "VIEW",
+      },
+    ],
     missingFilter: (destination as FollowUpDestination).filter,
   };
 }

@@ -1,18 +1,18 @@
 import { expect, test } from "vitest";
 
-import { type Finding } from "../status/finding.ts";
+import { type StatusFinding } from "../status/finding.ts";
 import { withLikelyCauses } from "./likely-causes.ts";
 
-const about = { severity: "warning", resource: "", title: "", detail: "none" } as const;
+const about = { status: "warning", resource: "", title: "", message: "Silent." } as const;
 
-function causesOf(filter: string, ...others: Finding[]): string {
+function causesOf(filter: string, ...others: StatusFinding[]): string {
   const silent = {
     ...about,
     code: "SUBSCRIPTION_SILENT",
-    missing: { filter, detailWith: (cause: string) => cause },
+    missingFilter: filter,
   };
   const findings = new Map([["subscriptions", [silent, ...others]]]);
-  return withLikelyCauses(findings, ["stripe"]).get("subscriptions")![0]!.detail;
+  return withLikelyCauses(findings, ["stripe"]).get("subscriptions")![0]!.message;
 }
 
 test.each([
@@ -25,12 +25,14 @@ test.each([
   ['principal = "sources/github" type = push', false],
   ['source != "/sources/*"', false],
 ])("a source that rejects is named for the filter %j: %s", (filter, isNamed) => {
-  expect(causesOf(filter)).toBe(isNamed ? "A likely cause: sources/stripe rejects requests." : "none");
+  expect(causesOf(filter)).toBe(
+    isNamed ? "Silent. A likely cause: sources/stripe rejects requests." : "Silent.",
+  );
 });
 
 test("outboxes and dead letters are named whatever the filter is", () => {
   const outbox = { ...about, code: "OUTBOX_NOT_RELAYED", resource: "outboxes/shop" };
   expect(causesOf('source = "/storage"', outbox, { ...about, code: "DEAD_LETTERS_UNRESOLVED" })).toBe(
-    "Likely causes: outboxes/shop is not being relayed; there are unresolved dead letters.",
+    "Silent. Likely causes: outboxes/shop is not being relayed; there are unresolved dead letters.",
   );
 });

@@ -4,7 +4,7 @@ import { parseStoredFilter } from "#core/filter/parse.ts";
 import { createGlob } from "#core/filter/strings.ts";
 import { eventSourceOf, sourceName } from "#core/sources/name.ts";
 
-import { type Finding } from "../status/finding.ts";
+import { type StatusFinding } from "../status/finding.ts";
 
 /** By the code of a finding that can keep any event from being stored, what it says about its resource. */
 const CAUSES: Readonly<Record<string, (resource: string) => string>> = {
@@ -25,19 +25,19 @@ const MAX_CAUSES = 5;
  * @param rejectingSources the ids of the sources that seem to reject their providers' requests.
  */
 export function withLikelyCauses(
-  byCheck: ReadonlyMap<string, readonly Finding[]>,
+  byCheck: ReadonlyMap<string, readonly StatusFinding[]>,
   rejectingSources: readonly string[],
-): ReadonlyMap<string, readonly Finding[]> {
+): ReadonlyMap<string, readonly StatusFinding[]> {
   const found = [...byCheck.values()].flat().flatMap(({ code, resource }) => CAUSES[code]?.(resource) ?? []);
 
-  function explain(finding: Finding): Finding {
-    const { missing } = finding;
-    if (missing === undefined) return finding;
-    const sources = rejectingSources.filter((id) => mayComeFrom(missing.filter, id));
+  function explain(finding: StatusFinding): StatusFinding {
+    const { missingFilter } = finding;
+    if (missingFilter === undefined) return finding;
+    const sources = rejectingSources.filter((id) => mayComeFrom(missingFilter, id));
     const causes = [...sources.map((id) => `${sourceName(id)} rejects requests`), ...new Set(found)];
     if (causes.length === 0) return finding;
     const label = causes.length === 1 ? "A likely cause" : "Likely causes";
-    return { ...finding, detail: missing.detailWith(`${label}: ${causes.slice(0, MAX_CAUSES).join("; ")}.`) };
+    return { ...finding, message: `${finding.message} ${label}: ${causes.slice(0, MAX_CAUSES).join("; ")}.` };
   }
 
   return new Map(Array.from(byCheck, ([check, findings]) => [check, findings.map(explain)]));

@@ -2,7 +2,7 @@ import { formatApiKeyName } from "#core/api-keys.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type KeyRow, loadKeys } from "#postgres/keys/keys.ts";
 
-import { type Finding, type Report } from "../status/finding.ts";
+import { type StatusFinding, type Report } from "../status/finding.ts";
 
 /** In microseconds, like the times of a key. */
 const HOUR = 3_600_000_000n;
@@ -20,12 +20,14 @@ export async function checkKeys(database: Database, maxListed: number = MAX_LIST
   const all = keys
     .filter((key) => isDue(key, now) && !keys.some((other) => hasReplaced(other, key, now)))
     .toSorted((a, b) => Number(a.expiresAt! - b.expiresAt!) || a.id.localeCompare(b.id))
-    .map(({ id, expiresAt }): Finding => ({
+    .map(({ id, expiresAt }): StatusFinding => ({
       code: "KEY_EXPIRING",
-      severity: "warning",
+      status: "warning",
       resource: formatApiKeyName(id),
       title: `API key ${id} ${expiresAt! > now ? "expires soon" : "has expired"}`,
-      detail: `It was used recently, and is rejected from ${new Date(Number(expiresAt! / 1_000n)).toISOString()}. Give its users a new key, then run: weir keys delete ${id}`,
+      message: `It was used recently, and is rejected from ${new Date(Number(expiresAt! / 1_000n)).toISOString()}.`,
+      remedy: "Give its users a new key.",
+      actions: [{ purpose: "Once they use it", command: `weir keys delete ${id}`, kind: "DELETE" }],
       level: expiresAt! > now ? 0 : 1,
     }));
   return { findings: all.slice(0, maxListed), isComplete: all.length <= maxListed, summaries: [] };

@@ -9,7 +9,7 @@ import { isResendMoving } from "#postgres/outbox/resend.ts";
 import { listLosses, readResendTime } from "#postgres/restores/losses.ts";
 
 import { type ServerContext } from "../context.ts";
-import { type Finding, levelOfCount, type Report, type Summary } from "../status/finding.ts";
+import { type StatusFinding, levelOfCount, type Report, type Summary } from "../status/finding.ts";
 import { formatTime } from "../status/problem.ts";
 import { describeLoss, lookForLoss } from "./losses.ts";
 import { toOutboxMessage } from "./mappers.ts";
@@ -25,12 +25,12 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
     const check = await read(outboxes, outbox);
     return { id, check, late: await findLateness(adminDatabase, outbox, check) };
   });
-  const [findings, summaries]: [Finding[], Summary[]] = [[], []];
+  const [findings, summaries]: [StatusFinding[], Summary[]] = [[], []];
   const [checks, { losses, unchecked }] = await Promise.all([Promise.all(all), findLosses(context)]);
   for (const { id, check, late } of checks) {
     const { relayState, pending = 0n, poisoned = 0n, lastError } = toOutboxMessage(id, check);
     const about = {
-      severity: "problem",
+      status: "problem",
       resource: formatOutboxName(id),
       ...(lastError && { lastError }),
     } as const;
@@ -39,7 +39,7 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
       findings.push({ ...about, code: "OUTBOX_EVENTS_LOST", ...describeLoss(id, lostSince) });
     const counts = `pending: ${pending.toLocaleString("en")}, poisoned: ${poisoned.toLocaleString("en")}`;
     if (relayState !== RelayState.RUNNING) {
-      const detail =
+      const message =
         relayState === RelayState.UNAVAILABLE
           ? "It is unavailable. Check its database, and its URL in WEIR_OUTBOXES."
           : `Entries ${counts}. Check that a worker has the relay role, and read its /readyz.`;
@@ -47,12 +47,22 @@ export async function checkOutboxes(context: ServerContext): Promise<Report> {
         ...about,
         code: "OUTBOX_NOT_RELAYED",
         title: `Outbox ${id} is not being relayed`,
-        detail,
+        message,
       });
     } else if (poisoned > 0n) {
       const title = `Outbox ${id}: ${poisoned.toLocaleString("en")} poisoned ${poisoned === 1n ? "entry" : "entries"}`;
-      const detail = `Entries ${counts}. To see why they were not published, run: weir outbox entries ${id}`;
-      findings.push({ ...about, code: "OUTBOX_POISONED", title, detail, level: levelOfCount(poisoned) });
+      const message = `Entries ${counts}.`;
+      const actions = [
+        { purpose: "To see why they were not published", command: `weir outbox entries ${id}`, kind: "VIEW" },
+      ] as const;
+      findings.push({
+        ...about,
+        code: "OUTBOX_POISONED",
+        title,
+        message,
+        actions,
+        level: levelOfCount(poisoned),
+      });
     } else if (lostSince === undefined && late === undefined)
       summaries.push({ part: about.resource, detail: `relay running, ${counts}` });
     if (late !== undefined) findings.push(late);
@@ -65,7 +75,7 @@ async function findLateness(
   db: Database,
   outbox: OutboxDatabase,
   check: OutboxCheck,
-): Promise<Finding | undefined> {
+): Promise<StatusFinding | undefined> {
   if (check instanceof OutboxError || check.oldestPendingAgeSeconds * 1_000 < LATE_AFTER_MS) return undefined;
   const { id } = outbox;
   // Resent entries keep their age, so they are old from the start.
@@ -73,14 +83,14 @@ async function findLateness(
   if (resentAt !== undefined && (await isResendMoving(outbox, resentAt, LATE_AFTER_MS))) return undefined;
   return {
     code: "OUTBOX_LATE",
-    severity: "warning",
+    status: "warning",
     resource: formatOutboxName(id),
     title: `Outbox ${id}: entries have waited for over ${formatMillis(LATE_AFTER_MS)}`,
     since: check.oldestPendingTime,
-    detail:
-      `Entries pending: ${check.pending.toLocaleString("en")}. The oldest was recorded at ${formatTime(check.oldestPendingTime!)}. ` +
-      "If a relay is running, look for a long-running transaction or a lock in the application's database, or add workers. " +
-      `To see the entries, run: weir outbox entries ${id}`,
+    message: `Entries pending: ${check.pending.toLocaleString("en")}. The oldest was recorded at ${formatTime(check.oldestPendingTime!)}.`,
+    remedy:
+      "If a relay is running, look for a long-running transaction or a lock in the application's database, or add workers.",
+    actions: [{ purpose: "To see the entries", command: `weir outbox entries ${id}`, kind: "VIEW" }],
   };
 }
 

@@ -6,6 +6,7 @@ import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { type OutboxEntry, samplePublished } from "#postgres/outbox/entries.ts";
 import { readPublishedSpan } from "#postgres/outbox/resend.ts";
 import { finishCheck, startCheck } from "#postgres/restores/losses.ts";
+import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { isOfEntry } from "../journey/published-entries.ts";
@@ -56,14 +57,18 @@ async function isLost(admin: Admin, entry: OutboxEntry): Promise<boolean> {
 }
 
 /** Says that events of an outbox were lost, and how to get them back. */
-export function describeLoss(id: string, since: bigint): { readonly title: string; readonly detail: string } {
+export function describeLoss(id: string, since: bigint): Required<Omit<Finding, "check" | "status">> {
   return {
     title: `Weir has lost events that outbox ${id} published`,
-    detail:
-      "That happens in a restore, or in a failover to a replica that was behind. " +
+    message: "That happens in a restore, or in a failover to a replica that was behind.",
+    remedy:
       "If the outbox's database is a copy, such as of production for staging, another Weir has these events and nothing is lost. " +
-      "In that case, first run `delete from weir.published` in the copy, and add --yes to the resend, which then only clears this problem. " +
-      "To send the events again, run: " +
-      weirCommand(`outbox resend ${id} --since ${formatTime(since)}`),
+      "In that case, first run `delete from weir.published` in the copy, and add --yes to the resend, which then only clears this problem.",
+    actions: [
+      {
+        purpose: "To send the events again",
+        command: weirCommand(`outbox resend ${id} --since ${formatTime(since)}`),
+      },
+    ],
   };
 }

@@ -2,7 +2,7 @@ import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { listHaltedCatchUps, type RecoveryView } from "#postgres/recoveries/store.ts";
 
-import { type Finding, type Report } from "../status/finding.ts";
+import { type StatusFinding, type Report } from "../status/finding.ts";
 import { formatTime, STOPPED_AFTER_MS } from "../status/problem.ts";
 
 const MAX_LISTED = 20;
@@ -21,24 +21,42 @@ export async function checkCatchUps(
   };
 }
 
-function toFinding({ subscriptionId: id, state, since, updatedAt, endedAt, error }: RecoveryView): Finding {
+function toFinding({
+  subscriptionId: id,
+  state,
+  since,
+  updatedAt,
+  endedAt,
+  error,
+}: RecoveryView): StatusFinding {
   const resource = formatSubscriptionName(id);
   if (state === "RUNNING")
     return {
       code: "CATCH_UP_STUCK",
-      severity: "problem",
+      status: "problem",
       resource,
       title: `Subscription ${id}: its catch-up is stuck`,
       since: updatedAt,
-      detail: `It has made no progress since ${formatTime(updatedAt)}. An ordered subscription sends nothing meanwhile. To see why, run: weir deliveries recoveries ${id}`,
+      message: `It has made no progress since ${formatTime(updatedAt)}. An ordered subscription sends nothing meanwhile.`,
+      actions: [
+        { purpose: "To see why", command: `weir deliveries recoveries ${id}`, kind: "VIEW_RECOVERIES" },
+      ],
       ...(error !== null && { lastError: error }),
     };
   return {
     code: "CATCH_UP_STOPPED",
-    severity: "warning",
+    status: "warning",
     resource,
     title: `Subscription ${id}: its catch-up was stopped in the last day`,
     since: endedAt ?? undefined,
-    detail: `The past events that it had not queued are not delivered. If their order matters, create the subscription again. Otherwise run: weir deliveries recover ${id} --mode missing --since ${formatTime(since)}`,
+    message: "The past events that it had not queued are not delivered.",
+    remedy: "If their order matters, create the subscription again.",
+    actions: [
+      {
+        purpose: `Otherwise, to create the missing deliveries since ${formatTime(since)}`,
+        command: `weir deliveries recover ${id} --mode missing --since ${formatTime(since)}`,
+        kind: "RECOVER",
+      },
+    ],
   };
 }

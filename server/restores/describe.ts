@@ -2,7 +2,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { findHold, type Hold } from "#postgres/restores/hold.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { type Finding } from "../status/finding.ts";
+import { type StatusFinding } from "../status/finding.ts";
 
 const TITLE = "Tenants' access, webhooks, pulls and retention are on hold after a restore";
 
@@ -17,19 +17,23 @@ export function describeHold({ heldAt }: Hold): string {
 }
 
 /** Says how to end the hold. */
-export const HOW_TO_RELEASE: string = `Repeat the changes that the backup lacks (docs/operating/restore.md), then run \`${weirCommand("restore --release")}\`.`;
+export const HOW_TO_RELEASE: Pick<StatusFinding, "remedy" | "actions"> = {
+  remedy: "Repeat the changes that the backup lacks (docs/operating/restore.md).",
+  actions: [{ purpose: "To end the hold afterwards", command: weirCommand("restore --release") }],
+};
 
 /** Reports the hold to `weir status` and the console. */
-export async function checkHold(database: Database): Promise<Finding[]> {
+export async function checkHold(database: Database): Promise<StatusFinding[]> {
   const hold = await findHold(database.pool);
   if (hold === undefined) return [];
   return [
     {
       code: "RESTORE_HOLD",
-      severity: "problem",
+      status: "problem",
       resource: "",
       title: TITLE,
-      detail: `It began at ${formatTime(hold.heldAt)}. ${HOW_TO_RELEASE}`,
+      message: `It began at ${formatTime(hold.heldAt)}.`,
+      ...HOW_TO_RELEASE,
     },
   ];
 }

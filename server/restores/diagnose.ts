@@ -15,7 +15,7 @@ export const RESTORE_CHECKS: Checks = {
     if (tables.includes("original") && (await isCopy(client))) return { status: "problem", ...COPY };
     const hold = tables.includes("restore") ? await findHold(client) : undefined;
     if (hold === undefined) return { status: "ok", message: "Nothing is on hold." };
-    return { status: "note", message: describeHold(hold), remedy: HOW_TO_RELEASE };
+    return { status: "note", message: describeHold(hold), ...HOW_TO_RELEASE };
   },
   async sequences(client) {
     const behind = await findSequencesBehind(client);

@@ -4,7 +4,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type FinalRejections, listFinalRejections } from "#postgres/sources/activity.ts";
 import { listSources, MAX_SOURCES } from "#postgres/sources/sources.ts";
 
-import { type Finding, type Report } from "../status/finding.ts";
+import { type StatusFinding, type Report } from "../status/finding.ts";
 import { seemsToReject } from "./health.ts";
 import { toSourceMessage } from "./mappers.ts";
 
@@ -29,26 +29,28 @@ export async function checkSources(database: Database, signal: AbortSignal): Pro
   return { findings, rejectingSources, summaries: others === 0 ? [] : [{ part, detail }] };
 }
 
-function warnOfLoss({ id, newestAt }: FinalRejections): Finding {
+function warnOfLoss({ id, newestAt }: FinalRejections): StatusFinding {
   return {
     code: "SOURCE_LOST_REQUESTS",
-    severity: "warning",
+    status: "warning",
     resource: sourceName(id),
     title: "An inbound webhook has rejected requests from its provider",
-    detail: `They are lost unless you fix the cause and have the provider resend them. To see them, run: weir sources rejections ${sourceName(id)}`,
+    message: "They are lost unless you fix the cause and have the provider resend them.",
+    actions: [{ purpose: "To see them", command: `weir sources rejections ${sourceName(id)}`, kind: "VIEW" }],
     newestAt: Number(newestAt / 1_000n),
   };
 }
 
-function noteOn({ name, health }: Source): Finding | undefined {
+function noteOn({ name, health }: Source): StatusFinding | undefined {
   const { onlyRejects, lastRejection, missingIdCount, acceptedCount } = health!;
-  const about = { severity: "note", resource: name } as const;
+  const about = { status: "note", resource: name } as const;
   if (onlyRejects)
     return {
       ...about,
       code: "SOURCE_ONLY_REJECTS",
       title: "An inbound webhook only rejects requests",
-      detail: `To see them, run: weir sources rejections ${name}`,
+      message: "",
+      actions: [{ purpose: "To see them", command: `weir sources rejections ${name}`, kind: "VIEW" }],
       lastError: `${lastRejection!.reason}. ${lastRejection!.likelyCause}`,
     };
   if (missingIdCount === 0n || missingIdCount < acceptedCount) return undefined;
@@ -56,6 +58,9 @@ function noteOn({ name, health }: Source): Finding | undefined {
     ...about,
     code: "SOURCE_FINDS_NO_ID",
     title: "An inbound webhook has never found an id in a request",
-    detail: `Requests with equal bodies are therefore deduplicated. To see where Weir looks for the id, run: weir sources get ${name}`,
+    message: "Requests with equal bodies are therefore deduplicated.",
+    actions: [
+      { purpose: "To see where Weir looks for the id", command: `weir sources get ${name}`, kind: "VIEW" },
+    ],
   };
 }

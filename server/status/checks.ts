@@ -10,7 +10,7 @@ import { checkCatchUps } from "../recoveries/check.ts";
 import { checkHold } from "../restores/describe.ts";
 import { checkSources } from "../sources/check.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
-import { type Finding, type Report } from "./finding.ts";
+import { type StatusFinding, type Report } from "./finding.ts";
 import { checkNode } from "./node.ts";
 import { checkIndices, checkStoring } from "./storing.ts";
 import { checkSubscriptions, checkTenants } from "./subscriptions.ts";
@@ -22,7 +22,7 @@ import { checkFaults, checkMaintainRole, checkWorkers } from "./workers.ts";
 /** Judges one part of Weir. It runs only while PostgreSQL can be read. */
 export interface Check {
   readonly name: string;
-  readonly run: (signal: AbortSignal) => Promise<Finding[] | Report>;
+  readonly run: (signal: AbortSignal) => Promise<StatusFinding[] | Report>;
   /** The scope that a caller needs to see its result. The default is admin.read. */
   readonly scope?: "admin.read" | "subscriptions.read" | "sources.read";
   /** Whether it finds stopped work. ListProblems runs only these. */

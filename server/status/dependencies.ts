@@ -3,32 +3,34 @@ import { DISK_REMEDY } from "#postgres/db/health/disk.ts";
 import { FULL_DISK, NO_SLOTS } from "#postgres/db/errors.ts";
 import { outageOf } from "#postgres/db/health/probe.ts";
 import { type Outage } from "#runtime/dependency.ts";
+import { type Action } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type Readiness } from "../health/readiness.ts";
 import { abortable } from "../http/deadlines.ts";
-import { type Finding } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 import { checkPostgres } from "./postgresql.ts";
 
 /** The state of the primary database. */
 export interface Primary {
   /** At most one. */
-  readonly findings: readonly Finding[];
+  readonly findings: readonly StatusFinding[];
   readonly isReadable: boolean;
 }
 
-type Wording = readonly [code: string, title: string, detail: string];
+type Wording = readonly [code: string, title: string, message: string, action?: Action];
 
 const TIMEOUT_MS = 3_000;
-const DIAGNOSE = `To find the cause, run: ${weirCommand("doctor")}`;
+const DIAGNOSE = { purpose: "To find the cause", command: weirCommand("doctor") };
 
 const OUTAGES = {
   UNAVAILABLE: [
     "DATABASE_UNAVAILABLE",
     "PostgreSQL is unavailable",
-    `Nothing is stored or delivered. ${DIAGNOSE}`,
+    "Nothing is stored or delivered.",
+    DIAGNOSE,
   ],
   NO_SLOTS: ["DATABASE_NO_SLOTS", `PostgreSQL ${NO_SLOTS}`, SLOTS_REMEDY],
   DISK_FULL: [
@@ -36,7 +38,12 @@ const OUTAGES = {
     `PostgreSQL ${FULL_DISK}`,
     `It has become unavailable. ${DISK_REMEDY} Then start PostgreSQL.`,
   ],
-  SCHEMA_BEHIND: ["SCHEMA_BEHIND", "The database lacks migrations", `Run: ${weirCommand("migrate")}`],
+  SCHEMA_BEHIND: [
+    "SCHEMA_BEHIND",
+    "The database lacks migrations",
+    "",
+    { purpose: "To apply them", command: weirCommand("migrate") },
+  ],
 } as const;
 
 /** By the dependency's name in /readyz, where "postgresql" is the database that searches read. */
@@ -58,7 +65,7 @@ const DEPENDENCIES: Readonly<Record<string, Wording>> = {
 };
 
 /** Whether a finding about the primary means that workers cannot write to it. */
-export function rejectsWrites({ code }: Finding): boolean {
+export function rejectsWrites({ code }: StatusFinding): boolean {
   return code === "DATABASE_READ_ONLY" || code === "DATABASE_FULL";
 }
 
@@ -86,7 +93,7 @@ export function checkDependencies(
   { config }: ServerContext,
   { report }: Readiness,
   primary: Primary,
-): Finding[] {
+): StatusFinding[] {
   const covered = [
     ...(primary.findings.length > 0 ? ["event_log", "api_keys"] : []),
     ...(config.search.databaseUrl === undefined ? ["postgresql"] : []),
@@ -95,8 +102,8 @@ export function checkDependencies(
     if (reason === undefined || covered.includes(name)) return [];
     const [code, title, effect] = DEPENDENCIES[name]!;
     return {
-      ...toFinding([code, title, `${effect} ${DIAGNOSE}`], reason),
-      part: name === "event_log" ? "event log" : name,
+      ...toFinding([code, title, effect, DIAGNOSE], reason),
+      check: name === "event_log" ? "event log" : name,
     };
   });
 }
@@ -105,6 +112,14 @@ function describeOutage({ cause, text, privateText }: Outage): Primary {
   return { findings: [toFinding(OUTAGES[cause], privateText ?? text)], isReadable: false };
 }
 
-function toFinding([code, title, detail]: Wording, lastError: string): Finding {
-  return { code, severity: "problem", resource: "", title, detail, lastError };
+function toFinding([code, title, message, action]: Wording, lastError: string): StatusFinding {
+  return {
+    code,
+    status: "problem",
+    resource: "",
+    title,
+    message,
+    actions: action ? [action] : [],
+    lastError,
+  };
 }

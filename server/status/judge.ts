@@ -8,7 +8,7 @@ import { type Readiness } from "../health/readiness.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type Check } from "./checks.ts";
 import { checkDependencies, checkPrimary, rejectsWrites } from "./dependencies.ts";
-import { type Finding, type Judgement, type Report, type Summary, toReport } from "./finding.ts";
+import { type StatusFinding, type Judgement, type Report, type Summary, toReport } from "./finding.ts";
 import { describeFailure } from "./unchecked.ts";
 
 /** A judgement, and the parts that have no finding. */
@@ -73,9 +73,9 @@ export function createJudge(
 }
 
 function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
-  const findings = new Map<string, readonly Finding[]>();
+  const findings = new Map<string, readonly StatusFinding[]>();
   const complete = new Set(["checks"]);
-  const failures: Finding[] = [];
+  const failures: StatusFinding[] = [];
   // The checks of progress share one row.
   const summaries = new Map<string, Summary>([
     ["progress", { part: "progress", detail: "no work has stopped" }],
@@ -90,7 +90,7 @@ function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
     }
     if (("failure" in outcome || outcome.findings.length > 0) && !summaries.get(part)?.skipped)
       summaries.delete(part);
-    if ("failure" in outcome) failures.push({ ...describeFailure(name, outcome.failure), part });
+    if ("failure" in outcome) failures.push({ ...describeFailure(name, outcome.failure), check: part });
     else {
       findings.set(name, outcome.findings);
       for (const summary of outcome.summaries) summaries.set(summary.part, summary);

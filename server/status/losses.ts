@@ -1,13 +1,15 @@
+import { formatConsumerName } from "#core/consumers/name.ts";
 import { type Admin } from "#event-log/log.ts";
 import { countDeletedUnread } from "#postgres/consumers/log-partitions.ts";
 import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
+import { type Action } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { describeAccepted, describeCause } from "../accounting/describe-loss.ts";
 import { type GroupSnapshot, type SnapshotSources } from "../consumers/snapshot.ts";
 import { abortable } from "../http/deadlines.ts";
-import { type Finding } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 
 /** What {@link findLosses} reads. */
 export interface LossSources extends SnapshotSources {
@@ -21,7 +23,7 @@ export async function findLosses(
   sources: LossSources,
   snapshot: GroupSnapshot,
   signal: AbortSignal,
-): Promise<Finding[]> {
+): Promise<StatusFinding[]> {
   const { database, topic } = sources;
   const state = await stateOfLog(sources, snapshot);
   const periods = await listLossPeriods(database, { topic, isLogGone: state !== "same" }, signal);
@@ -36,14 +38,14 @@ export async function findLosses(
 }
 
 /** The loss gets its period only when the group moves past it, and can grow until then. */
-function describeOngoingLoss(topic: string, records: bigint): Finding {
+function describeOngoingLoss(topic: string, records: bigint): StatusFinding {
   return {
     code: "EVENTS_MAY_BE_LOST",
-    severity: "problem",
+    status: "problem",
     resource: "",
-    part: "events topic",
+    check: "events topic",
     title: "Events are being lost",
-    detail:
+    message:
       `Kafka has deleted records of ${topic} that were not stored: up to ${records.toLocaleString("en")} so far. ` +
       "Get the consumer group running, so that it stores the remaining events and records the loss.",
   };
@@ -66,8 +68,8 @@ async function stateOfLog(
   return (await exists.catch(() => true)) ? "same" : "deleted";
 }
 
-function describeLoss({ group, topic }: LossSources, period: LossPeriod, isDeleted: boolean): Finding {
-  const about = { severity: "problem", resource: "", part: "events topic" } as const;
+function describeLoss({ group, topic }: LossSources, period: LossPeriod, isDeleted: boolean): StatusFinding {
+  const about = { status: "problem", resource: "", check: "events topic" } as const;
   const { until } = period;
   const loss = `Events that were ${describeAccepted(period)} may be lost.`;
   if (until !== undefined)
@@ -76,25 +78,33 @@ function describeLoss({ group, topic }: LossSources, period: LossPeriod, isDelet
       code: "EVENTS_MAY_BE_LOST",
       resource: `lossPeriods/${until}`,
       title: "Events may be lost",
-      detail:
-        `${describeCause(topic, period)}. ${loss} ` +
+      message:
+        `${describeCause(topic, period)}. ${loss}` +
         (period.isFailover
-          ? "Other recent changes may be undone too: see docs/operating/runbook.md#events-may-be-lost. "
-          : "") +
-        `Have their producers send them again, then run: ${weirCommand("audit --acknowledge-loss")}`,
+          ? " Other recent changes may be undone too: see docs/operating/runbook.md#events-may-be-lost."
+          : ""),
+      remedy: "Have their producers send them again.",
+      actions: [{ purpose: "When they have", command: weirCommand("audit --acknowledge-loss") }],
     };
-  const restart = weirCommand(`consumers restart ${group} --to earliest`);
+  const restart: Action = {
+    purpose: `To read ${topic} from its start`,
+    command: weirCommand(`consumers restart ${group} --to earliest`),
+    kind: "RESET_OFFSETS",
+    resource: formatConsumerName(group),
+  };
   return isDeleted
     ? {
         ...about,
         code: "TOPIC_DELETED",
         title: "The events topic was deleted",
-        detail: `${loss} Create ${topic} with \`${weirCommand("migrate")}\`, then run: ${restart}`,
+        message: loss,
+        actions: [{ purpose: "To create the topic", command: weirCommand("migrate") }, restart],
       }
     : {
         ...about,
         code: "TOPIC_REPLACED",
         title: "The events topic was recreated or truncated",
-        detail: `${loss} To read ${topic} from its start, run: ${restart}`,
+        message: loss,
+        actions: [restart],
       };
 }

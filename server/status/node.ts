@@ -1,17 +1,17 @@
 import { UNSAFE_NODE } from "#runtime/versions/unsafe-node.ts";
 
-import { type Finding } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 
 /** Warns if this server runs on a Node.js with known vulnerabilities. */
-export function checkNode(): Finding[] {
+export function checkNode(): StatusFinding[] {
   if (UNSAFE_NODE === undefined) return [];
   return [
     {
       code: "NODE_VULNERABLE",
-      severity: "warning",
+      status: "warning",
       resource: "",
       title: "A server's Node.js needs a security update",
-      detail: `${UNSAFE_NODE.message} ${UNSAFE_NODE.remedy}`,
+      ...UNSAFE_NODE,
     },
   ];
 }

@@ -5,13 +5,13 @@ import { type Database } from "#postgres/db/pool.ts";
 import { findReadOnlyCause } from "#postgres/db/health/read-only.ts";
 import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
-import { type Finding } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 
 const SLOTS_TIMEOUT_MS = 2_000;
 
 /** Finds that the primary rejects writes or connections. Rejects if it is unavailable. */
-export async function checkPostgres(database: Database, logKind: EventLogKind): Promise<Finding[]> {
-  const about = { severity: "problem", resource: "" } as const;
+export async function checkPostgres(database: Database, logKind: EventLogKind): Promise<StatusFinding[]> {
+  const about = { status: "problem", resource: "" } as const;
   // Together, so that they wait in the control connection's queue only once.
   const [readOnly, isFull, slots] = await Promise.all([
     findReadOnlyCause(database),
@@ -20,13 +20,13 @@ export async function checkPostgres(database: Database, logKind: EventLogKind): 
   ]);
   const ingest = logKind === "postgres" ? " New events are refused." : "";
   if (isFull) {
-    const detail = `Workers can neither store nor deliver.${ingest} ${DISK_REMEDY}`;
-    return [{ ...about, code: "DATABASE_FULL", title: `PostgreSQL ${FULL_DISK}`, detail }];
+    const message = `Workers can neither store nor deliver.${ingest} ${DISK_REMEDY}`;
+    return [{ ...about, code: "DATABASE_FULL", title: `PostgreSQL ${FULL_DISK}`, message }];
   }
   if (readOnly !== undefined) {
     const effect = "Workers can neither store nor deliver, and they are shown as missing.";
-    const detail = `${readOnly.message}${ingest} ${effect} ${readOnly.remedy}`;
-    return [{ ...about, code: "DATABASE_READ_ONLY", title: "PostgreSQL rejects writes", detail }];
+    const message = `${readOnly.message}${ingest} ${effect} ${readOnly.remedy}`;
+    return [{ ...about, code: "DATABASE_READ_ONLY", title: "PostgreSQL rejects writes", message }];
   }
   // A pooler's limit shows only in its refusals.
   const refusal = database.refusal?.();
@@ -34,6 +34,12 @@ export async function checkPostgres(database: Database, logKind: EventLogKind): 
   const lastError =
     slots.free > 0 ? `A connection was refused: ${refusal!.message}.` : describeShortage(slots);
   return [
-    { ...about, code: "DATABASE_NO_SLOTS", title: `PostgreSQL ${NO_SLOTS}`, detail: SLOTS_REMEDY, lastError },
+    {
+      ...about,
+      code: "DATABASE_NO_SLOTS",
+      title: `PostgreSQL ${NO_SLOTS}`,
+      message: SLOTS_REMEDY,
+      lastError,
+    },
   ];
 }

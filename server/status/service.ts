@@ -1,6 +1,14 @@
+import { create } from "@bufbuild/protobuf";
 import { type ServiceImpl } from "@connectrpc/connect";
 
-import { FindingSeverity, type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import {
+  type Finding as FindingMessage,
+  FindingActionKind,
+  FindingSchema,
+  FindingSeverity,
+  type StatusService,
+} from "#gen/weir/admin/v1/status_pb.ts";
+import { detailOf } from "#runtime/finding.ts";
 import { createSemaphore } from "#runtime/semaphore.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
@@ -10,7 +18,7 @@ import { capacityReached, createLimiter } from "../rpc/admin-limiter.ts";
 import { fromOptionalMicros } from "../rpc/mappers.ts";
 import { type Check } from "./checks.ts";
 import { rejectsWrites } from "./dependencies.ts";
-import { type Finding, toReport } from "./finding.ts";
+import { type StatusFinding, toReport } from "./finding.ts";
 import { type Judge, NEEDS_POSTGRES } from "./judge.ts";
 import { checkPostgres } from "./postgresql.ts";
 
@@ -46,11 +54,7 @@ export function createStatusService(
         hasScope(call, checks.find(({ name }) => name === check)?.scope ?? "admin.read");
       const findings = [...status.findings]
         .flatMap(([check, found]) => withParts(check, showsErrors(check) ? found : found.map(withoutError)))
-        .map((each) => ({
-          ...each,
-          severity: SEVERITIES[each.severity],
-          since: fromOptionalMicros(each.since ?? null),
-        }))
+        .map(toFindingMessage)
         .toSorted((a, b) => a.severity - b.severity);
       // Nothing was checked, so an empty list would mislead.
       if (unconfirmed && findings.length === 0) throw unconfirmed;
@@ -59,17 +63,17 @@ export function createStatusService(
     listProblems: (_request, call) =>
       context.adminLimiter(call, async (signal) => ({
         problems: (await findStoppedWork(context, checks, signal)).map(
-          ({ part, title, detail, lastError }) => ({
-            part,
+          ({ check, title, lastError, ...text }) => ({
+            part: check,
             title,
-            detail: lastError === undefined ? detail : `${lastError} ${detail}`,
+            detail: lastError === undefined ? detailOf(text) : `${lastError} ${detailOf(text)}`,
           }),
         ),
       })),
   };
 }
 
-type PartFinding = Finding & { readonly part: string };
+type PartFinding = StatusFinding & { readonly check: string };
 
 /** Unlike a judgement, it rejects if PostgreSQL is unavailable or a check fails. */
 async function findStoppedWork(
@@ -88,10 +92,30 @@ async function findStoppedWork(
   return [...causes, ...(await (causes.length > 0 ? found.catch(() => []) : found)).flat()];
 }
 
-function withoutError(finding: Finding): Finding {
+function toFindingMessage(finding: PartFinding): FindingMessage {
+  const { code, resource, title, check, status, message, remedy, actions = [], lastError = "" } = finding;
+  return create(FindingSchema, {
+    code,
+    resource,
+    title,
+    lastError,
+    part: check,
+    severity: SEVERITIES[status],
+    since: fromOptionalMicros(finding.since ?? null),
+    detail: detailOf(finding),
+    explanation: [message, remedy].filter(Boolean).join(" "),
+    actions: actions.map(({ kind, ...action }) => ({
+      resource,
+      ...action,
+      kind: FindingActionKind[kind ?? "UNSPECIFIED"],
+    })),
+  });
+}
+
+function withoutError(finding: StatusFinding): StatusFinding {
   return { ...finding, lastError: "" };
 }
 
-function withParts(check: string, findings: readonly Finding[]): PartFinding[] {
-  return findings.map((each) => ({ part: each.resource || check, ...each }));
+function withParts(check: string, findings: readonly StatusFinding[]): PartFinding[] {
+  return findings.map((each) => ({ check: each.resource || check, ...each }));
 }

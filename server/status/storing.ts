@@ -1,3 +1,4 @@
+import { formatConsumerName } from "#core/consumers/name.ts";
 import { StoreUnavailableError } from "#core/store/store.ts";
 import { rootCause, ThrottledError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
@@ -5,11 +6,12 @@ import { within } from "#event-log/waiting.ts";
 import { describeIndexLosses, listIndexLosses, type StoreProvider } from "#event-store/index.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { type Action } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type GroupLog, type GroupSnapshot, logTimeoutMs, takeSnapshot } from "../consumers/snapshot.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
-import { type Finding, type Report } from "./finding.ts";
+import { type StatusFinding, type Report } from "./finding.ts";
 import { findLosses, type LossSources } from "./losses.ts";
 import { ago, formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
@@ -36,29 +38,26 @@ export async function checkStoring(sources: StoringSources, signal: AbortSignal)
 }
 
 /** It reads only PostgreSQL, so that the problem lasts while OpenSearch is unavailable. */
-async function findStoreLosses(database: Database): Promise<Finding[]> {
+async function findStoreLosses(database: Database): Promise<StatusFinding[]> {
   const losses = await listIndexLosses(database.pool);
   if (losses.length === 0) return [];
-  const { message, remedy } = describeIndexLosses(losses);
-  const [title, detail] = ["Stored events are lost", `${message} ${remedy}`];
-  return [
-    { code: "STORED_EVENTS_LOST", severity: "problem", resource: "", part: "event store", title, detail },
-  ];
+  const text = { title: "Stored events are lost", ...describeIndexLosses(losses) };
+  return [{ code: "STORED_EVENTS_LOST", status: "problem", resource: "", check: "event store", ...text }];
 }
 
 /** Finds OpenSearch indices that are lost, closed, blocked or another installation's, or whose settings lose events. */
 export async function checkIndices(
   database: Database,
   find: StoreProvider["findIndexProblem"],
-): Promise<Finding[] | Report> {
+): Promise<StatusFinding[] | Report> {
   const found = await find?.(database).catch((error: unknown) => {
     if (error instanceof StoreUnavailableError) return error;
     throw error;
   });
   if (found === undefined) return [];
   if (found instanceof Error) return { findings: [], summaries: [], unchecked: found };
-  const [title, detail] = ["Some OpenSearch indices cannot be used", `${found.message} ${found.remedy}`];
-  return [{ code: "INDICES_UNUSABLE", severity: "problem", resource: "", title, detail }];
+  const title = "Some OpenSearch indices cannot be used";
+  return [{ ...found, code: "INDICES_UNUSABLE", status: "problem", resource: "", check: "indices", title }];
 }
 
 /** Finds the partitions of a running group that make no progress although events wait. */
@@ -108,24 +107,29 @@ export async function findStalls(
   return { findings: stalled.length === 0 ? [] : [describeStall(group, log, stalled)], unchecked };
 }
 
-function describeStall(group: string, log: GroupLog, partitions: readonly number[]): Finding {
+function describeStall(group: string, log: GroupLog, partitions: readonly number[]): StatusFinding {
   const unreadable = partitions.flatMap((partition) => log.unreadable.get(partition) ?? []);
   const waitMs =
     Date.now() - Math.min(...partitions.map((each) => log.oldestByPartition.get(each) ?? Infinity));
   const isKnown = unreadable.length === 0;
   const error = unreadable.find((each) => each.error)?.error;
-  const remedy = unreadable.some((each) => rootCause(each.error) instanceof ThrottledError)
-    ? THROTTLED
-    : `Read the workers' /readyz, and run: ${weirCommand(`consumers show ${group}`)}`;
+  const isThrottled = unreadable.some((each) => rootCause(each.error) instanceof ThrottledError);
+  const show: Action = {
+    purpose: "To see their consumer group",
+    command: weirCommand(`consumers show ${group}`),
+    kind: "VIEW",
+    resource: formatConsumerName(group),
+  };
   return {
     code: "STORING_STOPPED",
-    severity: "problem",
+    status: "problem",
     resource: "",
     title: "Events are not being stored",
     since: isKnown ? ago(waitMs) : undefined,
-    detail:
-      `The oldest event has waited ${isKnown ? formatWait(waitMs) : "over a minute"}, and no progress is made in ${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")}. ` +
-      (partitions.some((each) => isBlocked(log, each)) ? `${BLOCKED} ${remedy}` : remedy),
+    message:
+      `The oldest event has waited ${isKnown ? formatWait(waitMs) : "over a minute"}, and no progress is made in ${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")}.` +
+      (partitions.some((each) => isBlocked(log, each)) ? ` ${BLOCKED}` : ""),
+    ...(isThrottled ? { remedy: THROTTLED } : { remedy: "Read the workers' /readyz.", actions: [show] }),
     ...(error && { lastError: error.message }),
   };
 }

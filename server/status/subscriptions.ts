@@ -1,5 +1,5 @@
 import { type ConditionCode, CONDITIONS } from "#core/subscriptions/condition.ts";
-import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { formatChildName, formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   type ConditionRow,
@@ -9,11 +9,12 @@ import {
   type SubscriptionView,
 } from "#postgres/subscriptions/read.ts";
 import { EVERY_TENANT } from "#postgres/subscriptions/restriction.ts";
+import { type Action } from "#runtime/finding.ts";
 
 import { describeExpectation } from "../expectations/describe.ts";
 import { describeCondition } from "../subscriptions/condition.ts";
 import { failingSinceOf, lastErrorOf } from "../subscriptions/mappers.ts";
-import { type Finding, levelOfCount, type Report, type Summary } from "./finding.ts";
+import { type StatusFinding, levelOfCount, type Report, type Summary } from "./finding.ts";
 
 const MAX_LISTED = 50;
 
@@ -48,43 +49,56 @@ export async function checkSubscriptions(
   maxListed: number = MAX_LISTED,
 ): Promise<Report> {
   const all = await listConditions(database, signal);
-  const reported = ["problem", "warning", "note"].flatMap((severity) =>
-    all.filter(({ condition }) => severityOf(condition) === severity),
+  const reported = ["problem", "warning", "note"].flatMap((status) =>
+    all.filter(({ condition }) => severityOf(condition) === status),
   );
   const findings = (await readForStatus(database, reported.slice(0, maxListed), signal))
     .flatMap((view) => [...withLateness(view), ...silenceBeside(view)])
     .flatMap(toFinding);
-  const severity = severityOf(reported[maxListed]?.condition ?? "HEALTHY");
-  if (severity !== undefined) {
+  const status = severityOf(reported[maxListed]?.condition ?? "HEALTHY");
+  if (status !== undefined) {
     const count = reported.length - maxListed;
     const title = "More subscriptions are not healthy";
-    const detail = `Not listed: ${count.toLocaleString("en")}. To see all, run: weir subscriptions list`;
-    findings.push({ code: "MORE_SUBSCRIPTIONS", severity, resource: "", title, detail, level: count });
+    const message = `Not listed: ${count.toLocaleString("en")}.`;
+    const actions = [
+      { purpose: "To see all", command: "weir subscriptions list", kind: "VIEW", resource: "subscriptions" },
+    ] as const;
+    findings.push({
+      code: "MORE_SUBSCRIPTIONS",
+      status,
+      resource: "",
+      title,
+      message,
+      actions,
+      level: count,
+    });
   }
-  const isComplete = severity === undefined || severity === "note";
+  const isComplete = status === undefined || status === "note";
   return { findings, isComplete, summaries: summarize(all, all.length - reported.length) };
 }
 
 /** Counts the tenants' subscriptions that need attention. Their owners must fix them, so it is only a warning. */
-export async function checkTenants(database: Database, signal: AbortSignal): Promise<Finding[]> {
+export async function checkTenants(database: Database, signal: AbortSignal): Promise<StatusFinding[]> {
   const all = { owner: EVERY_TENANT, restriction: { tenant: undefined }, text: "", state: undefined };
   const count = await countSubscriptions(database, { ...all, isFailing: true }, signal);
   if (count === 0) return [];
   const title = "Tenants' endpoints are failing";
-  const detail = `Failing endpoints: ${count.toLocaleString("en")}. To see them, run: weir subscriptions list --tenant - --failing`;
+  const message = `Failing endpoints: ${count.toLocaleString("en")}.`;
+  const command = "weir subscriptions list --tenant - --failing";
   return [
     {
       code: "TENANT_ENDPOINTS_FAILING",
-      severity: "warning",
+      status: "warning",
       resource: "",
       title,
-      detail,
+      message,
+      actions: [{ purpose: "To see them", command, kind: "VIEW", resource: "tenants/-/subscriptions" }],
       level: levelOfCount(count),
     },
   ];
 }
 
-function severityOf(condition: ConditionCode): Finding["severity"] | undefined {
+function severityOf(condition: ConditionCode): StatusFinding["status"] | undefined {
   const { severity } = CONDITIONS[condition];
   return severity === "ok" || condition === "PAUSED" ? undefined : severity;
 }
@@ -124,15 +138,15 @@ function silenceBeside(view: SubscriptionView): SubscriptionView[] {
   return view.isSilent && view.condition !== "SILENT" ? [{ ...view, condition: "SILENT" }] : [];
 }
 
-function toFinding(view: SubscriptionView): Finding | [] {
+function toFinding(view: SubscriptionView): StatusFinding | [] {
   const { subscription, condition, backlog, scheduled, failed, countLimit } = view;
   const { title } = CONDITIONS[condition];
-  const severity = severityOf(condition);
+  const status = severityOf(condition);
   // It has changed since it was selected.
-  if (severity === undefined) return [];
+  if (status === undefined) return [];
   const about = {
     code: `SUBSCRIPTION_${REPORTED_AS[condition] ?? condition}`,
-    severity,
+    status,
     resource: formatSubscriptionName(subscription.id),
     title: `Subscription ${subscription.id}: ${title.toLowerCase()}`,
     since: sinceOf(view) ?? undefined,
@@ -140,12 +154,9 @@ function toFinding(view: SubscriptionView): Finding | [] {
   };
   const expected = describeExpectation(view);
   if (expected !== undefined) {
-    const { detail, advice, missingFilter: filter } = expected;
-    const detailWith = (cause: string): string => `${detail} ${cause} ${advice}`;
     return {
       ...about,
-      detail: `${detail} ${advice}`,
-      ...(filter !== undefined && { missing: { filter, detailWith } }),
+      ...expected,
       // Once the outage no longer explains the silence, a higher level makes an alert say so.
       level: condition === "SILENT" && view.outage !== null ? -1 : 0,
       ...(condition === "OVERDUE" && {
@@ -155,11 +166,12 @@ function toFinding(view: SubscriptionView): Finding | [] {
     };
   }
   const format = (count: number): string => `${count.toLocaleString("en")}${count >= countLimit ? "+" : ""}`;
-  const hasFailures = severity === "problem" || Boolean(view.lateness?.places.retrying);
+  const hasFailures = status === "problem" || Boolean(view.lateness?.places.retrying);
   const lastError = hasFailures ? (subscription.disabledReason ?? lastErrorOf(view)) : "";
   return {
     ...about,
-    detail: `${describeCondition(view)} Backlog: ${format(backlog)}, failed: ${format(failed)}. ${scheduled > 0 ? "Other deliveries are scheduled. " : ""}${adviceFor(view)}`,
+    message: `${describeCondition(view)} Backlog: ${format(backlog)}, failed: ${format(failed)}.${scheduled > 0 ? " Other deliveries are scheduled." : ""}`,
+    actions: actionsFor(view),
     ...(lastError !== "" && { lastError }),
     level: levelOf(view),
   };
@@ -185,7 +197,7 @@ function levelOf({ condition, backlog, failed }: SubscriptionView): number {
   return level + Number(isOutage) + levelOfCount(Math.min(failed, MAX_COUNT_FOR_LEVEL));
 }
 
-function adviceFor(view: SubscriptionView): string {
+function actionsFor(view: SubscriptionView): Action[] {
   const {
     subscription: { id },
     condition,
@@ -196,31 +208,57 @@ function adviceFor(view: SubscriptionView): string {
   const hasRetries = retrying > 0 || (LEVELS[condition] === LEVELS.FAILING && backlog > 0);
   const mayBeNormal =
     severityOf(condition) === "warning" && withConsumer + waiting > 0 && !lateness?.awaitsRecovery;
-  const sentences = [
-    hasRetries &&
-      `Once the cause is fixed, \`weir subscriptions retry-now ${id}\` retries the waiting deliveries immediately.`,
-    mayBeNormal &&
-      `If long handlers, a periodic job or a limit make this normal, allow more time with \`weir subscriptions update ${id} --late-after DURATION\`.`,
-    nextCommandFor(view),
-  ];
-  return sentences.filter(Boolean).join(" ");
+  const retry: Action = {
+    purpose: "To retry the waiting deliveries immediately once the cause is fixed",
+    command: `weir subscriptions retry-now ${id}`,
+    kind: "RETRY_NOW",
+  };
+  const allow: Action = {
+    purpose: "To allow more time, if long handlers, a periodic job or a limit make this normal",
+    command: `weir subscriptions update ${id} --late-after DURATION`,
+    kind: "EDIT",
+  };
+  return [...(hasRetries ? [retry] : []), ...(mayBeNormal ? [allow] : []), ...nextStepsFor(view)];
 }
 
-function nextCommandFor({
+function nextStepsFor({
   subscription: { id },
   condition,
   backlog,
   failed,
   lateness,
-}: SubscriptionView): string {
+}: SubscriptionView): Action[] {
   // Without a backlog there is no probe that could close the circuit.
   if (condition === "DISABLED" || (condition === "CIRCUIT_OPEN" && backlog === 0))
-    return `Once the endpoint works, run: weir subscriptions resume ${id}`;
-  if (condition === "KEY_BLOCKED")
-    return `To skip that delivery, use \`weir deliveries cancel\`. To see its event and errors, run: weir deliveries get ${formatSubscriptionName(id)}/deliveries/${lateness!.blockedBy}`;
-  if (condition === "CATCHING_UP") return `To see its progress, run: weir subscriptions get ${id}`;
+    return [
+      { purpose: "Once the endpoint works", command: `weir subscriptions resume ${id}`, kind: "RESUME" },
+    ];
+  if (condition === "KEY_BLOCKED") {
+    const resource = formatChildName("deliveries", id, BigInt(lateness!.blockedBy!));
+    return [
+      {
+        purpose: "To skip that delivery",
+        command: `weir deliveries cancel ${resource}`,
+        kind: "CANCEL",
+        resource,
+      },
+      {
+        purpose: "To see its event and errors",
+        command: `weir deliveries get ${resource}`,
+        kind: "VIEW",
+        resource,
+      },
+    ];
+  }
+  if (condition === "CATCHING_UP")
+    return [{ purpose: "To see its progress", command: `weir subscriptions get ${id}`, kind: "VIEW" }];
   if (condition === "AWAITING_CANCELLATION" || (condition === "LATE" && lateness!.awaitsRecovery))
-    return `To see why, run: weir deliveries recoveries ${id}`;
-  if (failed === 0) return `To see its deliveries, run: weir deliveries list ${id}`;
-  return `To see what is failing, run \`weir deliveries summary ${id}\`. To retry the last day's failures, run: weir deliveries recover ${id} --failed-since now-1d`;
+    return [{ purpose: "To see why", command: `weir deliveries recoveries ${id}`, kind: "VIEW_RECOVERIES" }];
+  if (failed === 0)
+    return [{ purpose: "To see its deliveries", command: `weir deliveries list ${id}`, kind: "VIEW" }];
+  const recover = `weir deliveries recover ${id} --failed-since now-1d`;
+  return [
+    { purpose: "To see what is failing", command: `weir deliveries summary ${id}`, kind: "VIEW" },
+    { purpose: "To retry the last day's failures", command: recover, kind: "RECOVER" },
+  ];
 }

@@ -2,11 +2,11 @@ import { type EventLog } from "#event-log/log.ts";
 import { within } from "#event-log/waiting.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { type Finding, type Report } from "./finding.ts";
+import { type StatusFinding, type Report } from "./finding.ts";
 
 // Of a topic's settings, only these two lose or refuse events for certain. `weir doctor` judges the others.
 
-const REMEDY = `For the remedy, run: ${weirCommand("doctor")}`;
+const actions = [{ purpose: "For the remedy", command: weirCommand("doctor") }];
 const EFFECTS = {
   events: "Events that belong to the others are refused.",
   "dead letters": "A dead letter that belongs to the others blocks storing.",
@@ -15,15 +15,16 @@ const EFFECTS = {
 /** Finds the topics that have fewer partitions than are configured, as when a broker has recreated a deleted topic. */
 export async function checkPartitions({ admin, topics }: EventLog, timeoutMs: number): Promise<Report> {
   const counts = await Promise.all(topics.map(({ name }) => ask(admin.partitionCount(name), timeoutMs)));
-  const findings = topics.flatMap(({ name, holds, partitions }, index): Finding | [] => {
+  const findings = topics.flatMap(({ name, holds, partitions }, index): StatusFinding | [] => {
     const count = counts[index]!;
     if (count instanceof Error || count >= partitions) return [];
     return {
       code: "PARTITIONS_MISSING",
-      severity: "problem",
+      status: "problem",
       resource: `topics/${name}`,
       title: "A topic lacks partitions",
-      detail: `${name} has ${count} of the ${partitions} partitions that are configured. ${EFFECTS[holds]} ${REMEDY}`,
+      message: `${name} has ${count} of the ${partitions} partitions that are configured. ${EFFECTS[holds]}`,
+      actions,
     };
   });
   return { findings, summaries: [], unchecked: counts.find((count) => count instanceof Error) };
@@ -33,7 +34,7 @@ export async function checkPartitions({ admin, topics }: EventLog, timeoutMs: nu
 export async function checkCompaction(
   { admin, topics: [{ name }] }: EventLog,
   timeoutMs: number,
-): Promise<Finding[] | Report> {
+): Promise<StatusFinding[] | Report> {
   // A topic that is missing has no settings either, which must not look like a missing permission.
   const read = async (): Promise<boolean | undefined> =>
     (await admin.isCompacted(name)) ?? ((await admin.hasTopic(name)) ? undefined : false);
@@ -47,10 +48,11 @@ export async function checkCompaction(
   return [
     {
       code: "TOPIC_COMPACTED",
-      severity: "problem",
+      status: "problem",
       resource: `topics/${name}`,
       title: "The events topic is compacted",
-      detail: `Kafka deletes events that share a key, even if they are not stored yet, until ${name} has cleanup.policy=delete. ${REMEDY}`,
+      message: `Kafka deletes events that share a key, even if they are not stored yet, until ${name} has cleanup.policy=delete.`,
+      actions,
     },
   ];
 }

@@ -1,7 +1,7 @@
 import { RequestRefusedError } from "#event-log/errors.ts";
 
 import { type Check } from "./checks.ts";
-import { type Finding, toReport } from "./finding.ts";
+import { type StatusFinding, toReport } from "./finding.ts";
 import { STOPPED_AFTER_MS } from "./problem.ts";
 
 /** Makes a check add CHECK_FAILED to its findings once part of it has been {@link Report.unchecked} for a minute. */
@@ -35,14 +35,14 @@ export function createEscalate(): Escalate {
 }
 
 /** The problem that a check could not be made. */
-export function describeFailure(check: string, lastError: string): Finding {
+export function describeFailure(check: string, lastError: string): StatusFinding {
   return {
     code: "CHECK_FAILED",
-    severity: "problem",
+    status: "problem",
     resource: `checks/${check.replaceAll(" ", "-")}`,
-    part: check,
+    check,
     title: `${check[0]!.toUpperCase()}${check.slice(1)} could not be checked`,
-    detail: "Until that is fixed, a problem there goes unnoticed.",
+    message: "Until that is fixed, a problem there goes unnoticed.",
     lastError,
   };
 }

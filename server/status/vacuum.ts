@@ -5,7 +5,7 @@ import {
 } from "#postgres/accounting/old-transactions.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-import { type Finding } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 import { formatWait } from "./problem.ts";
 
 /** Long enough for most backups and reports. */
@@ -29,7 +29,7 @@ export async function checkVacuum(
   database: Database,
   limits: AgeLimits = OLD,
   harmful: typeof HARMFUL = HARMFUL,
-): Promise<Finding[]> {
+): Promise<StatusFinding[]> {
   const bloated = await findBloatedTable(database, harmful.deadRows);
   const [oldest] = await findOldTransactions(database, bloated ? harmful : limits);
   if (oldest === undefined) return [];
@@ -40,6 +40,6 @@ export async function checkVacuum(
   const harm = bloated
     ? ` ${bloated.name} has about ${bloated.deadRows.toLocaleString("en")} dead rows.`
     : "";
-  const detail = `${subject} ${id} has kept dead rows for ${age}, so tables grow and become slower.${harm} ${remedy}`;
-  return [{ code: "OLD_TRANSACTION", severity: "warning", resource: "", title, detail }];
+  const message = `${subject} ${id} has kept dead rows for ${age}, so tables grow and become slower.${harm} ${remedy}`;
+  return [{ code: "OLD_TRANSACTION", status: "warning", resource: "", title, message }];
 }

@@ -5,14 +5,14 @@ import { type Database } from "#postgres/db/pool.ts";
 import { findUnattended, MAX_UNATTENDED } from "#postgres/deliveries/push/unattended.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 
-import { type Finding } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 import { ago, formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
 /** Time for a worker to claim a backlog that was just resumed, or that another worker has just released. */
 const CLAIM_MS = 2_000;
 
 /** Finds due webhooks that no worker is sending. */
-export async function checkWebhooks(database: Database, signal: AbortSignal): Promise<Finding[]> {
+export async function checkWebhooks(database: Database, signal: AbortSignal): Promise<StatusFinding[]> {
   const suspects = new Set((await findUnattended(database, STOPPED_AFTER_MS, signal)).map(({ id }) => id));
   if (suspects.size === 0) return [];
   await sleep(CLAIM_MS, undefined, { signal });
@@ -29,11 +29,11 @@ export async function checkWebhooks(database: Database, signal: AbortSignal): Pr
   return [
     {
       code: "WEBHOOKS_STOPPED",
-      severity: "problem",
+      status: "problem",
       resource: "",
       title: "No worker is sending due webhooks",
       since: ago(oldest.overdueMs),
-      detail: `${formatSubscriptionName(oldest.id)} has waited ${formatWait(oldest.overdueMs)}. Waiting subscriptions: ${count}. ${remedy}`,
+      message: `${formatSubscriptionName(oldest.id)} has waited ${formatWait(oldest.overdueMs)}. Waiting subscriptions: ${count}. ${remedy}`,
     },
   ];
 }

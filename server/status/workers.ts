@@ -5,7 +5,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/push/workers.ts";
 import { listProcessFaults, type ProcessFault } from "#runtime/process-faults.ts";
 
-import { type Finding } from "./finding.ts";
+import { type StatusFinding } from "./finding.ts";
 
 /** What is wrong on one worker is often wrong on all. */
 const MAX_NAMED = 3;
@@ -16,20 +16,21 @@ const MISCONFIGURATIONS = {
 } as const;
 
 /** Finds the workers that lack a secret key or have a wrong clock. */
-export async function checkWorkers(database: Database, signal: AbortSignal): Promise<Finding[]> {
+export async function checkWorkers(database: Database, signal: AbortSignal): Promise<StatusFinding[]> {
   const found = (await listDeliveryWorkers(database, signal)).flatMap(misconfigurationsOf);
   return Array.from(
     Map.groupBy(found, ({ part }) => part),
-    ([part, alike]) => {
+    ([check, alike]) => {
       const named = alike.slice(0, MAX_NAMED).map(({ message }) => message);
-      const [code, cause] = MISCONFIGURATIONS[part];
+      const [code, cause] = MISCONFIGURATIONS[check];
       return {
         code,
-        severity: "problem",
+        status: "problem",
         resource: "",
-        part,
+        check,
         title: "A worker is misconfigured",
-        detail: `${cause} Affected workers: ${alike.length}. ${alike[0]!.remedy}`,
+        message: `${cause} Affected workers: ${alike.length}.`,
+        remedy: alike[0]!.remedy,
         // A worker's name contains its host.
         lastError: named.join(" "),
       };
@@ -38,69 +39,69 @@ export async function checkWorkers(database: Database, signal: AbortSignal): Pro
 }
 
 /** Finds that workers run, but none with the maintain role. Nothing else shows that until the disk is full. */
-export async function checkMaintainRole(database: Database, signal: AbortSignal): Promise<Finding[]> {
+export async function checkMaintainRole(database: Database, signal: AbortSignal): Promise<StatusFinding[]> {
   if (!(await isMaintainMissing(database, signal))) return [];
-  const detail =
+  const message =
     "Retention, erasures, rollups and the creation of table partitions have stopped. Start a worker that has the role, or add maintain to WEIR_WORKER_ROLES.";
   return [
     {
       code: "MAINTAIN_ROLE_MISSING",
-      severity: "problem",
+      status: "problem",
       resource: "",
       title: "No worker has the maintain role",
-      detail,
+      message,
     },
   ];
 }
 
 /** Finds the faults of processes, and the roles that have a background task that keeps failing, or that is postponed. */
-export async function checkFaults(database: Database, signal: AbortSignal): Promise<Finding[]> {
+export async function checkFaults(database: Database, signal: AbortSignal): Promise<StatusFinding[]> {
   const all = await listFaults(database, signal);
   const byRole = (isPostponed: boolean) =>
     Map.groupBy(
       all.filter((each) => each.code === undefined && (each.isPostponed ?? false) === isPostponed),
       ({ role }) => role,
     );
-  const problems = Array.from(byRole(false), ([role, faults]): Finding => ({
+  const problems = Array.from(byRole(false), ([role, faults]): StatusFinding => ({
     code: "TASK_FAILING",
-    severity: "problem",
+    status: "problem",
     resource: `roles/${role}`,
-    part: `${role} role`,
+    check: `${role} role`,
     title: `A task of the ${role} role keeps failing`,
-    detail: "The workers' log has each failure.",
+    message: "The workers' log has each failure.",
     lastError: [...new Set(faults.map(({ message }) => message.replace(/\.?$/, ".")))].join(" "),
   }));
-  const notes = Array.from(byRole(true), ([role, tasks]): Finding => ({
+  const notes = Array.from(byRole(true), ([role, tasks]): StatusFinding => ({
     code: "TASK_POSTPONED",
-    severity: "note",
+    status: "note",
     resource: `roles/${role}`,
-    part: `${role} role`,
+    check: `${role} role`,
     title: "Maintenance waits for another transaction",
-    detail: `A transaction such as a backup is using the tables. Weir tries again every minute, and there is still time. Postponed: ${[...new Set(tasks.map(({ message }) => message))].join(", ")}.`,
+    message: `A transaction such as a backup is using the tables. Weir tries again every minute, and there is still time. Postponed: ${[...new Set(tasks.map(({ message }) => message))].join(", ")}.`,
   }));
   return [...describeProcessFaults(all), ...problems, ...notes];
 }
 
-type Wording = Pick<Finding, "severity" | "title"> & { readonly remedy: string };
+type Wording = Pick<StatusFinding, "status" | "title" | "remedy">;
 
 const WORDING: Readonly<Record<ProcessFault["code"], Wording>> = {
   TASK_STUCK: {
-    severity: "problem",
+    status: "problem",
     title: "A background task is stuck",
     remedy: "Look for a lock or a dependency that does not respond. If there is none, restart the process.",
   },
   AUDIT_LINES_DROPPED: {
-    severity: "warning",
+    status: "warning",
     title: "A server's log is missing audited changes",
     remedy: "Fix the program that reads the log, and then take a backup.",
   },
 };
 
 /** Returns one finding for each kind of fault that a process has reported, or that this process has. */
-function describeProcessFaults(reported: readonly Fault[]): Finding[] {
+function describeProcessFaults(reported: readonly Fault[]): StatusFinding[] {
   // This process may be unable to save its own report.
   const all = [...reported, ...listProcessFaults()];
-  return Object.entries(WORDING).flatMap(([code, { remedy, ...wording }]) => {
+  return Object.entries(WORDING).flatMap(([code, wording]) => {
     const faults = all.filter((fault) => fault.code === code);
     if (faults.length === 0) return [];
     const messages = new Set(faults.map(({ message }) => message));
@@ -109,8 +110,8 @@ function describeProcessFaults(reported: readonly Fault[]): Finding[] {
       ...wording,
       code,
       resource: "",
-      part: "processes",
-      detail: [...messages, remedy].join(" "),
+      check: "processes",
+      message: [...messages].join(" "),
       lastError: `Affected processes: ${[...processes].join(", ")}.`,
     };
   });

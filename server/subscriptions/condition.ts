@@ -24,7 +24,7 @@ const NEAR_LIMIT = 0.8;
 /** What a subscription's condition means, and which of its deliveries are late. Tenants read it too. */
 export function describeCondition(view: SubscriptionView): string {
   const expected = describeExpectation(view);
-  if (expected !== undefined) return expected.detail;
+  if (expected !== undefined) return expected.message;
   const { subscription, condition, lateness, vanishedAt, finishedPerSecond } = view;
   const settings = sharingOf(subscription.destination);
   const { maxPerSecond = 0, ...withoutRate } = settings;

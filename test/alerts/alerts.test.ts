@@ -6,7 +6,7 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { repeat } from "#runtime/periodic.ts";
 
 import { createAlertWatch } from "../../server/alerts/watch.ts";
-import { type Finding } from "../../server/status/finding.ts";
+import { type StatusFinding } from "../../server/status/finding.ts";
 import { readStatus, runCli } from "../support/cli/status.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
@@ -14,7 +14,8 @@ import { openDatabase } from "../support/postgres/fixture.ts";
 import { sketch, toMessage } from "../support/server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 
-const FINDING = { code: "TEST", resource: "outboxes/shop", title: "It is <b>", detail: "Do this." };
+const ABOUT = { code: "TEST", resource: "outboxes/shop", title: "It is <b>" };
+const FINDING = { ...ABOUT, message: "Do this." };
 const { signal } = new AbortController();
 
 let fixture: DeliveryFixture;
@@ -47,9 +48,9 @@ test("a webhook and a chat get a test, and each event once however many servers 
   const forgery = sketch({ source: "/weir", type: "weir.problem.opened", subject: FINDING.resource });
   await fixture.clients.ingest.createEvent({ event: toMessage(forgery) });
 
-  let found: Finding[] = [
-    { ...FINDING, severity: "warning", lastError: "connect ECONNREFUSED 10.0.0.7" },
-    { ...FINDING, code: "NOTE", severity: "note" },
+  let found: StatusFinding[] = [
+    { ...FINDING, status: "warning", lastError: "connect ECONNREFUSED 10.0.0.7" },
+    { ...FINDING, code: "NOTE", status: "note" },
   ];
   const judge = async () => ({ findings: new Map([["test", found]]), complete: new Set(["test"]) });
   const servers = Array.from({ length: 4 }, () => createAlertWatch(database, judge));
@@ -74,7 +75,8 @@ test("a webhook and a chat get a test, and each event once however many servers 
     "weir.problem.resolved",
   ]);
   expect(events[1].data).toEqual({
-    ...FINDING,
+    ...ABOUT,
+    detail: "Do this.",
     severity: "FINDING_SEVERITY_WARNING",
     action: "trigger",
     alertLevel: "warning",
@@ -89,7 +91,7 @@ test("a webhook and a chat get a test, and each event once however many servers 
   ]);
 
   const { name } = await fixture.pull();
-  found = [{ ...FINDING, resource: name, severity: "problem" }];
+  found = [{ ...FINDING, resource: name, status: "problem" }];
   await watchForAMinute();
   await fixture.clients.subscriptions.pauseSubscription({ name });
   found = [];
@@ -168,7 +170,7 @@ test("/statusz does not rely on an old result, or on a process with a stuck task
     "webhooks",
     "workers",
   ];
-  const findings = new Map<string, Finding[]>(checks.map((check) => [check, []]));
+  const findings = new Map<string, StatusFinding[]>(checks.map((check) => [check, []]));
   const watch = createAlertWatch(database, async () => ({ findings, complete: new Set() }));
   await watch.step(signal);
   expect(watch.canAlert).toBe(true);
@@ -177,7 +179,7 @@ test("/statusz does not rely on an old result, or on a process with a stuck task
     using _clock = vi.spyOn(performance, "now").mockReturnValue(later);
     expect(watch.canAlert).toBe(false);
   }
-  findings.set("tasks", [{ ...FINDING, code: "TASK_STUCK", severity: "problem" }]);
+  findings.set("tasks", [{ ...FINDING, code: "TASK_STUCK", status: "problem" }]);
   await watch.step(signal);
   expect(watch.canAlert).toBe(false);
 });

@@ -41,9 +41,7 @@ test("each stage of an outage is worse than a past failure, which alone does not
 
 test("a stuck catch-up is a problem, and a stopped one a warning for a day, or until a backfill has covered it", async () => {
   const judged = async () =>
-    (await checkCatchUps(suite.db, signal)).findings
-      .map(({ severity, code }) => `${severity} ${code}`)
-      .join();
+    (await checkCatchUps(suite.db, signal)).findings.map(({ status, code }) => `${status} ${code}`).join();
   const queue = await createQueue(suite.db);
   const { recovery } = await queue.locked((locked) => startCatchUp(locked, 0n, "alice", 1));
   expect(await judged()).toBe("");

@@ -119,7 +119,7 @@ test("a prepared transaction and a replication slot are named as what holds vacu
   });
   stack.defer(postgres.stop);
   const db = stack.use(openDatabase(postgres.urlOf("postgres")));
-  const detail = async () => (await checkVacuum(db, { ageMs: 0, transactions: 0 }))[0]?.detail;
+  const detail = async () => (await checkVacuum(db, { ageMs: 0, transactions: 0 }))[0]?.message;
 
   await db.pool.query("begin; prepare transaction 'forgotten'");
   expect(await detail()).toMatch(/^The prepared transaction \d+ /);

@@ -7,7 +7,7 @@ import { findOldTransactions } from "#postgres/accounting/old-transactions.ts";
 import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
+import { createWeirAdminClient, FindingActionKind, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
 import { checkKeys } from "../../server/keys/check.ts";
 import { checkVacuum } from "../../server/status/vacuum.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../support/deliveries/fixture.ts";
@@ -122,6 +122,23 @@ describe("with workers that do not deliver", () => {
         ),
         expect.stringMatching(/^other sources +ok +2 without problems$/),
       ]);
+      const action = { purpose: "To see them", command: "weir sources rejections sources/mistyped" };
+      expect((await admin.status.getStatus({})).findings).toContainEqual(
+        expect.objectContaining({
+          detail: `To see them, run: ${action.command}`,
+          explanation: "",
+          actions: [
+            expect.objectContaining({
+              ...action,
+              kind: FindingActionKind.VIEW,
+              resource: "sources/mistyped",
+            }),
+          ],
+        }),
+      );
+      expect(JSON.parse((await runCli(weir, "status", "--json")).stdout).checks).toContainEqual(
+        expect.objectContaining({ name: "sources/mistyped", actions: [action] }),
+      );
 
       expect(
         await runCli(weir, "status", "--token", await weir.token({ scope: "admin.read" })),
@@ -279,7 +296,11 @@ test("an old event is a problem only while its partition stands still and the gr
   expect((await readStatus(fixture.weir)).problems["storing"]).toMatch(
     /^Events are not being stored. The oldest event has waited 1\d min, and no progress is made in partition 1\./,
   );
-  expect(await doctor(fixture.weir, "Storing")).toMatchObject(problem("not being stored"));
+  expect(await doctor(fixture.weir, "Storing")).toMatchObject({
+    ...problem("not being stored"),
+    remedy: expect.stringMatching(/run: .*consumers show \S+$/),
+    actions: [{ command: expect.stringContaining("consumers show") }],
+  });
   // A takeover is no progress, but a new position is.
   await db.query("update consumer.checkpoint set updated_at = now(), epoch = epoch + 1");
   expect(await parts()).toEqual(["storing"]);
@@ -333,7 +354,7 @@ test("a transaction is old by its age, or by the transactions since if the role 
   expect
     .soft(await checkVacuum(own, { ageMs: 0, transactions: 1e9 }))
     .toMatchObject([
-      { severity: "warning", detail: expect.stringMatching(/process \d+ has kept dead rows for \d/) },
+      { status: "warning", message: expect.stringMatching(/process \d+ has kept dead rows for \d/) },
     ]);
   await db.query("rollback");
 });

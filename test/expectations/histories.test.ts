@@ -22,6 +22,7 @@ import {
   pauseSubscription,
   resumeSubscription,
 } from "#postgres/subscriptions/store.ts";
+import { detailOf } from "#runtime/finding.ts";
 
 import { checkSubscriptions } from "../../server/status/subscriptions.ts";
 import { checkExpectations } from "../../workers/expectations/check.ts";
@@ -289,13 +290,15 @@ test("a silence is blamed on Weir's outage only while the outage can explain it"
 
   expect(await findingsAfter(12, 15)).toEqual([]);
   const [afterOutage] = await findingsAfter(1, 60);
-  expect(afterOutage!.detail).toContain("Weir itself was unavailable");
-  expect(afterOutage!.detail).not.toContain("producer");
+  expect(detailOf(afterOutage!)).toContain("Weir itself was unavailable");
+  expect(detailOf(afterOutage!)).not.toContain("producer");
   const [anIntervalLater] = await findingsAfter(15, 15);
-  expect(anIntervalLater!.detail).toContain("Check its producer");
+  expect(detailOf(anIntervalLater!)).toContain("Check its producer");
   expect(anIntervalLater!.level).toBeGreaterThan(afterOutage!.level!);
   // The silence is older than this second outage.
-  expect(await findingsAfter(1, 60)).toMatchObject([{ detail: anIntervalLater!.detail }]);
+  expect(await findingsAfter(1, 60)).toMatchObject([
+    { message: anIntervalLater!.message, remedy: anIntervalLater!.remedy },
+  ]);
 });
 
 test(

@@ -3,6 +3,7 @@ import { beforeEach, expect, test } from "vitest";
 import { readDatabaseSize } from "#postgres/db/health/size.ts";
 import { recordSize } from "#postgres/retention/sizes.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { detailOf } from "#runtime/finding.ts";
 
 import { checkCapacity } from "../../server/accounting/capacity.ts";
 import { checkDisk } from "../../server/doctor/disk.ts";
@@ -13,7 +14,7 @@ const suite = useDatabase();
 beforeEach(() => suite.db.pool.query("delete from admin.database_size"));
 
 const details = async (capacity?: number): Promise<string[]> =>
-  (await checkCapacity(suite.db, capacity)).map(({ severity, detail }) => `${severity}: ${detail}`);
+  (await checkCapacity(suite.db, capacity)).map((each) => `${each.status}: ${detailOf(each)}`);
 const doctor = (env: Record<string, string> = {}): Promise<unknown> =>
   checkDisk(loadConfig(["database", "maintenance"], { WEIR_DATABASE_URL: suite.url, ...env }));
 const recordGrowth = (): Promise<unknown> =>
@@ -78,7 +79,7 @@ test("without a capacity or a retention, the doctor says that events are kept fo
   ]);
   expect(await doctor({ WEIR_DATABASE_CAPACITY: "1TB" })).toMatchObject([{ status: "ok" }]);
   expect(await doctor({ WEIR_DATABASE_CAPACITY: "10GB" })).toMatchObject([
-    { message: "The database is filling up." },
+    { title: "The database is filling up" },
   ]);
   expect(() => doctor({ WEIR_DATABASE_CAPACITY: "10" })).toThrow("such as 10GB");
 });

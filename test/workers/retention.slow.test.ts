@@ -264,10 +264,10 @@ test("a dump postpones retention, which is a note for 12 hours and then a proble
   );
   stack.defer(() => (stopping.abort(), reporting));
   const findings = () => checkFaults(db, stopping.signal);
-  await expect.poll(findings, soon).toMatchObject([{ code: "TASK_POSTPONED", severity: "note" }]);
+  await expect.poll(findings, soon).toMatchObject([{ code: "TASK_POSTPONED", status: "note" }]);
 
   now = new Date(NOW.getTime() + 13 * 3_600_000);
-  await expect.poll(findings, soon).toMatchObject([{ code: "TASK_FAILING", severity: "problem" }]);
+  await expect.poll(findings, soon).toMatchObject([{ code: "TASK_FAILING", status: "problem" }]);
   expect(running.unhealthyReason).toContain("retention: canceling statement due to lock timeout");
   await dump.query("rollback");
   await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(3);

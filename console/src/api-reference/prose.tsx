@@ -22,7 +22,8 @@ export function Prose({ text = "" }: { readonly text: string | undefined }) {
   );
 }
 
-function withCode(text: string) {
+/** Shows the text between backticks as code. */
+export function withCode(text: string) {
   return text
     .split(/`([^`]+)`/)
     .map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>));

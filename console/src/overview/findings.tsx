@@ -1,6 +1,5 @@
 import { create } from "@bufbuild/protobuf";
 import { useQuery } from "@connectrpc/connect-query";
-import { Link } from "wouter";
 
 import {
   type Finding,
@@ -10,12 +9,12 @@ import {
   StatusService,
 } from "#gen/weir/admin/v1/status_pb.ts";
 import { messageOf } from "../api/errors.ts";
+import { withCode } from "../api-reference/prose.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { formatTime, plural } from "../lib/format.ts";
 import { zone } from "../lib/preferences.ts";
-import { href } from "../lib/url-state.ts";
 import { Notice, type Tone } from "../ui/feedback.tsx";
-import { piecesOf } from "./advice.ts";
+import { Action, pageOf } from "./actions.tsx";
 
 /** A problem or warning that a page explains. */
 export interface Problem {
@@ -27,15 +26,10 @@ export interface Problem {
 
 const MAX_NOTES = 5;
 
-/** By the first segment of a finding's resource or part. */
-const PAGES: Readonly<Record<string, string>> = {
-  consumers: "/consumers",
-  "dead letters": "/dead-letters",
-  outboxes: "/outboxes",
-  subscriptions: "/subscriptions",
-  sources: "/sources",
-  tenants: "/subscriptions?tenant=-&show=failing",
-  apiKeys: "/keys",
+/** What the findings of a part concern if they name no resource. */
+const COLLECTIONS: Readonly<Record<string, string>> = {
+  "dead letters": "deadLetters",
+  tenants: "tenants/-/subscriptions",
 };
 
 /**
@@ -118,28 +112,22 @@ export function Skipped({ parts }: { readonly parts: readonly PartSummary[] }) {
 }
 
 /** What a finding says, in full. Its last error comes from another system, and so stays plain text. */
-export function Advice({ finding: { detail, lastError, since } }: { readonly finding: Finding }) {
+export function Advice({ finding }: { readonly finding: Finding }) {
+  const { detail, explanation, actions, lastError, since } = finding;
   return (
     <>
       {since && `Since ${formatTime(since, zone.get())}. `}
       {lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}
-      {piecesOf(detail).map((piece, index) => {
-        if (typeof piece === "string") return piece;
-        if ("command" in piece) return <code key={index}>{piece.command}</code>;
-        return (
-          <Link key={index} href={piece.href}>
-            {piece.label}
-          </Link>
-        );
-      })}
+      {withCode(actions.length === 0 ? detail : explanation)}
+      {actions.map((action) => (
+        <Action key={action.command} action={action} />
+      ))}
     </>
   );
 }
 
 function linkOf({ resource, part }: Finding): Pick<Problem, "page" | "href"> | undefined {
-  const [collection = "", id = "-"] = (resource || part).split("/");
-  const page = PAGES[collection];
-  return page === undefined ? undefined : { page, href: id === "-" ? page : href(page, { name: resource }) };
+  return pageOf(resource || (COLLECTIONS[part] ?? part));
 }
 
 /** Whether a finding is only for information. */

@@ -15,7 +15,7 @@ import { correctSettings, keepsEvents, type SourceMapping } from "./mapping.ts";
 import { type ClusterIndex, describeOthers, listNames } from "./marks.ts";
 
 /** What is wrong with indices, and what to do. */
-export type IndexProblem = Readonly<Record<"message" | "remedy", string>>;
+export type IndexProblem = Pick<Finding, "message" | "remedy">;
 
 const SUPPORTED_VERSION = 3;
 const TIMEOUT_MS = 5_000;

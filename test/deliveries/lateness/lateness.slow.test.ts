@@ -33,8 +33,7 @@ beforeAll(async () => {
   return () => database[Symbol.asyncDispose]();
 });
 
-const needsAttention = ({ severity }: { severity: string }) =>
-  severity === "warning" || severity === "problem";
+const needsAttention = (status: string) => status === "warning" || status === "problem";
 
 /** Compares what Weir says with the ledger, and returns Weir's count of late deliveries. */
 async function compare({ id, ledger }: Simulation, when: string): Promise<number> {
@@ -47,7 +46,7 @@ async function compare({ id, ledger }: Simulation, when: string): Promise<number
 
   if (certainly.length > 0)
     assert(
-      needsAttention(CONDITIONS[condition]) && findings.some(needsAttention),
+      needsAttention(CONDITIONS[condition].severity) && findings.some(({ status }) => needsAttention(status)),
       `A finding is missing. ${facts}`,
     );
   if (possibly.length === 0)

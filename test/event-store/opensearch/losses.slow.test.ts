@@ -249,7 +249,7 @@ describe("settings that lose events", () => {
 
     const { message, remedy } = (await problem())!;
     expect(message).toBe(`These indices have settings that can lose or hide events: ${index}.`);
-    const corrections = JSON.parse(/\{.*\}/.exec(remedy)![0]) as object;
+    const corrections = JSON.parse(/\{.*\}/.exec(remedy!)![0]) as object;
     expect(corrections).toEqual({ "index.final_pipeline": "_none", "index.translog.durability": "request" });
     await send("PUT", `/${index}/_settings`, corrections);
     expect(await problem()).toBeUndefined();

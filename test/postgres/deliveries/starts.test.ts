@@ -237,7 +237,7 @@ it("during a long-running transaction, reads cost about what they do without it,
   expect(Object.keys(reads).filter((name) => many[name]! > 1.5 * few[name]! + 10)).toEqual([]);
 
   const warn = async (deadRows: number) =>
-    (await checkVacuum(db, NEVER, { ...ANY_AGE, deadRows }))[0]?.detail;
+    (await checkVacuum(db, NEVER, { ...ANY_AGE, deadRows }))[0]?.message;
   expect(await warn(100_000)).toBeUndefined();
   expect(await warn(10_000)).toMatch(/delivery\.delivery has about [\d,]+ dead rows/);
 

@@ -31,9 +31,9 @@ async function judged(): Promise<string> {
   const list = (isFailing: boolean) =>
     listSubscriptions(suite.db, { ...query, isFailing, after: "", limit: 9 });
   const { findings } = await checkSubscriptions(suite.db, signal);
-  expect(await list(true)).toHaveLength(findings.filter(({ severity }) => severity !== "note").length);
+  expect(await list(true)).toHaveLength(findings.filter(({ status }) => status !== "note").length);
   const [view] = await list(false);
-  return [view!.condition, ...findings.flatMap(({ severity, code }) => [severity, code])].join(" ");
+  return [view!.condition, ...findings.flatMap(({ status, code }) => [status, code])].join(" ");
 }
 
 test("deliveries that nobody pulls are a warning, unlike a backlog that is being worked off or is paused", async () => {
@@ -150,9 +150,9 @@ test("findings are limited, problems come first, and tenants' endpoints are only
   expect(summaries).toEqual([{ part: "other subscriptions", detail: "1 without problems" }]);
   expect(findings).toMatchObject([
     ...Array.from({ length: 50 }, () => ({ code: "SUBSCRIPTION_CREDENTIALS_MISSING" })),
-    { code: "MORE_SUBSCRIPTIONS", severity: "problem", detail: expect.stringContaining("Not listed: 3.") },
+    { code: "MORE_SUBSCRIPTIONS", status: "problem", message: expect.stringContaining("Not listed: 3.") },
   ]);
   expect(await checkTenants(suite.db, signal)).toMatchObject([
-    { severity: "warning", detail: expect.stringContaining("Failing endpoints: 52.") },
+    { status: "warning", message: expect.stringContaining("Failing endpoints: 52.") },
   ]);
 });

@@ -101,7 +101,7 @@ describe("consumers", () => {
     await run(`update delivery.delivery set leased_at = leased_at - interval '61 s' ${ofQueue}`);
     expect(await queue.condition()).toBe("HEALTHY");
     await run(`update delivery.delivery set due_at = now() ${ofQueue}`);
-    expect(await queue.findings()).toMatchObject([{ code: "SUBSCRIPTION_NO_CONSUMER", severity: "problem" }]);
+    expect(await queue.findings()).toMatchObject([{ code: "SUBSCRIPTION_NO_CONSUMER", status: "problem" }]);
     await queue.call("a", 0);
     expect(await queue.condition()).toBe("HEALTHY");
   });
@@ -210,7 +210,7 @@ describe("a wait of 15 minutes", () => {
     await pass(2);
     const leases = await queue.pull({ count: ordered ? 2 : 1 });
     expect(await queue.findings()).toMatchObject([
-      { code: "SUBSCRIPTION_FALLING_BEHIND", severity: "warning" },
+      { code: "SUBSCRIPTION_FALLING_BEHIND", status: "warning" },
     ]);
     await queue.end(leases, "SUCCEEDED");
     await queue.drain();
@@ -243,11 +243,12 @@ describe("a wait of 15 minutes", () => {
     expect(await queue.pull()).toEqual([]);
     expect(await queue.condition()).toBe("LATE");
     await pass(16);
-    const detail = expect.stringContaining(
-      `weir deliveries get subscriptions/${queue.topic}/deliveries/${blocker!.id}`,
-    );
+    const resource = `subscriptions/${queue.topic}/deliveries/${blocker!.id}`;
+    const actions = expect.arrayContaining([
+      expect.objectContaining({ kind: "VIEW", resource, command: `weir deliveries get ${resource}` }),
+    ]);
     expect(await queue.findings()).toMatchObject([
-      { code: "SUBSCRIPTION_KEY_BLOCKED", severity: "warning", detail },
+      { code: "SUBSCRIPTION_KEY_BLOCKED", status: "warning", actions },
     ]);
   });
 

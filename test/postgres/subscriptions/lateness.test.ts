@@ -6,6 +6,7 @@ import { type Destination } from "#core/subscriptions/subscription.ts";
 import { getDelivery } from "#postgres/deliveries/read.ts";
 import { countSubscriptions, getSubscription, readTenantHealth } from "#postgres/subscriptions/read.ts";
 import { updateSubscription } from "#postgres/subscriptions/store.ts";
+import { detailOf } from "#runtime/finding.ts";
 
 import { isBrokenChannel } from "../../../server/alerts/watch.ts";
 import { checkSubscriptions, checkTenants } from "../../../server/status/subscriptions.ts";
@@ -57,7 +58,7 @@ test("the finding says how many deliveries are late, where they are, since when,
   await pass(2);
   const [{ since }] = (await run("select min(created_at) + '5 min' as since from delivery.delivery")).rows;
   const [finding] = await findings();
-  expect(finding).toMatchObject({ code: "SUBSCRIPTION_LATE", severity: "warning" });
+  expect(finding).toMatchObject({ code: "SUBSCRIPTION_LATE", status: "warning" });
   for (const text of [
     "5 deliveries are still unfinished after 5m: 1 retrying, 1 with a consumer, 2 behind another with the same key, 1 waiting.",
     "a handler that hangs",
@@ -65,7 +66,7 @@ test("the finding says how many deliveries are late, where they are, since when,
     `weir subscriptions retry-now ${queue.topic}`,
     `weir subscriptions update ${queue.topic} --late-after`,
   ])
-    expect(finding!.detail).toContain(text);
+    expect(detailOf(finding!)).toContain(text);
 });
 
 test("time on hold does not count", async () => {
@@ -88,7 +89,12 @@ test.each(["cancel", "undo"] as const)(
     await queue[job]();
     await pass(16);
     expect(await findings()).toMatchObject([
-      { code: "SUBSCRIPTION_LATE", detail: expect.stringContaining("weir deliveries recoveries") },
+      {
+        code: "SUBSCRIPTION_LATE",
+        actions: [
+          { kind: "VIEW_RECOVERIES", command: expect.stringContaining("weir deliveries recoveries") },
+        ],
+      },
     ]);
   },
 );
@@ -191,7 +197,7 @@ test.each([
   await queue.handle(1);
   await pass(1);
   expect(await queue.waitOf("a3")).toContain("waits for a consumer");
-  expect((await findings())[0]!.detail).toContain(`is limited to ${limit}. If the consumers`);
+  expect(detailOf((await findings())[0]!)).toContain(`is limited to ${limit}. If the consumers`);
 
   await queue.pull();
   // The rate stays used up, however slowly this test runs.
@@ -204,9 +210,9 @@ test.each([
   );
   const [finding] = await findings();
   expect(finding!.code).toBe("SUBSCRIPTION_FALLING_BEHIND");
-  expect(finding!.detail).toContain(`the limit of ${limit}, so more consumers would not help`);
-  expect(finding!.detail).not.toMatch(/keep up|hangs/);
-  expect(finding!.detail.includes("their events lack")).toBe(isAbsent);
+  expect(detailOf(finding!)).toContain(`the limit of ${limit}, so more consumers would not help`);
+  expect(detailOf(finding!)).not.toMatch(/keep up|hangs/);
+  expect(detailOf(finding!).includes("their events lack")).toBe(isAbsent);
 });
 
 test("a delivery says that it was queued before groups were turned on", async () => {
@@ -225,7 +231,7 @@ test("a handler that hangs and fills its group is reported after a resume, while
   await queue.add("b1", "b2");
   await queue.handle(1);
   expect(await queue.waitOf("b2")).toContain("to pull it. Fair queuing groups the deliveries by subject.");
-  expect((await findings())[0]!.detail).toMatch(
+  expect(detailOf((await findings())[0]!)).toMatch(
     /^2 deliveries .*limit of 1 in flight per group.*a handler that hangs/,
   );
 });
@@ -251,14 +257,14 @@ test("falling behind gives the measured rate, says since when, and blames a rate
     update delivery.queue set last_success_at = now(), next_lease_at = now() + interval '1 min';
     delete from delivery.notice; insert into delivery.finish_count values (${queue.key}, now(), 75)`);
   const [slow] = await findings();
-  expect(slow!.detail).toMatch(
+  expect(detailOf(slow!)).toMatch(
     /does not keep up.* finished at 1\.[1-4] a second, which is below the limit of 5\./,
   );
-  expect(slow!.detail).not.toMatch(/wait for the limit|is limited to/);
+  expect(detailOf(slow!)).not.toMatch(/wait for the limit|is limited to/);
   expect((Date.now() - Number(slow!.since) / 1_000) / MINUTE).toBeCloseTo(5, 0);
 
   await run("update delivery.finish_count set count = 300");
-  expect((await findings())[0]!.detail).toMatch(
+  expect(detailOf((await findings())[0]!)).toMatch(
     /finished at [45](\.\d)? a second\. Deliveries wait for the limit of 5 per second/,
   );
 });

@@ -1,4 +1,5 @@
 import { type Database } from "#postgres/db/pool.ts";
+import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -79,12 +80,11 @@ async function countBelow(
 /** Says which indices lack how many events, and what to do. There must be at least one loss. */
 export function describeIndexLosses(
   losses: readonly IndexLoss[],
-): Readonly<Record<"message" | "remedy", string>> {
+): Pick<Finding, "message" | "remedy" | "actions"> {
   const missing = losses.reduce((sum, each) => sum + each.missing, 0);
   return {
     message: `OpenSearch has lost ${missing.toLocaleString("en")} stored ${missing === 1 ? "event" : "events"} from ${listNames(losses)}.`,
-    remedy:
-      "Repair the loss while Kafka still has the events: see docs/operating/opensearch.md#repair. " +
-      `If it cannot be repaired, run: ${weirCommand("audit --acknowledge-loss")}`,
+    remedy: "Repair the loss while Kafka still has the events: see docs/operating/opensearch.md#repair.",
+    actions: [{ purpose: "If it cannot be repaired", command: weirCommand("audit --acknowledge-loss") }],
   };
 }

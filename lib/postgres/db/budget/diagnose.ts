@@ -1,16 +1,12 @@
+import { type Finding } from "#runtime/finding.ts";
+
 import { type Pooling } from "../sessions/connection.ts";
 import { type PoolSettings, servePools, serverPools, workerPools } from "./pools.ts";
 import { budgetSize } from "./size.ts";
 import { describeShortage, type Slots, SLOTS_REMEDY } from "./slots.ts";
 
 /** Judges for `weir doctor` whether the budgets of these settings fit what the database allows. */
-export function judgeBudgets(
-  settings: PoolSettings,
-  slots: Slots,
-  pooling: Pooling,
-):
-  | { readonly status: "ok"; readonly message: string }
-  | { readonly status: "note" | "problem"; readonly message: string; readonly remedy: string } {
+export function judgeBudgets(settings: PoolSettings, slots: Slots, pooling: Pooling): Omit<Finding, "check"> {
   const server = budgetSize("server", serverPools(settings), settings.database, slots.allowed);
   const worker = budgetSize("workers", workerPools(settings), settings.database, slots.allowed);
   const serve = budgetSize("serve", servePools(settings), settings.database, slots.allowed);

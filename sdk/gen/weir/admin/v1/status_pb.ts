@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/status.proto.
  */
 export const file_weir_admin_v1_status: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkixwEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIwCghzZXZlcml0eRgCIAEoDjIeLndlaXIuYWRtaW4udjEuRmluZGluZ1NldmVyaXR5EhAKCHJlc291cmNlGAMgASgJEg0KBXRpdGxlGAQgASgJEg4KBmRldGFpbBgFIAEoCRISCgpsYXN0X2Vycm9yGAYgASgJEgwKBHBhcnQYByABKAkSKQoFc2luY2UYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjwKC1BhcnRTdW1tYXJ5EgwKBHBhcnQYASABKAkSDgoGZGV0YWlsGAIgASgJEg8KB3NraXBwZWQYAyABKAgiFQoTTGlzdFByb2JsZW1zUmVxdWVzdCJAChRMaXN0UHJvYmxlbXNSZXNwb25zZRIoCghwcm9ibGVtcxgBIAMoCzIWLndlaXIuYWRtaW4udjEuUHJvYmxlbSI2CgdQcm9ibGVtEgwKBHBhcnQYASABKAkSDQoFdGl0bGUYAiABKAkSDgoGZGV0YWlsGAMgASgJKooBCg9GaW5kaW5nU2V2ZXJpdHkSIAocRklORElOR19TRVZFUklUWV9VTlNQRUNJRklFRBAAEhwKGEZJTkRJTkdfU0VWRVJJVFlfUFJPQkxFTRABEhwKGEZJTkRJTkdfU0VWRVJJVFlfV0FSTklORxACEhkKFUZJTkRJTkdfU0VWRVJJVFlfTk9URRADMokCCg1TdGF0dXNTZXJ2aWNlEosBCglHZXRTdGF0dXMSHy53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1Jlc3BvbnNlIjuQAgGK5xgKYWRtaW4ucmVhZOrnGBJzdWJzY3JpcHRpb25zLnJlYWTq5xgMc291cmNlcy5yZWFk8OcYARJqCgxMaXN0UHJvYmxlbXMSIi53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkiiwIKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIwCghzZXZlcml0eRgCIAEoDjIeLndlaXIuYWRtaW4udjEuRmluZGluZ1NldmVyaXR5EhAKCHJlc291cmNlGAMgASgJEg0KBXRpdGxlGAQgASgJEg4KBmRldGFpbBgFIAEoCRISCgpsYXN0X2Vycm9yGAYgASgJEgwKBHBhcnQYByABKAkSKQoFc2luY2UYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2V4cGxhbmF0aW9uGAkgASgJEi0KB2FjdGlvbnMYCiADKAsyHC53ZWlyLmFkbWluLnYxLkZpbmRpbmdBY3Rpb24icwoNRmluZGluZ0FjdGlvbhIPCgdwdXJwb3NlGAEgASgJEg8KB2NvbW1hbmQYAiABKAkSLgoEa2luZBgDIAEoDjIgLndlaXIuYWRtaW4udjEuRmluZGluZ0FjdGlvbktpbmQSEAoIcmVzb3VyY2UYBCABKAkiPAoLUGFydFN1bW1hcnkSDAoEcGFydBgBIAEoCRIOCgZkZXRhaWwYAiABKAkSDwoHc2tpcHBlZBgDIAEoCCIVChNMaXN0UHJvYmxlbXNSZXF1ZXN0IkAKFExpc3RQcm9ibGVtc1Jlc3BvbnNlEigKCHByb2JsZW1zGAEgAygLMhYud2Vpci5hZG1pbi52MS5Qcm9ibGVtIjYKB1Byb2JsZW0SDAoEcGFydBgBIAEoCRINCgV0aXRsZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkq6AIKEUZpbmRpbmdBY3Rpb25LaW5kEiMKH0ZJTkRJTkdfQUNUSU9OX0tJTkRfVU5TUEVDSUZJRUQQABIcChhGSU5ESU5HX0FDVElPTl9LSU5EX1ZJRVcQARInCiNGSU5ESU5HX0FDVElPTl9LSU5EX1ZJRVdfUkVDT1ZFUklFUxACEhwKGEZJTkRJTkdfQUNUSU9OX0tJTkRfRURJVBADEh4KGkZJTkRJTkdfQUNUSU9OX0tJTkRfUkVTVU1FEAQSIQodRklORElOR19BQ1RJT05fS0lORF9SRVRSWV9OT1cQBRIfChtGSU5ESU5HX0FDVElPTl9LSU5EX1JFQ09WRVIQBhIeChpGSU5ESU5HX0FDVElPTl9LSU5EX0NBTkNFTBAHEiUKIUZJTkRJTkdfQUNUSU9OX0tJTkRfUkVTRVRfT0ZGU0VUUxAIEh4KGkZJTkRJTkdfQUNUSU9OX0tJTkRfREVMRVRFEAkqigEKD0ZpbmRpbmdTZXZlcml0eRIgChxGSU5ESU5HX1NFVkVSSVRZX1VOU1BFQ0lGSUVEEAASHAoYRklORElOR19TRVZFUklUWV9QUk9CTEVNEAESHAoYRklORElOR19TRVZFUklUWV9XQVJOSU5HEAISGQoVRklORElOR19TRVZFUklUWV9OT1RFEAMyiQIKDVN0YXR1c1NlcnZpY2USiwEKCUdldFN0YXR1cxIfLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVzcG9uc2UiO5ACAYrnGAphZG1pbi5yZWFk6ucYEnN1YnNjcmlwdGlvbnMucmVhZOrnGAxzb3VyY2VzLnJlYWTw5xgBEmoKDExpc3RQcm9ibGVtcxIiLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of GetStatus.
@@ -122,6 +122,20 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
    * @generated from field: google.protobuf.Timestamp since = 8;
    */
   since?: Timestamp | undefined;
+
+  /**
+   * `detail` without the sentences about `actions`, for a client that shows the actions in its own way.
+   *
+   * @generated from field: string explanation = 9;
+   */
+  explanation: string;
+
+  /**
+   * The steps that `detail` recommends, in order.
+   *
+   * @generated from field: repeated weir.admin.v1.FindingAction actions = 10;
+   */
+  actions: FindingAction[];
 };
 
 /**
@@ -130,6 +144,48 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
  */
 export const FindingSchema: GenMessage<Finding> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_status, 2);
+
+/**
+ * A step that an operator can take about a finding.
+ *
+ * @generated from message weir.admin.v1.FindingAction
+ */
+export type FindingAction = Message<"weir.admin.v1.FindingAction"> & {
+  /**
+   * Why or when to take the step, as the start of a sentence, such as "To see its deliveries".
+   *
+   * @generated from field: string purpose = 1;
+   */
+  purpose: string;
+
+  /**
+   * The command that takes the step. A word in capitals, such as DURATION, stands for a value that the operator chooses.
+   *
+   * @generated from field: string command = 2;
+   */
+  command: string;
+
+  /**
+   * What the step does. Show the command for a kind that you do not know.
+   *
+   * @generated from field: weir.admin.v1.FindingActionKind kind = 3;
+   */
+  kind: FindingActionKind;
+
+  /**
+   * What `kind` applies to: a resource, such as "subscriptions/orders", or a collection, such as "deadLetters".
+   *
+   * @generated from field: string resource = 4;
+   */
+  resource: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.FindingAction.
+ * Use `create(FindingActionSchema)` to create a new message.
+ */
+export const FindingActionSchema: GenMessage<FindingAction> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_status, 3);
 
 /**
  * The state of a part of Weir that has no finding.
@@ -164,7 +220,7 @@ export type PartSummary = Message<"weir.admin.v1.PartSummary"> & {
  * Use `create(PartSummarySchema)` to create a new message.
  */
 export const PartSummarySchema: GenMessage<PartSummary> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 3);
+  messageDesc(file_weir_admin_v1_status, 4);
 
 /**
  * The request of ListProblems.
@@ -179,7 +235,7 @@ export type ListProblemsRequest = Message<"weir.admin.v1.ListProblemsRequest"> &
  * Use `create(ListProblemsRequestSchema)` to create a new message.
  */
 export const ListProblemsRequestSchema: GenMessage<ListProblemsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 4);
+  messageDesc(file_weir_admin_v1_status, 5);
 
 /**
  * The response of ListProblems.
@@ -200,7 +256,7 @@ export type ListProblemsResponse = Message<"weir.admin.v1.ListProblemsResponse">
  * Use `create(ListProblemsResponseSchema)` to create a new message.
  */
 export const ListProblemsResponseSchema: GenMessage<ListProblemsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 5);
+  messageDesc(file_weir_admin_v1_status, 6);
 
 /**
  * Something that needs an operator.
@@ -236,7 +292,97 @@ export type Problem = Message<"weir.admin.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 6);
+  messageDesc(file_weir_admin_v1_status, 7);
+
+/**
+ * What a step does with its resource.
+ *
+ * @generated from enum weir.admin.v1.FindingActionKind
+ */
+export const FindingActionKind = {
+  /**
+   * Only the command describes the step.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * Shows it.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_VIEW = 1;
+   */
+  VIEW: 1,
+
+  /**
+   * Shows a subscription's recoveries.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_VIEW_RECOVERIES = 2;
+   */
+  VIEW_RECOVERIES: 2,
+
+  /**
+   * Changes its settings.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_EDIT = 3;
+   */
+  EDIT: 3,
+
+  /**
+   * Resumes a subscription.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_RESUME = 4;
+   */
+  RESUME: 4,
+
+  /**
+   * Retries a subscription's waiting deliveries immediately.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_RETRY_NOW = 5;
+   */
+  RETRY_NOW: 5,
+
+  /**
+   * Starts a recovery of a subscription.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_RECOVER = 6;
+   */
+  RECOVER: 6,
+
+  /**
+   * Cancels a delivery, or dismisses an overdue one.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_CANCEL = 7;
+   */
+  CANCEL: 7,
+
+  /**
+   * Resets a consumer group's offsets to the start of the log.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_RESET_OFFSETS = 8;
+   */
+  RESET_OFFSETS: 8,
+
+  /**
+   * Deletes it.
+   *
+   * @generated from enum value: FINDING_ACTION_KIND_DELETE = 9;
+   */
+  DELETE: 9,
+} as const;
+
+/**
+ * What a step does with its resource.
+ *
+ * @generated from enum weir.admin.v1.FindingActionKind
+ */
+export type FindingActionKind = (typeof FindingActionKind)[keyof typeof FindingActionKind] | UnknownEnum;
+
+/**
+ * Describes the enum weir.admin.v1.FindingActionKind.
+ */
+export const FindingActionKindSchema: GenEnum<FindingActionKind> = /*@__PURE__*/
+  enumDesc(file_weir_admin_v1_status, 0);
 
 /**
  * How urgent a finding is.
@@ -284,7 +430,7 @@ export type FindingSeverity = (typeof FindingSeverity)[keyof typeof FindingSever
  * Describes the enum weir.admin.v1.FindingSeverity.
  */
 export const FindingSeveritySchema: GenEnum<FindingSeverity> = /*@__PURE__*/
-  enumDesc(file_weir_admin_v1_status, 0);
+  enumDesc(file_weir_admin_v1_status, 1);
 
 /**
  * Says what needs an operator's attention. `weir status` and the console's overview show its answer.
