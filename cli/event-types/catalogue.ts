@@ -1,3 +1,5 @@
+import { mayUseType } from "../../lib/frontend/event-types/used-paths.ts";
+import { describeVisibilityChange } from "../../lib/frontend/event-types/visibility.ts";
 import { type EventType, formatEventTypeName, type WeirEventTypeClient } from "../../sdk/event-types.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { Code, hasCode } from "../command/failure.ts";
@@ -8,7 +10,7 @@ import { invalidFile } from "../files/documents.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { changedFields, type Definition, listChanges } from "./definition.ts";
 import { type DefinitionFile, readAndReport, writeDefinitions } from "./folder.ts";
-import { createAssessor, explainFailure, type TypesClient } from "./impact.ts";
+import { createAssessor, explainFailure, listSubscriptions, type TypesClient } from "./impact.ts";
 import { isModule } from "./module.ts";
 import { describeDetails } from "./report.ts";
 import { checkEvents, whenNotBusy } from "./stored-events.ts";
@@ -77,7 +79,7 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     const eventType = { ...definition, name: formatEventTypeName(type), etag: current.get(type)?.etag ?? "" };
     // Unlike "*", this leaves the fields of a newer server alone.
     const paths = ["description", "schema", "example", "public", "deprecated"];
-    const request = { eventType, updateMask: { paths }, validateOnly };
+    const request = { eventType, updateMask: { paths }, validateOnly, createOnly: !current.has(type) };
     return (
       await inFile(
         isModule(path) ? `${type} in ${path}` : path,
@@ -97,13 +99,23 @@ export async function push(context: Context<PlanOptions & PruneOptions>, source:
     impacts.set(file.type, [mismatches, ...describeDetails(await assess(file))]);
   }
 
+  let ofTenants: ReturnType<typeof listSubscriptions> | undefined;
+  for (const { type, public: isPublic } of [
+    ...changed,
+    ...removed.map((each) => ({ ...each, public: false })),
+  ]) {
+    if (isPublic === (current.get(type)?.public ?? false)) continue;
+    // Without the list, the consequences are still named, but not counted.
+    const all = await (ofTenants ??= listSubscriptions(client, "tenants/-")).catch(() => undefined);
+    const receivers = all?.filter((each) => mayUseType(each, type));
+    impacts.set(type, [describeVisibilityChange(isPublic, receivers), ...(impacts.get(type) ?? [])]);
+  }
+  const impactOn = (type: string): string[] => (impacts.get(type) ?? []).map((line) => `  ${line}`);
+
   const isEmpty = changed.length + removed.length === 0;
   const text = toText([
-    ...changed.flatMap((file) => [
-      ...describeChange(current.get(file.type), file),
-      ...(impacts.get(file.type) ?? []).map((line) => `  ${line}`),
-    ]),
-    ...removed.map(({ type }) => `Remove the description of ${type}`),
+    ...changed.flatMap((file) => [...describeChange(current.get(file.type), file), ...impactOn(file.type)]),
+    ...removed.flatMap(({ type }) => [`Remove the description of ${type}`, ...impactOn(type)]),
     ...(isEmpty ? ["Nothing to change."] : []),
     ...(others.length > removed.length
       ? [

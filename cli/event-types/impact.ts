@@ -190,7 +190,8 @@ function toReceiver({ name, destination, health }: Subscription): Receiver {
   };
 }
 
-async function listSubscriptions(client: TypesClient, parent: string): Promise<Subscription[]> {
+/** Returns every subscription of a parent, such as "tenants/-". */
+export async function listSubscriptions(client: TypesClient, parent: string): Promise<Subscription[]> {
   const { items } = await readPages(Infinity, async (page) => {
     const { subscriptions, nextPageToken } = await client.subscriptions.listSubscriptions({
       ...page,

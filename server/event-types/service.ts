@@ -61,7 +61,8 @@ export function createEventTypeService(
       return { eventType: await get(name, context, find) };
     },
 
-    async updateEventType({ eventType = create(EventTypeSchema), updateMask, validateOnly }, context) {
+    async updateEventType(request, context) {
+      const { eventType = create(EventTypeSchema), updateMask, validateOnly, createOnly } = request;
       const { signal } = context;
       const type = valueOf(parseEventTypeName(eventType.name, "event_type.name"));
       const changes = readChanges(eventType, updateMask?.paths ?? []);
@@ -70,6 +71,7 @@ export function createEventTypeService(
           lookUpType(catalogue, type, signal),
         );
         if (eventType.etag !== "" && eventType.etag !== description.etag) break;
+        if (createOnly && description.etag !== "") break;
         const changed = { ...description, ...changes };
         // Tenants can then read its events, and nobody may grant what they cannot do themselves.
         if (changed.public && !description.public) requireScope(context, "events.read");

@@ -96,6 +96,19 @@ describe("the catalogue", () => {
     expect(await sql(suite.weir, audited)).toHaveLength(6);
   });
 
+  test("lets only one of two callers describe a type that both read as undescribed", async () => {
+    const describeAs = (description: string) =>
+      failure(
+        suite.client.eventTypes.updateEventType({
+          eventType: { name: nameOf("contested"), description },
+          createOnly: true,
+        }),
+      );
+    const errors = await Promise.all([describeAs("0"), describeAs("1")]);
+    expect(errors.flatMap((error) => error?.reason ?? [])).toEqual(["ETAG_MISMATCH"]);
+    expect(await get("contested")).toMatchObject({ description: String(errors.indexOf(undefined)) });
+  });
+
   test("keeps both of two concurrent changes to different fields", async () => {
     await Promise.all([update("race", { schema }), update("race", { description: "Kept" })]);
     expect(await get("race")).toMatchObject({ schema, description: "Kept" });
@@ -240,6 +253,26 @@ describe("weir types", () => {
     expect((await types("push", fresh, "--prune", "--yes")).stdout).toBe(
       "Saved renamed\nRemoved the description of ../cli\n",
     );
+  });
+
+  test("says what a push means for tenants if it makes a type private or public", async () => {
+    await update("shared", { public: true });
+    for (const [subscriptionId, filter] of Object.entries({ all: "", other: 'type = "other"' })) {
+      const subscription = { filter, destination: { case: "pull", value: {} } } as const;
+      await suite.client.subscriptions.createSubscription({
+        parent: "tenants/a",
+        subscriptionId,
+        subscription,
+      });
+    }
+    const plan = async (file: object, ...flags: string[]): Promise<string> =>
+      (await types("push", folderWith({ "a.json": file }), "--dry-run", ...flags)).stdout;
+    const loss = "The type becomes private.* 1 subscription of 1 tenant stops getting it.* are cancelled";
+    expect(await plan({ type: "shared" })).toMatch(new RegExp(loss));
+    expect(await plan({ type: "opened", public: true }, "--prune")).toMatch(
+      new RegExp(`The type becomes public[^]*Remove the description of shared\n +${loss}`),
+    );
+    expect(await plan({ type: "shared", public: true, deprecated: true })).not.toContain("becomes");
   });
 
   test.each([

@@ -1,0 +1,242 @@
+import { type Page } from "playwright-core";
+import { Webhook } from "standardwebhooks";
+import { describe, expect, it } from "vitest";
+
+import { button, confirm, expectText, goTo, review, rows } from "../support/console/admin.ts";
+import { screenshot } from "../support/console/fixture.ts";
+import { startReceiver } from "../support/deliveries/receiver.ts";
+import { reviewPortal, usePortal } from "./portal.ts";
+
+const { suite, operator, openPortal, send, addEndpoint } = await usePortal();
+
+/** A field path, a reason code or a resource name. */
+const INTERNALS = /[a-z]_[a-z]|[A-Z]_[A-Z]|subscription\.\w|subscriptions\//;
+
+const endpointsOf = async (tenant: string) =>
+  (await operator().subscriptions.listSubscriptions({ parent: `tenants/${tenant}` })).subscriptions;
+const typeOf = async (type: string) =>
+  (await operator().eventTypes.getEventType({ name: `eventTypes/${type}` })).eventType;
+
+/** Lets the next call of a method that is not a preview take effect, and loses its response and all later ones. */
+async function loseResponse(page: Page, method: string, skipped = 0): Promise<() => Promise<void>> {
+  let calls = 0;
+  await page.route("**/weir.*/*", async (route) => {
+    if (calls > skipped) return route.abort();
+    if (!route.request().url().endsWith(`/${method}`) || ++calls <= skipped) return route.continue();
+    await route.fetch();
+    return route.abort();
+  });
+  return () => page.unrouteAll();
+}
+
+async function reviewBothWidths(page: Page, name: string): Promise<void> {
+  await review(page, name);
+  await page.setViewportSize({ width: 390, height: 800 });
+  await screenshot(page, `${name}-phone`);
+  await page.setViewportSize({ width: 1440, height: 900 });
+}
+
+describe("an event type", () => {
+  it("names the tenants' endpoints that lose it before it turns private", async () => {
+    const name = "eventTypes/shared";
+    await operator().eventTypes.updateEventType({ eventType: { name, public: true } });
+    await addEndpoint("acme", "Everything", "http://127.0.0.1:1/");
+    await addEndpoint("acme", "Unrelated", "http://127.0.0.1:1/", 'type = "other"');
+    const page = await suite.open(`event-types?name=${name}`);
+    await expect
+      .poll(() => rows(page, "Subscriptions").allInnerTexts())
+      .toEqual([expect.stringContaining("acme/everything")]);
+    await reviewBothWidths(page, "type-receivers");
+    await button(page, "Edit").click();
+    const dialog = page.getByRole("dialog");
+    const consequence = /1 subscription of 1 tenant stops getting it.*unfinished deliveries .* are cancelled/;
+
+    await page.getByLabel("Public").uncheck();
+    await button(page, "Save").click();
+    await expectText(dialog, consequence);
+    await button(dialog, "Cancel").click();
+    await button(page, "Remove description").click();
+    await expectText(dialog, consequence);
+    await reviewBothWidths(page, "type-remove");
+    expect(await typeOf("shared")).toMatchObject({ public: true });
+    await confirm(page, "remove", "Remove description");
+    await rows(page, "Event types").first().waitFor();
+  });
+
+  it("keeps the changes of two people who describe it at once", async () => {
+    await send("acme", "contested", "1");
+    const page = await suite.open("event-types?name=eventTypes/contested&edit=1");
+    await page.getByLabel("Description").fill("Mine");
+    const theirs = { schema: '{"type":"object"}', public: true };
+    await operator().eventTypes.updateEventType({
+      eventType: { name: "eventTypes/contested", description: "Theirs", ...theirs },
+    });
+    await button(page, "Save").click();
+    await expectText(page.getByRole("alert"), "Nothing was saved");
+    await expectText(page, "Theirs");
+    expect(await page.getByLabel("JSON Schema").inputValue()).toBe(theirs.schema);
+    expect(await typeOf("contested")).toMatchObject({ description: "Theirs" });
+    await reviewBothWidths(page, "type-conflict");
+    await button(page, "Save").click();
+    await expect.poll(() => typeOf("contested")).toMatchObject({ description: "Mine", ...theirs });
+  });
+
+  it("is described before its first event, and unsaved text is not dropped without a question", async () => {
+    const page = await suite.open("event-types");
+    await button(page, "Describe a type").click();
+    await page.getByLabel("Type", { exact: true }).fill("com.acme.planned");
+    await page.keyboard.press("Enter");
+    await page.getByLabel("Description").fill("Coming soon");
+    await goTo(page, "Keys");
+    await reviewBothWidths(page, "unsaved");
+    await button(page, "Keep editing").click();
+    await page.evaluate("history.back()");
+    await button(page, "Keep editing").click();
+    await page.getByLabel("Public").check();
+    await button(page, "Save").click();
+    await expectText(page.getByRole("dialog"), "including those that are already stored");
+    await confirm(page, "public", "Save and make public");
+    await expectText(page, "No schema yet");
+    expect(await typeOf("com.acme.planned")).toMatchObject({ description: "Coming soon", public: true });
+
+    await button(page, "Edit").click();
+    await page.getByLabel("Description").fill("Dropped");
+    await goTo(page, "Keys");
+    await button(page, "Discard changes").click();
+    await button(page, "New key").waitFor();
+  });
+});
+
+describe("a new endpoint", () => {
+  async function expectOneThatVerifies(page: Page, tenant: string, receiver: { requests: Requests }) {
+    const secret = await page.getByRole("group", { name: "Signing secret" }).textContent();
+    const endpoints = await endpointsOf(tenant);
+    expect(endpoints).toHaveLength(1);
+    await operator().subscriptions.testSubscription({ name: endpoints[0]!.name });
+    const { body, headers } = receiver.requests.at(-1)!;
+    expect(() => new Webhook(secret!).verify(body, headers as Record<string, string>)).not.toThrow();
+  }
+  type Requests = Awaited<ReturnType<typeof startReceiver>>["requests"];
+
+  it("shows its secret although the response was lost", async () => {
+    await using receiver = await startReceiver();
+    const page = await openPortal("lost");
+    await button(page, "Add endpoint").click();
+    await page.getByLabel("Endpoint URL").fill(receiver.url);
+    const reconnect = await loseResponse(page, "CreateSubscription", 1);
+    await button(page, "Add endpoint").click();
+    await expectText(page.getByRole("alert"), "may have been done");
+    await reviewPortal(page, "lost-response");
+    await reconnect();
+    await page.getByLabel("Name", { exact: true }).fill("Typed later");
+    await button(page, "Add endpoint").click();
+    await expectText(page.getByRole("dialog"), "Your later changes were not saved");
+    await reviewPortal(page, "lost-response-secret");
+    await expectOneThatVerifies(page, "lost", receiver);
+  });
+
+  it("is added once if the button is clicked twice", async () => {
+    await using receiver = await startReceiver();
+    const page = await openPortal("twice");
+    await button(page, "Add endpoint").click();
+    await page.getByLabel("Endpoint URL").fill(receiver.url);
+    let calls = 0;
+    page.on("request", (request) => (calls += Number(request.url().endsWith("/CreateSubscription"))));
+    await page.evaluate(`for (const _ of [1, 2]) document.querySelector("[type=submit]").click()`);
+    await expectOneThatVerifies(page, "twice", receiver);
+    // One preview and one creation.
+    expect(calls).toBe(2);
+  });
+});
+
+it("says that a key exists whose secret was lost with the response", async () => {
+  const page = await suite.open("keys");
+  await button(page, "New key").first().click();
+  await button(page, "Create key").click({ force: true });
+  await expectText(page.getByRole("status"), "Enter an ID.");
+  await page.getByLabel("ID", { exact: true }).fill("lost");
+  await page.getByRole("dialog").getByRole("checkbox").first().check();
+  const reconnect = await loseResponse(page, "CreateApiKey");
+  await button(page, "Create key").click();
+  await expectText(page.getByRole("alert"), "may have been done");
+  await reconnect();
+  await button(page, "Create key").click();
+  await expectText(page.getByRole("alert"), /earlier attempt.*delete the key/);
+});
+
+describe("a subscription", () => {
+  it("is saved although it was paused meanwhile, and keeps someone else's edit", async () => {
+    const name = await addEndpoint("paused", "Shop", "http://127.0.0.1:1/");
+    const page = await suite.open(`subscriptions?name=${name}&edit=1`);
+    await page.getByLabel("Description").fill("Mine");
+    await operator().subscriptions.pauseSubscription({ name });
+    await button(page, "Save changes").click();
+    await button(page, "Resume").waitFor();
+
+    const portal = await openPortal("paused", `edit?name=${name}`);
+    await portal.getByLabel("Name", { exact: true }).fill("The tenant's");
+    const filter = 'type = "com.acme.order.placed"';
+    await operator().subscriptions.updateSubscription({ subscription: { name, filter } });
+    await button(portal, "Save changes").click();
+    await expectText(portal.getByRole("alert"), "Nothing was saved");
+    await reviewPortal(portal, "conflict");
+    await button(portal, "Save changes").click();
+    await button(portal, "Resume").waitFor();
+    expect(await endpointsOf("paused")).toMatchObject([{ description: "The tenant's", filter }]);
+  });
+
+  it("loses its buttons when it is deleted, and its form keeps the text", async () => {
+    const name = await addEndpoint("deleted", "Shop", "http://127.0.0.1:1/");
+    const portal = await openPortal("deleted", `edit?name=${name}`);
+    await portal.getByLabel("Name", { exact: true }).fill("Kept");
+    const page = await suite.open(`subscriptions?name=${name}`, { pollsOften: true });
+    await button(page, "Pause").waitFor();
+    await operator().subscriptions.deleteSubscription({ name });
+    await expectText(page.getByRole("alert"), "does not exist");
+    expect(await button(page, "Pause").count()).toBe(0);
+    await reviewBothWidths(page, "subscription-gone");
+
+    await button(portal, "Save changes").click();
+    await expectText(portal.getByRole("alert"), "This endpoint does not exist");
+    expect(await portal.getByRole("alert").textContent()).not.toMatch(INTERNALS);
+    expect(await portal.getByLabel("Name", { exact: true }).inputValue()).toBe("Kept");
+  });
+
+  it("is confirmed in any case of letters, and the dialog names the tenant and a wrong word", async () => {
+    const name = await addEndpoint("typed", "Shop", "http://127.0.0.1:1/");
+    const page = await suite.open(`subscriptions?name=${name}`);
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Delete…" }).click();
+    await page.getByLabel("Type shop to confirm").fill("delete");
+    await expectText(page.getByRole("dialog"), "This is not “shop”.");
+    await expectText(page.getByRole("dialog"), "belongs to the tenant typed");
+    await reviewBothWidths(page, "confirm-mistyped");
+    await page.getByLabel("Type shop to confirm").fill("Shop ");
+    await button(page, "Delete subscription").click();
+    await expect.poll(() => endpointsOf("typed")).toEqual([]);
+  });
+
+  it("has its empty form rejected in words", async () => {
+    const page = await suite.open("subscriptions");
+    await button(page, "New subscription").first().click();
+    await button(page, "Create subscription").click();
+    await expectText(page.getByRole("alert"), "URL: ");
+    expect(await page.getByRole("alert").textContent()).not.toMatch(INTERNALS);
+    await reviewBothWidths(page, "subscription-empty");
+  });
+});
+
+it("keeps someone else's change to a tenant", async () => {
+  const name = "tenants/limited";
+  await operator().tenants.updateTenant({ tenant: { name, displayName: "Before" } });
+  const page = await suite.open(`tenants?name=${name}`);
+  await button(page, "Edit").click();
+  await page.getByLabel("Display name").fill("Mine");
+  await operator().tenants.updateTenant({ tenant: { name, limits: { pulls: 7 } } });
+  await button(page, "Save changes").click();
+  await expect.poll(() => page.getByLabel("Concurrent pulls").inputValue()).toBe("7");
+  await button(page, "Save changes").click();
+  await expect
+    .poll(async () => (await operator().tenants.getTenant({ name })).tenant)
+    .toMatchObject({ displayName: "Mine", limits: { pulls: 7 } });
+});
