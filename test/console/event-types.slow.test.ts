@@ -4,7 +4,15 @@ import { EVENT_TYPES } from "../../examples/demo/event-types.ts";
 import { createWeirClient, type WeirClient } from "../../sdk/index.ts";
 import { runInProcess } from "../support/cli/command.ts";
 import { store } from "../support/event-types/fixture.ts";
-import { button, expectNeedsScope, expectText, goTo, review, rows } from "../support/console/admin.ts";
+import {
+  button,
+  confirm,
+  expectNeedsScope,
+  expectText,
+  goTo,
+  review,
+  rows,
+} from "../support/console/admin.ts";
 import { HOSTILE_HTML, screenshot, useConsole } from "../support/console/fixture.ts";
 
 const ORDER = "com.acme.order.placed";
@@ -84,7 +92,7 @@ it("infers, checks and saves a schema, and then warns on an event that does not 
 
   await button(page, "Edit").click();
   await button(page, "Remove description").click();
-  await button(page.getByRole("dialog"), "Remove description").click();
+  await confirm(page, "remove", "Remove description");
   await rows(page, "Event types").first().waitFor();
   expect(await weir.eventTypes.getEventType({ name: "eventTypes/com.acme.refund" })).toMatchObject({
     eventType: { etag: "" },

@@ -28,7 +28,10 @@ test("an empty installation explains how to send an event, and the form sends on
   await button(page, "Send a test event").last().click();
   await page.getByLabel("Source").fill("not a URI");
   await button(page, "Send").click();
-  await page.getByRole("dialog").getByText("INVALID_ATTRIBUTES").waitFor();
+  await page
+    .getByRole("dialog")
+    .getByText(/^Source: /)
+    .waitFor();
   await screenshot(page, "send");
   await expectAccessible(page);
   await page.getByLabel("Source").fill("/console");

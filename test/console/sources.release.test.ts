@@ -83,6 +83,7 @@ test("a handler gets a source's events with a signature from its own secret, and
   await review(page, "source-dropped");
 
   await goTo(page, "Inbound webhooks");
+  await button(page, "Discard changes").click();
   await page.getByRole("link", { name: "payments" }).click();
   await expectText(rows(page, "Latest events"), "evt_1");
   expect(await rows(page, "Latest events").count()).toBe(1);
@@ -121,7 +122,8 @@ test("a token source gets a generated secret, is edited, and is deleted", async 
   await clients.sources.updateSource({ source: { name: "sources/crm", description: "Changed meanwhile" } });
   await expectText(page, "Changed meanwhile");
   await button(page, "Save changes").click();
-  await expectText(page.getByRole("alert"), "ETAG_MISMATCH");
+  await expectText(page.getByRole("alert"), "Nothing was saved");
+  expect(await page.getByLabel("Description").inputValue()).toBe("Changed meanwhile");
   await button(page, "Cancel").click();
 
   await chooseAction(page, "Rotate secret…");

@@ -57,7 +57,7 @@ test("a new user sees why a request was rejected, corrects the secret, and watch
 
   await button(page, "Correct the secret…").click();
   await page.getByLabel("New secret", { exact: true }).fill("right");
-  await page.getByLabel("Keep accepting the old secret for").selectOption("0");
+  expect(await page.getByLabel("Keep accepting the old secret for").inputValue()).toBe("0");
   await review(page, "source-rotate");
   await button(page, "Rotate secret").click();
   await expectText(page, "Secret rotated.");

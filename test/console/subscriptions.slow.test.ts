@@ -263,7 +263,7 @@ describe("subscriptions", () => {
     await confirm(page, "billing-sync", "Delete subscription");
     await expect.poll(() => rows(page, "Subscriptions").count()).toBe(1);
     await page.goto(`${suite.weir.baseUrl}/console/${PATH}`);
-    await expectText(page.getByRole("alert"), "SUBSCRIPTION_NOT_FOUND");
+    await expectText(page.getByRole("alert"), "This subscription does not exist.");
     await screenshot(page, "subscription-failing");
   });
 });

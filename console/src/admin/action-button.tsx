@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query";
 import { type ComponentProps, type ReactNode, useState } from "react";
 
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
 import { toast } from "../ui/toast.tsx";
+import { useSubmit } from "../ui/use-submit.ts";
 
 interface ActionButtonProps<Result> extends Omit<
   ComponentProps<typeof Button>,
@@ -21,10 +21,9 @@ interface ActionButtonProps<Result> extends Omit<
 /** A button for an action that can be undone. A failure opens a dialog, so that it cannot be missed. */
 export function ActionButton<Result>({ run, done, warning, children, ...button }: ActionButtonProps<Result>) {
   const [isAsking, setAsking] = useState(false);
-  const { mutate, reset, error, isPending } = useMutation({
-    mutationFn: () => run(),
+  const { submit, reset, error, isPending } = useSubmit({
+    run: () => run().finally(() => setAsking(false)),
     onSuccess: (result) => toast(typeof done === "string" ? done : done(result)),
-    onSettled: () => setAsking(false),
   });
   const dismiss = (): void => setAsking(false);
   return (
@@ -32,7 +31,7 @@ export function ActionButton<Result>({ run, done, warning, children, ...button }
       <Button
         {...button}
         busy={isPending}
-        onClick={() => (warning === undefined ? mutate() : setAsking(true))}
+        onClick={() => (warning === undefined ? submit() : setAsking(true))}
       >
         {children}
       </Button>
@@ -43,7 +42,7 @@ export function ActionButton<Result>({ run, done, warning, children, ...button }
           footer={
             <>
               <Button onClick={dismiss}>Go back</Button>
-              <Button variant="primary" busy={isPending} onClick={() => mutate()}>
+              <Button variant="primary" busy={isPending} onClick={() => submit()}>
                 {children}
               </Button>
             </>

@@ -10,6 +10,7 @@ import { SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { transport } from "../api/client.ts";
+import { isNotFound } from "../api/errors.ts";
 
 /** Clients for actions. Reads use queries instead, so that they refresh. */
 export const api = {
@@ -36,14 +37,17 @@ export async function allPages<Page extends { readonly nextPageToken: string }>(
 
 /** The caller's own subscriptions, or those of the tenant `parent`. Only with `includeExpectations` may they lack a destination. */
 export async function listAllSubscriptions(
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
   query: { readonly parent?: string; readonly includeExpectations?: true } = {},
 ): Promise<readonly Subscription[]> {
   const pages = await allPages((paging) =>
-    api.subscriptions.listSubscriptions({ ...paging, ...query }, { signal }),
+    api.subscriptions.listSubscriptions({ ...paging, ...query }, signal && { signal }),
   );
   return pages.flatMap(({ subscriptions }) => subscriptions);
 }
 
-/** Query options for what an operator watches while it changes. */
-export const LIVE = { refetchInterval: 3000 } as const;
+/** Query options for what an operator watches while it changes, until it is deleted. */
+export const LIVE = {
+  refetchInterval: ({ state }: { readonly state: { readonly error: unknown } }) =>
+    isNotFound(state.error) ? false : 3000,
+} as const;

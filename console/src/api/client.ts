@@ -1,10 +1,10 @@
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
-import { MutationCache, QueryClient } from "@tanstack/react-query";
+import { MutationCache, QueryCache, QueryClient } from "@tanstack/react-query";
 
 import { createTransport } from "#sdk/rpc/transport.ts";
 import { expireSession, session } from "../auth/session.ts";
 import { API_URL } from "./environment.ts";
-import { limitDelayOf } from "./errors.ts";
+import { isNotFound, limitDelayOf } from "./errors.ts";
 
 const currentToken = (): string => session.get()?.token ?? "";
 const sdkTransport = createTransport({ baseUrl: API_URL, token: currentToken, timeoutMs: 30_000 });
@@ -31,6 +31,10 @@ const MAX_SILENT_WAIT_MS = 3000;
 
 /** The cache of all queries. Every successful mutation refreshes what is on screen. */
 export const queryClient: QueryClient = new QueryClient({
+  // A page must not go on showing what has been deleted, or offer actions on it.
+  queryCache: new QueryCache({
+    onError: (error, query) => isNotFound(error) && query.setState({ data: undefined }),
+  }),
   mutationCache: new MutationCache({ onSuccess: () => void queryClient.invalidateQueries() }),
   defaultOptions: {
     queries: {

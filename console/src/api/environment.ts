@@ -12,5 +12,8 @@ export function metaOf(name: string): string | undefined {
 /** "Weir" in the console, and the operator's name in the portal. */
 export const APP_NAME = metaOf("application-name") ?? "Weir";
 
+/** Whether this is the tenants' portal, and not the console. */
+export const IS_PORTAL = document.documentElement.classList.contains("portal");
+
 /** The nonce that a style element needs under the Content-Security-Policy. */
 export const CSP_NONCE = metaOf("csp-nonce") ?? "";

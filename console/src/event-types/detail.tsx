@@ -1,18 +1,15 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { useQuery as useCustomQuery } from "@tanstack/react-query";
 import { Braces, ListFilter, Pencil } from "lucide-react";
 import { useLocation } from "wouter";
 
-import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType, EventTypeService } from "#sdk/event-types.ts";
 import { SearchService, Summary } from "#sdk/index.ts";
-import { listAllSubscriptions } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
-import { idOf, Text, toIso } from "../admin/values.tsx";
-import { useMissingScope } from "../auth/session.ts";
+import { toIso } from "../admin/values.tsx";
+import { isNotFound } from "../api/errors.ts";
 import { and, equals } from "../filter/conditions.ts";
 import { plural } from "../lib/format.ts";
-import { href, setParams, useParams, useUrlState } from "../lib/url-state.ts";
+import { href, setParams, useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Chart } from "../ui/chart.tsx";
 import { CodeBlock } from "../ui/details.tsx";
@@ -20,38 +17,22 @@ import { EmptyState } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { severityChartData } from "../ui/severity.tsx";
-import { type Column, Table } from "../ui/table.tsx";
-import { TypeEditor } from "./editor.tsx";
 import { FieldTable } from "./field-table.tsx";
 import { TypeLabels } from "./labels.tsx";
-import { namesType } from "./named-types.ts";
+import { Receivers } from "./receivers.tsx";
 
 const SCHEMA_VIEWS = [
   { value: "", label: "Fields" },
   { value: "json", label: "JSON" },
 ];
 
-const SUBSCRIPTION_COLUMNS: readonly Column<Subscription>[] = [
-  { header: "Subscription", cell: ({ name }) => idOf(name) },
-  {
-    header: "Filter",
-    cell: ({ filter, expect }) => (
-      <Text className="mono muted">
-        {expect ? `${filter || "Every event"}, followed by ${expect.filter}` : filter}
-      </Text>
-    ),
-  },
-];
-
 const edit = (): void => setParams({ edit: "1" });
 
-/** One event type: its schema, example, volume and subscriptions, or its editor. */
+/** One event type: its schema, example, volume and subscriptions. */
 export function TypeDetail({ name }: { readonly name: string }) {
   const [, navigate] = useLocation();
-  const isEditing = useParams().has("edit");
   const query = useQuery(EventTypeService.method.getEventType, { name });
   const type = query.data?.eventType;
-  if (isEditing && type !== undefined && !query.isLoading) return <TypeEditor current={type} />;
   const actions = type && (
     <>
       <Button
@@ -65,12 +46,17 @@ export function TypeDetail({ name }: { readonly name: string }) {
       </Button>
     </>
   );
+  const describe = isNotFound(query.error) && (
+    <Button variant="primary" icon={Pencil} scope="types.write" onClick={edit}>
+      Describe it
+    </Button>
+  );
   return (
     <DetailPage
       title={type?.type ?? "Event type"}
       parent={{ label: "Event types", href: "/event-types" }}
       status={type && <TypeLabels type={type} />}
-      actions={actions}
+      actions={actions ?? describe}
     >
       <Loaded query={query}>{({ eventType }) => eventType && <Content type={eventType} />}</Loaded>
     </DetailPage>
@@ -90,7 +76,7 @@ function Content({ type }: { readonly type: EventType }) {
               <CodeBlock label="Example data" text={type.example} />
             </Panel>
           )}
-          <Subscriptions type={type.type} />
+          <Receivers type={type} />
         </div>
       </div>
     </>
@@ -140,36 +126,6 @@ function Volume({ type: { type, recentCount } }: { readonly type: EventType }) {
           <p className="muted">{missing[0]?.message ?? "No recent events."}</p>
         )
       }
-    </Panel>
-  );
-}
-
-function Subscriptions({ type }: { readonly type: string }) {
-  const missing = useMissingScope("subscriptions.read");
-  const query = useCustomQuery({
-    queryKey: ["all subscriptions"],
-    queryFn: ({ signal }) => listAllSubscriptions(signal, { includeExpectations: true }),
-    enabled: missing === undefined,
-  });
-  if (missing !== undefined) return null;
-  return (
-    <Panel flush title="Subscriptions" description="whose filter names this type" query={query}>
-      {(all) => (
-        <Table
-          label="Subscriptions"
-          columns={SUBSCRIPTION_COLUMNS}
-          rows={all.filter(({ filter, expect }) =>
-            [filter, expect?.filter ?? ""].some((each) => namesType(each, type)),
-          )}
-          rowKey={({ name }) => name}
-          rowHref={({ name }) => href("/subscriptions", { name })}
-          empty={
-            <p className="type-note muted">
-              None. A subscription with a broader filter may still get its events.
-            </p>
-          }
-        />
-      )}
     </Panel>
   );
 }

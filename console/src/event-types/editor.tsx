@@ -1,68 +1,128 @@
+import { create } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
-import { useMutation } from "@tanstack/react-query";
+import { useMutation, useQuery } from "@tanstack/react-query";
 import { ListChecks, WandSparkles } from "lucide-react";
-import { useState } from "react";
+import { useId, useState } from "react";
 import { useLocation } from "wouter";
 
+import { EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
 import { type CheckEventsResponse, type EventType, EventTypeService } from "#sdk/event-types.ts";
-import { ActionButton } from "../admin/action-button.tsx";
 import { EventName } from "../admin/values.tsx";
-import { queryClient, transport } from "../api/client.ts";
+import { transport } from "../api/client.ts";
 import { APP_URL } from "../api/environment.ts";
+import { unlessNotFound } from "../api/errors.ts";
 import { formatCount, plural } from "../lib/format.ts";
 import { href, setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
+import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Checkbox, TextArea } from "../ui/fields.tsx";
 import { FormError } from "../ui/form-error.tsx";
 import { Page } from "../ui/page.tsx";
-import { Panel } from "../ui/panel.tsx";
+import { Loaded, Panel } from "../ui/panel.tsx";
 import { toast } from "../ui/toast.tsx";
+import { UnsavedGuard } from "../ui/unsaved-guard.tsx";
+import { useEdit } from "../ui/use-edit.tsx";
+import { useSubmit } from "../ui/use-submit.ts";
 import { typeHref } from "./labels.tsx";
+import { findTenantReceivers, VisibilityChange } from "./receivers.tsx";
 
 const client = createClient(EventTypeService, transport);
 
 const close = (): void => setParams({ edit: undefined });
 
-/** Edits the description of a type. Saving fails if someone else has changed it since the editor opened. */
-export function TypeEditor({ current }: { readonly current: EventType }) {
-  const [, navigate] = useLocation();
-  const [draft, setDraft] = useState(current);
-  const change = (changes: Partial<EventType>): void => setDraft((before) => ({ ...before, ...changes }));
-  const { name, type, etag } = draft;
-  const save = useMutation({
-    mutationFn() {
-      const eventType = { ...draft, schema: draft.schema.trim() };
-      return client.updateEventType({ eventType, updateMask: { paths: ["*"] } });
+/** A type as it is stored. One that is unknown is blank, so that it can be described before its first event. */
+async function read(name: string): Promise<EventType> {
+  const found = await unlessNotFound(client.getEventType({ name }));
+  const type = decodeURIComponent(name.slice(name.indexOf("/") + 1));
+  return found?.eventType ?? create(EventTypeSchema, { name, type });
+}
+
+function draftOf({ description, schema, example, public: isPublic, deprecated }: EventType) {
+  return { description, schema, example, public: isPublic, deprecated };
+}
+
+/** Edits the description of a type. */
+export function TypeEditor({ name }: { readonly name: string }) {
+  const queryKey = ["original", name, useId()];
+  const query = useQuery({ queryKey, queryFn: () => read(name), staleTime: "static", gcTime: 0 });
+  if (query.data !== undefined) return <Form original={query.data} />;
+  return (
+    <Page title="Edit" parent={{ label: "Event types", href: "/event-types" }}>
+      <Loaded query={query}>{() => null}</Loaded>
+    </Page>
+  );
+}
+
+function Form(props: { readonly original: EventType }) {
+  const [original, setOriginal] = useState(props.original);
+  const { name, type } = original;
+  const [draft, setDraft] = useState(draftOf(original));
+  const [dialog, setDialog] = useState<"visibility" | "remove">();
+  const dismiss = (): void => setDialog(undefined);
+  const change = (changes: Partial<typeof draft>): void => setDraft((before) => ({ ...before, ...changes }));
+  const edit = useEdit({
+    values: draft,
+    valuesOf: draftOf,
+    read: () => read(name),
+    merge(changes, latest) {
+      change(changes);
+      setOriginal(latest);
     },
-    async onSuccess() {
-      // Otherwise the editor could be opened again on the old version.
-      await queryClient.invalidateQueries();
+  });
+  const save = useSubmit({
+    async run() {
+      const { etag } = await edit.readLatest();
+      const eventType = { ...draft, name, etag, schema: draft.schema.trim() };
+      return client.updateEventType({
+        eventType,
+        updateMask: { paths: Object.keys(draft) },
+        createOnly: etag === "",
+      });
+    },
+    onSuccess() {
       toast("Saved.");
       close();
     },
   });
   const actions = (
     <>
-      {etag !== "" && (
-        <ActionButton
-          run={() => client.deleteEventType({ name, etag }).then(() => navigate("/event-types"))}
-          done="The description was removed."
-          warning="This removes the description, schema, example and labels of the type. Its events stay."
-          scope="types.write"
-        >
+      {original.etag !== "" && (
+        <Button scope="types.write" onClick={() => setDialog("remove")}>
           Remove description
-        </ActionButton>
+        </Button>
       )}
       <Button onClick={close}>Cancel</Button>
-      <Button variant="primary" scope="types.write" busy={save.isPending} onClick={() => save.mutate()}>
+      <Button
+        variant="primary"
+        scope="types.write"
+        busy={save.isPending}
+        onClick={() => (draft.public === original.public ? save.submit() : setDialog("visibility"))}
+      >
         Save
       </Button>
     </>
   );
+  const visibility = draft.public ? "public" : "private";
   return (
     <Page title="Edit" parent={{ label: type, href: typeHref(type) }} actions={actions}>
       <FormError error={save.error} values={draft} />
+      {edit.conflicts}
+      {edit.isDirty && !save.isPending && !save.isSuccess && dialog !== "remove" && <UnsavedGuard />}
+      {dialog === "remove" && <RemoveDialog type={original} onClose={dismiss} />}
+      {dialog === "visibility" && (
+        <ConfirmDialog
+          title={`Make ${type} ${visibility}`}
+          plan={() => findTenantReceivers(type)}
+          phrase={visibility}
+          action={`Save and make ${visibility}`}
+          // A failure belongs next to the fields.
+          run={async () => save.submit()}
+          onClose={dismiss}
+        >
+          {(receivers) => <VisibilityChange isPublic={draft.public} receivers={receivers} />}
+        </ConfirmDialog>
+      )}
       <div className="admin-split">
         <SchemaEditor name={name} schema={draft.schema} onChange={(schema) => change({ schema })} />
         <Panel title="About">
@@ -81,7 +141,7 @@ export function TypeEditor({ current }: { readonly current: EventType }) {
             onChange={(example) => change({ example })}
           />
           <Checkbox
-            label="Public: meant for readers outside your organisation"
+            label="Public: tenants can read and receive it"
             checked={draft.public}
             onChange={(checked) => change({ public: checked })}
           />
@@ -93,6 +153,39 @@ export function TypeEditor({ current }: { readonly current: EventType }) {
         </Panel>
       </div>
     </Page>
+  );
+}
+
+function RemoveDialog({
+  type: { name, type },
+  onClose,
+}: {
+  readonly type: EventType;
+  readonly onClose: () => void;
+}) {
+  const [, navigate] = useLocation();
+  return (
+    <ConfirmDialog
+      title={`Remove the description of ${type}`}
+      description="This also removes its schema, example and labels, and cannot be undone. Its events stay."
+      plan={async () => {
+        const stored = await read(name);
+        return { stored, receivers: stored.public ? await findTenantReceivers(type) : [] };
+      }}
+      blocked={({ stored }) => (stored.etag === "" ? "The description has already been removed." : undefined)}
+      phrase="remove"
+      action="Remove description"
+      run={({ stored }) => client.deleteEventType({ name, etag: stored.etag })}
+      onSuccess={() => {
+        toast("The description was removed.");
+        navigate("/event-types");
+      }}
+      onClose={onClose}
+    >
+      {({ stored, receivers }) =>
+        stored.public && <VisibilityChange isPublic={false} receivers={receivers} />
+      }
+    </ConfirmDialog>
   );
 }
 

@@ -14,7 +14,9 @@ import { Segmented, TextField } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
+import { DescribeButton } from "./describe-button.tsx";
 import { TypeDetail } from "./detail.tsx";
+import { TypeEditor } from "./editor.tsx";
 import { typeHref, TypeLabels } from "./labels.tsx";
 
 const VIEWS = [
@@ -24,8 +26,10 @@ const VIEWS = [
 
 /** The event types, or the one that the URL names. */
 export default function EventTypesPage() {
-  const name = useParams().get("name") ?? "";
-  return name === "" ? <TypeList /> : <TypeDetail key={name} name={name} />;
+  const params = useParams();
+  const name = params.get("name") ?? "";
+  if (name === "") return <TypeList />;
+  return params.has("edit") ? <TypeEditor key={name} name={name} /> : <TypeDetail key={name} name={name} />;
 }
 
 function TypeList() {
@@ -37,7 +41,11 @@ function TypeList() {
     { placeholderData: keepPreviousData },
   );
   return (
-    <Page title="Event types" description="Every type in the stored events, and what its data holds.">
+    <Page
+      title="Event types"
+      description="Every type in the stored events, and what its data holds."
+      actions={<DescribeButton />}
+    >
       <div className="admin-toolbar">
         <form role="search" onSubmit={(event) => event.preventDefault()}>
           <TextField
@@ -70,7 +78,7 @@ function TypeList() {
                   icon={Shapes}
                   title={search + view === "" ? "No event types yet" : "No type matches"}
                 >
-                  A type appears here as soon as one of its events is stored.
+                  A type appears here as soon as one of its events is stored, or you describe it.
                 </EmptyState>
               }
             />

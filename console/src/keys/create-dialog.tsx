@@ -63,7 +63,8 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
       action="Create key"
       wide
       values={[id, description, scopes, days]}
-      disabled={id === "" || scopes.length === 0}
+      problem={id === "" ? "Enter an ID." : scopes.length === 0 ? "Choose at least one scope." : undefined}
+      ifCreated="Its secret cannot be shown again, so delete the key and create it again."
       run={create}
       onSuccess={(response) => setSecret(response.secret)}
       onClose={onClose}

@@ -78,7 +78,7 @@ function OnlyRejects({ source }: { readonly source: Source }) {
           ? "It rejects every event until it has the provider's secret."
           : health?.lastRejection?.likelyCause}
       </Notice>
-      {isRotating && <RotateDialog source={source} onClose={() => setRotating(false)} />}
+      {isRotating && <RotateDialog isCorrection source={source} onClose={() => setRotating(false)} />}
     </>
   );
 }

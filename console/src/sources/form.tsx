@@ -20,6 +20,7 @@ import { Notice } from "../ui/feedback.tsx";
 import { Checkbox, Select, TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
 import { toast } from "../ui/toast.tsx";
+import { useEdit } from "../ui/use-edit.tsx";
 import { SecretField } from "./secret.tsx";
 
 const PROVIDER_OPTIONS = [
@@ -96,7 +97,11 @@ export function CreateDialog({ onClose }: { readonly onClose: () => void }) {
       description="You get a URL to give to the provider."
       action="Create inbound webhook"
       values={[id, secret, draft]}
-      disabled={id === "" || scheme.provider === Provider.UNSPECIFIED}
+      problem={
+        id === "" || scheme.provider === Provider.UNSPECIFIED
+          ? "Enter an ID, and choose a provider."
+          : undefined
+      }
       run={() =>
         api.sources.createSource({
           sourceId: id,
@@ -140,9 +145,14 @@ export function CreateDialog({ onClose }: { readonly onClose: () => void }) {
 
 /** Changes a source. Without the scope events.write, only its description. */
 export function EditDialog({ source, onClose }: { readonly source: Source; readonly onClose: () => void }) {
-  // The form keeps the version that it opened with, so that its etag detects a concurrent change.
-  const [{ name, etag }] = useState(source);
+  const { name } = source;
   const [draft, setDraft] = useState(draftOf(source));
+  const edit = useEdit({
+    values: draft,
+    valuesOf: draftOf,
+    read: async () => (await api.sources.getSource({ name })).source!,
+    merge: (changes) => setDraft((current) => ({ ...current, ...changes })),
+  });
   const cannotPublish = useMissingScope("events.write");
   return (
     <FormDialog
@@ -150,9 +160,9 @@ export function EditDialog({ source, onClose }: { readonly source: Source; reado
       description="Changes apply to new requests within ten seconds."
       action="Save changes"
       values={draft}
-      run={() =>
+      run={async () =>
         api.sources.updateSource({
-          source: { ...readDraft(draft), name, etag },
+          source: { ...readDraft(draft), name, etag: (await edit.readLatest()).etag },
           idFromBodyHash: offersBodyHash(draft) && draft.idFromBodyHash,
           updateMask: { paths: [cannotPublish === undefined ? "*" : "description"] },
         })
@@ -169,6 +179,7 @@ export function EditDialog({ source, onClose }: { readonly source: Source; reado
       ) : (
         <Notice>{cannotPublish} You can change only the description.</Notice>
       )}
+      {edit.conflicts}
     </FormDialog>
   );
 }

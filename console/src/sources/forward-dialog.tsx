@@ -55,7 +55,11 @@ export function ForwardDialog({
       description="A new subscription sends each event from now on with its exact body, the provider's headers and a fresh signature, so your handler stays as it is."
       action="Create subscription"
       values={[id, url, handlerSecret, filter]}
-      disabled={id === "" || url.trim() === "" || handlerSecret.trim() === "" || problem !== undefined}
+      problem={
+        [id, url, handlerSecret].some((text) => text.trim() === "")
+          ? "Enter the handler's URL, its secret and an ID."
+          : problem?.message
+      }
       run={create}
       onSuccess={({ subscription }) => {
         toast("Subscription created. To forward earlier events too, use Recover.");

@@ -6,6 +6,7 @@ import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { warnOfSecret } from "#frontend/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
+import { randomSecret } from "../lib/secret.ts";
 import { Button, CopyButton } from "../ui/button.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/fields.tsx";
@@ -18,11 +19,6 @@ const OVERLAPS = [
   { value: "24", label: "24 hours" },
   { value: "168", label: "7 days" },
 ];
-
-/** In the form of Standard Webhooks, which the other schemes take as text. */
-function randomSecret(): string {
-  return `whsec_${btoa(String.fromCodePoint(...crypto.getRandomValues(new Uint8Array(24))))}`;
-}
 
 interface SecretFieldProps {
   readonly provider: number;
@@ -48,7 +44,7 @@ export function SecretField({ provider, ...props }: SecretFieldProps) {
     <>
       <TextField mono type="password" autoComplete="new-password" {...props} />
       <div className="row">
-        <Button size="small" onClick={() => props.onChange(randomSecret())}>
+        <Button size="small" onClick={() => props.onChange(randomSecret(24))}>
           Generate a secret
         </Button>
         {props.value !== "" && (
@@ -63,18 +59,25 @@ export function SecretField({ provider, ...props }: SecretFieldProps) {
   );
 }
 
+interface RotateDialogProps {
+  readonly source: Source;
+  /** The stored secret is wrong or missing, so by default it stops working at once. */
+  readonly isCorrection?: boolean;
+  readonly onClose: () => void;
+}
+
 /** Replaces a source's secret. */
-export function RotateDialog({ source, onClose }: { readonly source: Source; readonly onClose: () => void }) {
+export function RotateDialog({ source, isCorrection = false, onClose }: RotateDialogProps) {
   const { name, scheme } = source;
   const [secret, setSecret] = useState("");
-  const [hours, setHours] = useState("24");
+  const [hours, setHours] = useState(isCorrection ? "0" : "24");
   return (
     <FormDialog
       title={`Rotate the secret of ${idOf(name)}`}
       description="During the overlap, a request may be signed with either the old or the new secret."
       action="Rotate secret"
       values={[secret, hours]}
-      disabled={secret.trim() === ""}
+      problem={secret.trim() === "" ? "Enter the new secret." : undefined}
       run={() =>
         api.sources.rotateSourceSecret({
           name,
@@ -101,7 +104,7 @@ export function RotateDialog({ source, onClose }: { readonly source: Source; rea
         value={hours}
         onChange={setHours}
       />
-      {hours === "0" && (
+      {hours === "0" && !isCorrection && (
         <Notice tone="warning">Requests are rejected until the provider signs with the new secret.</Notice>
       )}
     </FormDialog>

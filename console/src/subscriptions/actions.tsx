@@ -23,6 +23,7 @@ import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
 import { formatUnfinished } from "./status.tsx";
+import { TenantNotice } from "./tenant-notice.tsx";
 import { TestButton } from "./test-button.tsx";
 
 const WRITE = "subscriptions.write";
@@ -100,7 +101,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
   return (
     <ConfirmDialog
       title={`Delete ${idOf(name)}`}
-      description="Its unfinished deliveries are cancelled, and any signing keys are lost. This cannot be undone."
+      description="It stops getting events, its unfinished deliveries are cancelled, and any signing keys are lost. This cannot be undone."
       plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
       phrase={idOf(name)}
       action="Delete subscription"
@@ -113,14 +114,17 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
     >
       {({ subscription }) =>
         subscription && (
-          <Details
-            items={[
-              isExpectation(subscription)
-                ? ["Expectation", <ExpectationText subscription={subscription} />]
-                : ["Destination", <code>{destinationOf(subscription).address}</code>],
-              ["Deliveries to cancel", <strong>{formatUnfinished(subscription)}</strong>],
-            ]}
-          />
+          <>
+            <TenantNotice name={name}>The endpoint disappears from its portal.</TenantNotice>
+            <Details
+              items={[
+                isExpectation(subscription)
+                  ? ["Expectation", <ExpectationText subscription={subscription} />]
+                  : ["Destination", <code>{destinationOf(subscription).address}</code>],
+                ["Deliveries to cancel", <strong>{formatUnfinished(subscription)}</strong>],
+              ]}
+            />
+          </>
         )
       }
     </ConfirmDialog>

@@ -18,6 +18,7 @@ import { Notice } from "../ui/feedback.tsx";
 import { Checkbox } from "../ui/fields.tsx";
 import { actionOf, cancelDeliveries, PlanSummary } from "./recovery.tsx";
 import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
+import { TenantNotice } from "./tenant-notice.tsx";
 
 interface CancelDialogProps {
   readonly subscription: Subscription;
@@ -74,6 +75,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
     >
       {({ counted, running }) => (
         <>
+          <TenantNotice name={name}>It does not get these events.</TenantNotice>
           <PlanSummary plan={counted} />
           {isActive && (running || !isEmpty(counted)) && (
             <Notice tone="neutral">

@@ -18,6 +18,7 @@ import {
   startingAt,
 } from "./recovery.tsx";
 import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
+import { TenantNotice } from "./tenant-notice.tsx";
 
 /** What a recovery can send. */
 export const MODES = [
@@ -116,6 +117,7 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
     >
       {(plan) => (
         <>
+          <TenantNotice name={name}>It gets these events, however old they are.</TenantNotice>
           <PlanSummary plan={plan} />
           {request.mode === RecoveryMode.UNDO_CANCEL && <Notice tone="neutral">{UNDO_SKIPS}</Notice>}
           {Boolean(plan.recovery?.counts?.replayed) && (

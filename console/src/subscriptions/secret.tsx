@@ -12,6 +12,7 @@ import { Select, TextField } from "../ui/fields.tsx";
 import { toast } from "../ui/toast.tsx";
 import { destinationOf, webhookOf } from "./destinations/kinds.ts";
 import { extraSchemeOf } from "./destinations/webhook-sender.tsx";
+import { TenantNotice } from "./tenant-notice.tsx";
 
 const OVERLAPS = [
   { value: "0", label: "Not at all (the key has leaked)" },
@@ -25,10 +26,12 @@ interface SecretDialogProps {
   readonly onDone: () => void;
   /** Says how to use the secret. */
   readonly help?: ReactNode;
+  /** Something else that the user must not miss. */
+  readonly note?: string | undefined;
 }
 
 /** Shows a new signing secret. */
-export function SecretDialog({ secret, onDone, help }: SecretDialogProps) {
+export function SecretDialog({ secret, onDone, help, note }: SecretDialogProps) {
   return (
     <ShownOnceDialog
       wide={help !== undefined}
@@ -38,6 +41,7 @@ export function SecretDialog({ secret, onDone, help }: SecretDialogProps) {
     >
       <CodeBlock label="Signing secret" text={secret} />
       <Notice tone="warning">It is shown only once. If you lose it, rotate the key.</Notice>
+      {note !== undefined && <Notice tone="warning">{note}</Notice>}
       {help}
     </ShownOnceDialog>
   );
@@ -61,7 +65,7 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
   return (
     <ConfirmDialog
       title={title}
-      description="During the overlap, requests are signed with both the old and the new key."
+      description="During the overlap, requests are signed with both the old and the new key. After it, a receiver that has only the old key rejects them."
       plan={() => api.subscriptions.getSubscription({ name })}
       phrase={phrase}
       action="Rotate key"
@@ -83,6 +87,7 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
     >
       {({ subscription }) => (
         <>
+          <TenantNotice name={name}>You must give it the new key yourself.</TenantNotice>
           <Details
             items={[["Endpoint", subscription && <code>{destinationOf(subscription).address}</code>]]}
           />

@@ -81,7 +81,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
   return (
     <ConfirmDialog
       title={`Delete ${tenantLabel(name)}`}
-      description="Its unfinished deliveries are cancelled. Its events stay. This cannot be undone."
+      description="Its subscriptions stop getting events, their signing keys are lost, and their unfinished deliveries are cancelled. Its tokens and portal links stop working. The tenant is not told. Its events stay. This cannot be undone."
       plan={() => api.tenants.deleteTenant({ name, dryRun: true })}
       phrase={tenantLabel(name)}
       action="Delete tenant"

@@ -1,9 +1,10 @@
 import { useState } from "react";
 
-import { type Tenant } from "#gen/weir/v1/tenant_pb.ts";
+import { type Tenant, TenantLimitsSchema } from "#gen/weir/v1/tenant_pb.ts";
 import { api } from "../admin/clients.ts";
 import { TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
+import { useEdit } from "../ui/use-edit.tsx";
 import { tenantLabel } from "./names.ts";
 
 /** Each limit of a tenant, with its label. */
@@ -19,47 +20,67 @@ export const LIMITS = [
 
 const LIMIT = /^\d{0,9}$/;
 
+type Texts = Readonly<Record<"displayName" | (typeof LIMITS)[number][0], string>>;
+
+function textsOf({ displayName, limits }: Tenant): Texts {
+  return {
+    displayName,
+    ...Object.fromEntries(LIMITS.map(([key]) => [key, String(limits?.[key] ?? "")])),
+  } as Texts;
+}
+
 /** Changes a tenant's display name and limits. */
 export function EditDialog({ tenant, onClose }: { readonly tenant: Tenant; readonly onClose: () => void }) {
-  const [displayName, setDisplayName] = useState(tenant.displayName);
-  const [texts, setTexts] = useState(() => LIMITS.map(([key]) => String(tenant.limits?.[key] ?? "")));
-  const limits = Object.fromEntries(
-    LIMITS.flatMap(([key], index) => (texts[index] === "" ? [] : [[key, Number(texts[index])]])),
-  );
+  const { name } = tenant;
+  const [texts, setTexts] = useState(() => textsOf(tenant));
+  const change = (changes: Partial<Texts>): void => setTexts((current) => ({ ...current, ...changes }));
+  const read = async (): Promise<Tenant> => (await api.tenants.getTenant({ name })).tenant!;
+  const edit = useEdit({ values: texts, valuesOf: textsOf, read, merge: change });
+  async function save(): Promise<void> {
+    const stored = textsOf(await edit.readLatest());
+    const changed = LIMITS.map(([key]) => key).filter((key) => texts[key] !== stored[key]);
+    // A tenant has no etag, so only what has changed is written.
+    const paths = changed.map((key) => `limits.${TenantLimitsSchema.field[key].name}`);
+    if (texts.displayName !== stored.displayName) paths.push("display_name");
+    if (paths.length === 0) return;
+    const limits = Object.fromEntries(
+      changed.flatMap((key) => (texts[key] ? [[key, Number(texts[key])]] : [])),
+    );
+    await api.tenants.updateTenant({
+      tenant: { name, displayName: texts.displayName, limits },
+      updateMask: { paths },
+    });
+  }
   return (
     <FormDialog
-      title={`Edit ${tenantLabel(tenant.name)}`}
+      title={`Edit ${tenantLabel(name)}`}
       description="Changes apply within a minute."
       action="Save changes"
-      values={[displayName, texts]}
-      disabled={!texts.every((text) => LIMIT.test(text))}
-      run={() =>
-        api.tenants.updateTenant({
-          tenant: { name: tenant.name, displayName, limits },
-          updateMask: { paths: ["*"] },
-        })
-      }
+      values={texts}
+      problem={LIMITS.every(([key]) => LIMIT.test(texts[key])) ? undefined : "Correct the marked fields."}
+      run={save}
       onSuccess={onClose}
       onClose={onClose}
     >
       <TextField
         label="Display name"
         hint="The portal shows it."
-        value={displayName}
-        onChange={setDisplayName}
+        value={texts.displayName}
+        onChange={(displayName) => change({ displayName })}
       />
       <div className="field-row">
-        {LIMITS.map(([key, label], index) => (
+        {LIMITS.map(([key, label]) => (
           <TextField
             key={key}
             label={label}
             placeholder="Default"
-            value={texts[index] ?? ""}
-            onChange={(text) => setTexts(texts.with(index, text.trim()))}
-            error={LIMIT.test(texts[index] ?? "") ? undefined : "Use a whole number."}
+            value={texts[key]}
+            onChange={(text) => change({ [key]: text.trim() })}
+            error={LIMIT.test(texts[key]) ? undefined : "Use a whole number."}
           />
         ))}
       </div>
+      {edit.conflicts}
     </FormDialog>
   );
 }

@@ -1,8 +1,8 @@
 import { Check, Copy, LoaderCircle, type LucideIcon } from "lucide-react";
-import { type ComponentProps, useEffect, useState } from "react";
+import { type ComponentProps, type MouseEvent, useEffect, useState } from "react";
 
 import { type Scope, useMissingScope } from "../auth/session.ts";
-import { copyText } from "./toast.tsx";
+import { copyText, toast } from "./toast.tsx";
 import { Tooltip } from "./tooltip.tsx";
 
 interface ButtonProps extends ComponentProps<"button"> {
@@ -19,13 +19,18 @@ interface ButtonProps extends ComponentProps<"button"> {
   readonly busy?: boolean;
 }
 
-/** A button. While disabled it stays focusable, so that keyboard users can read the reason. */
+/** A button. While disabled it stays focusable, and says why when it is focused or pressed. */
 export function Button(props: ButtonProps) {
   const { variant = "default", size = "default", icon, label, scope, disabledReason, ...rest } = props;
   const { busy = false, disabled = false, className = "", children, onClick, ...native } = rest;
   const reason = useMissingScope(scope) ?? disabledReason;
   const isDisabled = disabled || busy || reason !== undefined;
   const Icon = busy ? LoaderCircle : icon;
+  function refuse(event: MouseEvent): void {
+    event.preventDefault();
+    // A phone has no tooltips, and Enter in a field shows none.
+    if (reason !== undefined && !busy) toast(reason);
+  }
   return (
     <Tooltip text={reason ?? label}>
       <button
@@ -37,7 +42,7 @@ export function Button(props: ButtonProps) {
         className={`button button-${variant} ${className}`}
         data-size={size}
         data-icon-only={children === undefined || undefined}
-        onClick={isDisabled ? (event) => event.preventDefault() : onClick}
+        onClick={isDisabled ? refuse : onClick}
       >
         {Icon && <Icon className={busy ? "spin" : ""} />}
         {children}

@@ -1,4 +1,4 @@
-import { useMutation, useQuery } from "@tanstack/react-query";
+import { useQuery } from "@tanstack/react-query";
 import { type ReactNode, useId, useState } from "react";
 
 import { Button } from "./button.tsx";
@@ -6,6 +6,7 @@ import { Dialog } from "./dialog.tsx";
 import { ErrorNotice } from "./feedback.tsx";
 import { TextField } from "./fields.tsx";
 import { Loaded } from "./panel.tsx";
+import { useSubmit } from "./use-submit.ts";
 
 interface ConfirmDialogProps<Plan, Result> {
   readonly title: string;
@@ -41,17 +42,19 @@ export function ConfirmDialog<Plan, Result>(props: ConfirmDialogProps<Plan, Resu
     staleTime: "static",
     gcTime: 0,
   });
-  const mutation = useMutation({ mutationFn: props.run, onSuccess: props.onSuccess ?? onClose });
+  const mutation = useSubmit({ run: props.run, onSuccess: props.onSuccess ?? onClose });
   const { data } = query;
   const blocked = data === undefined ? "The plan has not loaded." : props.blocked?.(data.plan);
-  const reason = blocked ?? (typed.trim() === phrase ? undefined : `Type ${phrase} to confirm.`);
+  // A phone's keyboard capitalises the first letter.
+  const [given, wanted] = [typed.trim().toLowerCase(), phrase.toLowerCase()];
+  const reason = blocked ?? (given === wanted ? undefined : `Type ${phrase} to confirm.`);
   return (
     <Dialog
       title={title}
       description={description}
       wide={wide}
       onClose={() => mutation.isPending || onClose()}
-      onSubmit={() => data && reason === undefined && !mutation.isPending && mutation.mutate(data.plan)}
+      onSubmit={() => data && reason === undefined && mutation.submit(data.plan)}
       footer={
         <>
           <Button disabled={mutation.isPending} onClick={onClose}>
@@ -75,6 +78,7 @@ export function ConfirmDialog<Plan, Result>(props: ConfirmDialogProps<Plan, Resu
           mono
           value={typed}
           onChange={setTyped}
+          error={wanted.startsWith(given) ? undefined : `This is not “${phrase}”.`}
         />
       )}
       <ErrorNotice error={mutation.error} />

@@ -3,6 +3,7 @@ import { CircleAlert, CircleCheck, Inbox, Info, type LucideIcon, TriangleAlert }
 import { type ReactNode, useEffect, useState } from "react";
 
 import { weirErrorOf } from "#sdk/index.ts";
+import { IS_PORTAL } from "../api/environment.ts";
 import { limitDelayOf, messageOf } from "../api/errors.ts";
 import { formatDuration } from "../lib/format.ts";
 import { Button } from "./button.tsx";
@@ -47,7 +48,7 @@ export function Notice({ tone = "info", action, children }: NoticeProps) {
   );
 }
 
-/** The server's message and reason code for a failed call, and how long to wait after a limit. Renders nothing without an error. */
+/** Why a call failed, and how long to wait after a limit. Renders nothing without an error. */
 export function ErrorNotice({
   error,
   onRetry,
@@ -65,7 +66,10 @@ export function ErrorNotice({
   if (error === null || error === undefined) return null;
   // After the wait, the server's advice on when to retry is out of date.
   const message = waitedFor === error ? "A limit was reached." : messageOf(error);
-  const { code, reason, violations = [] } = weirErrorOf(error) ?? {};
+  const { code, reason, message: original } = weirErrorOf(error) ?? {};
+  // An operator can look up the server's own message by its code.
+  const showsReason = !IS_PORTAL && reason !== undefined && messageOf(error) === original;
+  const [first, ...further] = message.split("\n");
   // It does not count down, because a screen reader would read the alert again every second.
   const wait =
     delayMs === undefined || waitedFor === error
@@ -78,15 +82,11 @@ export function ErrorNotice({
   );
   return (
     <Notice tone="danger" action={retry}>
-      {message} {reason !== undefined && <span className="notice-code">{reason}</span>}
+      {first} {showsReason && <span className="notice-code">{reason}</span>}
       {delayMs !== undefined && <div>{wait ?? "You can try again now."}</div>}
-      {violations
-        .filter(({ description }) => !message.includes(description))
-        .map(({ field, description }, index) => (
-          <div key={index}>
-            <code>{field}</code>: {description}
-          </div>
-        ))}
+      {further.map((line, index) => (
+        <div key={index}>{line}</div>
+      ))}
     </Notice>
   );
 }

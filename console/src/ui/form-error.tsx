@@ -1,7 +1,7 @@
-import { replaceEqualDeep } from "@tanstack/react-query";
 import { useState } from "react";
 
 import { ErrorNotice } from "./feedback.tsx";
+import { isSame } from "./use-edit.tsx";
 
 /**
  * Returns a test of whether a form's values, or the part that `pick` returns, are as they were when the error arrived.
@@ -14,10 +14,7 @@ export function useIsUnedited<Values>(
   // Not the values that were submitted: an edit during the call would then hide its failure.
   const [failed, setFailed] = useState({ error, values });
   if (failed.error !== error) setFailed({ error, values });
-  return (pick = (all) => all) => {
-    const before = pick(failed.values);
-    return replaceEqualDeep(before, pick(values)) === before;
-  };
+  return (pick = (all) => all) => isSame(pick(failed.values), pick(values));
 }
 
 /** Why submitting a form failed, until one of its values is edited. */

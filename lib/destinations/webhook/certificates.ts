@@ -28,7 +28,7 @@ export function checkClientKey(key: string, certificate: string): string | undef
   if (key.length > MAX_PEM_BYTES || failureOf(() => createPrivateKey(key)) !== undefined)
     return "Give a private key in PEM, without a passphrase.";
   if (!new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key)))
-    return "The key does not belong to the first certificate in client_certificate.";
+    return "The key does not belong to the first certificate of the client.";
   const failure = failureOf(() => createSecureContext({ key, cert: certificate }));
   return failure && `TLS cannot use this key and certificate: ${failure}`;
 }

@@ -104,6 +104,7 @@ export async function openPage(
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(`Uncaught error: ${error.message}`));
   page.on("dialog", (dialog) => {
+    if (dialog.type() === "beforeunload") return void dialog.accept();
     problems.push(`Script ran: ${dialog.message()}`);
     void dialog.dismiss();
   });

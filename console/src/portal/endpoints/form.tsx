@@ -1,8 +1,7 @@
-import { useQuery } from "@connectrpc/connect-query";
 import { use, useState } from "react";
 import { Link, useLocation } from "wouter";
 
-import { type Subscription, SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { type Subscription, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
 import { typesNamedIn } from "#frontend/event-types/unknown-types.ts";
 import { Choices } from "../../admin/plan.tsx";
@@ -15,13 +14,14 @@ import { CredentialFields } from "../../subscriptions/destinations/webhook-crede
 import { type Draft, draftOf } from "../../subscriptions/destinations/draft.ts";
 import { useDebounced } from "../../lib/use-debounced.ts";
 import { SaveWarnings } from "../../subscriptions/form/save-warnings.tsx";
-import { useSubscriptionForm } from "../../subscriptions/form/use-form.ts";
+import { useOriginal, useSubscriptionForm } from "../../subscriptions/form/use-form.ts";
 import { SecretDialog } from "../../subscriptions/secret.tsx";
 import { Button } from "../../ui/button.tsx";
 import { ErrorNotice, Notice } from "../../ui/feedback.tsx";
 import { TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
+import { UnsavedGuard } from "../../ui/unsaved-guard.tsx";
 import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
 import { RequestView, withExamples } from "../request.tsx";
@@ -50,9 +50,8 @@ export default function EndpointFormPage() {
   const params = useParams();
   const name = params.get("name") ?? "";
   const catalogue = useCatalogue();
-  const stored = useQuery(SubscriptionService.method.getSubscription, { name }, { enabled: name !== "" });
-  // A cached version could be out of date, and saving it would then fail on its etag.
-  const original = stored.isFetchedAfterMount ? stored.data?.subscription : undefined;
+  const stored = useOriginal(name);
+  const original = stored.data;
   const parent = {
     label: original ? endpointLabel(original) : "Endpoints",
     href: original ? endpointHref(name) : "/",
@@ -73,8 +72,7 @@ interface FormProps {
   readonly back: string;
 }
 
-function Form({ types, type, back, ...props }: FormProps) {
-  const [original] = useState(props.original);
+function Form({ types, type, back, original }: FormProps) {
   const { format: defaultFormat } = use(AccountContext).defaults;
   const [draft, setDraft] = useState(() =>
     original ? draftOf(original) : { ...newDraft(), ...presetOf("server", defaultFormat) },
@@ -106,7 +104,14 @@ function Form({ types, type, back, ...props }: FormProps) {
   const form = useSubscriptionForm({
     original,
     draft: { ...draft, filter: filterOf(patterns, condition) },
-    setDraft,
+    draftOf(stored) {
+      const selection = selectionOf(stored.filter);
+      return { ...draftOf(stored), filter: filterOf(selection.patterns, selection.condition) };
+    },
+    change(changes) {
+      setDraft((current) => ({ ...current, ...changes }));
+      if (changes.filter !== undefined) setSelection(selectionOf(changes.filter));
+    },
     paths: ["description", "filter", draft.kind],
     problems,
     // Chat tools do not verify signatures.
@@ -201,7 +206,9 @@ function Form({ types, type, back, ...props }: FormProps) {
             None of our event types matches {text}.
           </Notice>
         ))}
-        <ErrorNotice error={messages.length > 0 ? messages.join(" ") : form.error} />
+        <ErrorNotice error={messages.length > 0 ? messages.join("\n") : form.error} />
+        {form.conflicts}
+        {form.isUnsaved && <UnsavedGuard />}
         <SaveWarnings warnings={form.warnings} />
         <div className="row">
           <Button type="submit" variant="primary" busy={form.isSaving}>
@@ -222,7 +229,12 @@ function Form({ types, type, back, ...props }: FormProps) {
         </Panel>
       )}
       {saved?.newSecret && (
-        <SecretDialog secret={saved.newSecret} help={<VerifyCode />} onDone={() => open(saved.name)} />
+        <SecretDialog
+          secret={saved.newSecret}
+          note={saved.note}
+          help={<VerifyCode />}
+          onDone={() => open(saved.name)}
+        />
       )}
     </div>
   );

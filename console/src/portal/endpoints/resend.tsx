@@ -178,15 +178,20 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
   }
   const { sends, none } = WORDS[mode];
   const verb = mode === "FAILED" ? "resend" : "send";
+  function findProblem(): string | undefined {
+    if (plan.data === undefined) return "The events have not been counted yet.";
+    if (!hasWork && waiting === 0n) return "There is nothing to send.";
+    return needsRepeats(plan.data) && !allowRepeats
+      ? "Accept the repeats, or choose a later start."
+      : undefined;
+  }
   return (
     <FormDialog
       title={TITLE}
       description="An event keeps its webhook-id, so your endpoint can skip the events that it already has."
       action="Send"
       values={[]}
-      disabled={
-        plan.data === undefined || (!hasWork && waiting === 0n) || (needsRepeats(plan.data) && !allowRepeats)
-      }
+      problem={findProblem()}
       run={send}
       onSuccess={onClose}
       onBack={onBack}

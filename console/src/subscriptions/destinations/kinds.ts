@@ -1,4 +1,5 @@
 import { type Subscription, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
+import { fieldLabel } from "../../api/errors.ts";
 import { type DestinationKind } from "./destination-kind.ts";
 import { PULL } from "./pull.tsx";
 import { SQS } from "./sqs.tsx";
@@ -27,7 +28,7 @@ export function destinationOf({ destination }: Subscription) {
     address: kind?.address(message) ?? "",
     addressInPortal: kind?.addressInPortal(message) ?? "",
     /** The credentials that a change of origin erased, or "" if there are none. */
-    missingCredentials: kind?.missingCredentials(message).join(", ") ?? "",
+    missingCredentials: kind?.missingCredentials(message).map(fieldLabel).join(", ") ?? "",
     details: () => kind?.details(message) ?? [],
   };
 }

@@ -1,10 +1,9 @@
 import "../../admin/admin.css";
 
-import { useQuery } from "@connectrpc/connect-query";
 import { useId, useState } from "react";
 import { Link, useLocation } from "wouter";
 
-import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { tenantIdIn } from "#sdk/index.ts";
 import { TimeField } from "../../admin/plan.tsx";
 import { idOf } from "../../admin/values.tsx";
@@ -16,6 +15,7 @@ import { ErrorNotice } from "../../ui/feedback.tsx";
 import { Segmented, TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
+import { UnsavedGuard } from "../../ui/unsaved-guard.tsx";
 import { type Kind, KINDS } from "../destinations/kinds.ts";
 import { type Draft, draftOf, type FieldsProps } from "../destinations/draft.ts";
 import { BacklogStays } from "./backlog-stays.tsx";
@@ -26,7 +26,7 @@ import { RetryFields } from "./retry.tsx";
 import { SaveWarnings } from "./save-warnings.tsx";
 import { FilterWarnings } from "./filter-warnings.tsx";
 import { UnorderedSources } from "./unordered-sources.tsx";
-import { useSubscriptionForm, type WritableField } from "./use-form.ts";
+import { useOriginal, useSubscriptionForm, type WritableField } from "./use-form.ts";
 import { SecretDialog } from "../secret.tsx";
 
 const CHOICES: readonly { value: Kind | "none"; label: string }[] = [
@@ -42,20 +42,19 @@ export default function SubscriptionForm({
   readonly name: string;
   readonly filter: string;
 }) {
-  // The form keeps the version that it opened with, so that its etag detects a concurrent change.
-  const query = useQuery(SubscriptionService.method.getSubscription, { name }, { enabled: name !== "" });
+  const query = useOriginal(name);
   if (name === "") return <Form initial={{ ...draftOf(), filter }} />;
-  const subscription = query.isFetchedAfterMount ? query.data?.subscription : undefined;
+  const subscription = query.data;
   if (subscription !== undefined) return <Form original={subscription} initial={draftOf(subscription)} />;
   return (
     <Page title="Edit" parent={{ label: idOf(name), href: href("/subscriptions", { name }) }}>
-      <Loaded query={{ data: undefined, error: query.error, refetch: query.refetch }}>{() => null}</Loaded>
+      <Loaded query={query}>{() => null}</Loaded>
     </Page>
   );
 }
 
 function Form(props: { readonly initial: Draft; readonly original?: Subscription }) {
-  const [original] = useState(props.original);
+  const { original } = props;
   const [draft, setDraft] = useState(props.initial);
   const [, navigate] = useLocation();
   const formId = useId();
@@ -74,14 +73,16 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
     expectEvery: "expect_every",
     expect: original?.expect && ["expect.filter", "expect.within", "expect.match"],
   };
-  const { fields, problems, violations, error, warnings, isSaving, saved, onSubmit } = useSubscriptionForm({
+  const form = useSubscriptionForm({
     original,
     draft,
-    setDraft,
+    draftOf,
+    change: (changes) => setDraft((current) => ({ ...current, ...changes })),
     paths: Object.values(paths).flatMap((path) => path ?? []),
     done: "Subscription saved.",
     onSaved: open,
   });
+  const { fields, problems, violations, error, warnings, isSaving, saved, onSubmit } = form;
   return (
     <Page
       title={original ? "Edit" : "New subscription"}
@@ -106,19 +107,25 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
     >
       <ErrorNotice
         error={
-          problems.length > 0 ? "Correct the marked fields below." : (error ?? (violations.join(" ") || null))
+          problems.length > 0
+            ? "Correct the marked fields below."
+            : (error ?? (violations.join("\n") || null))
         }
       />
+      {form.conflicts}
+      {form.isUnsaved && <UnsavedGuard />}
       <SaveWarnings warnings={warnings} />
       <div className="admin-split">
         <form id={formId} className="stack" onSubmit={onSubmit}>
-          <EventFields {...fields} original={original} tenant={tenant} />
+          <EventFields {...fields} original={form.original} tenant={tenant} />
           {(fields.isNew || draft.hasDestination) && <DestinationFields {...fields} />}
           {tenant === undefined && <ExpectationFields {...fields} />}
         </form>
         <Preview draft={draft} tenant={tenant} />
       </div>
-      {saved?.newSecret && <SecretDialog secret={saved.newSecret} onDone={() => open(saved.name)} />}
+      {saved?.newSecret && (
+        <SecretDialog secret={saved.newSecret} note={saved.note} onDone={() => open(saved.name)} />
+      )}
     </Page>
   );
 }

@@ -1,17 +1,21 @@
-import { useMutation } from "@tanstack/react-query";
-import { type SyntheticEvent, useState } from "react";
+import { useQuery } from "@tanstack/react-query";
+import { type SyntheticEvent, useId, useState } from "react";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { tenantIdIn, weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { fromTimeInput } from "../../admin/plan.tsx";
+import { describeViolation } from "../../api/errors.ts";
 import { useIsUnedited } from "../../ui/form-error.tsx";
 import { toast } from "../../ui/toast.tsx";
+import { useEdit } from "../../ui/use-edit.tsx";
+import { useSubmit } from "../../ui/use-submit.ts";
 import { type Draft, type FieldsProps } from "../destinations/draft.ts";
 import { KINDS, webhookOf } from "../destinations/kinds.ts";
 import { createParser } from "../destinations/values.ts";
 import { readExpectations } from "./expectations.tsx";
 import { readRetry } from "./retry.tsx";
+import { type Saved, useCreate } from "./use-create.ts";
 
 type ServerField =
   | "name"
@@ -30,7 +34,8 @@ interface FormOptions {
   /** The subscription to update. Without it, one is created. */
   readonly original: Subscription | undefined;
   readonly draft: Draft;
-  readonly setDraft: (update: (current: Draft) => Draft) => void;
+  readonly draftOf: (stored: Subscription) => Draft;
+  readonly change: (changes: Partial<Draft>) => void;
   /** The fields that an update writes. */
   readonly paths: string[];
   /** What the page itself found wrong, by field path. */
@@ -43,9 +48,35 @@ interface FormOptions {
   readonly onSaved: (name: string) => void;
 }
 
+async function read(name: string): Promise<Subscription> {
+  return (await api.subscriptions.getSubscription({ name })).subscription!;
+}
+
+/** Reads the subscription to edit, if there is a name. It is read once, so that its form outlives its deletion. */
+export function useOriginal(name: string) {
+  const queryKey = ["original", name, useId()];
+  return useQuery({
+    queryKey,
+    queryFn: () => read(name),
+    enabled: name !== "",
+    staleTime: "static",
+    gcTime: 0,
+  });
+}
+
 /** Checks and saves a subscription, for the console's form and the portal's. */
 export function useSubscriptionForm(options: FormOptions) {
-  const { original, draft, setDraft, paths, needsSecret = true } = options;
+  const { draft, change, paths, needsSecret = true } = options;
+  const [original, setOriginal] = useState(options.original);
+  const edit = useEdit({
+    values: draft,
+    valuesOf: options.draftOf,
+    read: () => read(original!.name),
+    merge(changes, latest) {
+      change(changes);
+      setOriginal(latest);
+    },
+  });
   const [isChecked, setChecked] = useState(false);
   const { subscription, secret, startTime, problems: unreadable } = readDraft(draft);
   const problems = new Map([...unreadable, ...(options.problems ?? [])]);
@@ -55,19 +86,15 @@ export function useSubscriptionForm(options: FormOptions) {
     setWarnings(found);
     return found.some((warning) => !warnings.includes(warning));
   }
-  const save = useMutation({
-    gcTime: 0,
-    async mutationFn(): Promise<{ name: string; newSecret: string } | undefined> {
+  const create = useCreate((found) => !showWarnings(found));
+  const save = useSubmit({
+    async run(): Promise<Saved | undefined> {
       if (original === undefined) {
-        const request = { subscriptionId: draft.id, subscription, secret, startTime };
-        const validated = await api.subscriptions.createSubscription({ ...request, validateOnly: true });
-        if (showWarnings(validated.warnings)) return undefined;
-        const created = await api.subscriptions.createSubscription(request);
-        const newSecret = needsSecret && secret === "" ? created.secret : "";
-        return { name: created.subscription?.name ?? "", newSecret };
+        const created = await create({ subscriptionId: draft.id, subscription, secret, startTime });
+        return created && { ...created, newSecret: needsSecret ? created.newSecret : "" };
       }
       const update = {
-        subscription: { ...subscription, name: original.name, etag: original.etag },
+        subscription: { ...subscription, name: original.name, etag: (await edit.readLatest()).etag },
         updateMask: { paths },
       };
       // The update itself reports any error.
@@ -78,7 +105,7 @@ export function useSubscriptionForm(options: FormOptions) {
     },
     onSuccess(saved) {
       if (saved?.newSecret !== "") return;
-      toast(options.done);
+      toast(saved.note ?? options.done);
       options.onSaved(saved.name);
     },
   });
@@ -87,14 +114,14 @@ export function useSubscriptionForm(options: FormOptions) {
   const values = { ...common, [draft.kind]: destination.value, subscriptionId: draft.id, secret, startTime };
   const isUnedited = useIsUnedited(save.error, values);
   const violations = (weirErrorOf(save.error)?.violations ?? [])
-    .map(({ field, description }) => ({ path: field.replace(/^subscription\./, ""), description }))
+    .map(({ field, description }) => ({ field, path: field.replace(/^subscription\./, ""), description }))
     .filter(({ path }) => isUnedited((all) => valueAt(all, path)));
   const fields: FieldsProps = {
     draft,
     isNew: original === undefined,
     isForTenant: original !== undefined && tenantIdIn(original.name) !== undefined,
     stored: webhookOf(original),
-    change: (changes) => setDraft((current) => ({ ...current, ...changes })),
+    change,
     errorAt: (path) =>
       (isChecked ? problems.get(path) : undefined) ??
       violations.find((each) => isWithin(each.path, path))?.description,
@@ -104,17 +131,22 @@ export function useSubscriptionForm(options: FormOptions) {
     /** What keeps the form from being sent, once the user has tried. */
     problems: isChecked ? [...problems.values()] : [],
     /** What the server found wrong with the fields that have not been edited since. */
-    violations: violations.map(({ description }) => description),
+    violations: violations.map(describeViolation),
     /** Why saving failed, until any field is edited. */
     error: isUnedited() ? save.error : null,
     /** What the server warns of. Submitting again saves the subscription anyway. */
     warnings: save.data === undefined ? warnings : [],
+    /** The stored version that the form builds on. */
+    original,
+    conflicts: edit.conflicts,
+    /** Whether leaving the page would lose something. */
+    isUnsaved: edit.isDirty && !save.isPending && save.data === undefined,
     isSaving: save.isPending,
     saved: save.data,
     onSubmit: (event: SyntheticEvent): void => {
       event.preventDefault();
       setChecked(problems.size > 0);
-      if (problems.size === 0 && !save.isPending) save.mutate();
+      if (problems.size === 0) save.submit();
     },
   };
 }

@@ -1,0 +1,48 @@
+import { useEffect, useRef, useState } from "react";
+import { navigate } from "wouter/use-browser-location";
+
+import { Button } from "./button.tsx";
+import { Dialog } from "./dialog.tsx";
+
+/** While it is rendered, asks before the user leaves the page. A browser without the Navigation API asks only on unloading. */
+export function UnsavedGuard() {
+  const [attempt, setAttempt] = useState<NavigateEvent>();
+  const isDiscarded = useRef(false);
+  useEffect(() => {
+    const listeners = new AbortController();
+    const { signal } = listeners;
+    addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
+    const ask = (event: NavigateEvent): void => {
+      const { sameDocument, url } = event.destination;
+      const staysOnPage = url.split("#")[0] === location.href.split("#")[0];
+      if (isDiscarded.current || !event.cancelable || !sameDocument || staysOnPage) return;
+      event.preventDefault();
+      setAttempt(event);
+    };
+    if ("navigation" in globalThis) navigation.addEventListener("navigate", ask, { signal });
+    return () => listeners.abort();
+  }, []);
+  if (attempt === undefined) return null;
+  const stay = (): void => setAttempt(undefined);
+  const leave = (): void => {
+    isDiscarded.current = true;
+    if (attempt.navigationType === "traverse") navigation.traverseTo(attempt.destination.key);
+    else navigate(attempt.destination.url);
+  };
+  return (
+    <Dialog
+      title="Leave without saving?"
+      onClose={stay}
+      footer={
+        <>
+          <Button onClick={stay}>Keep editing</Button>
+          <Button variant="danger" onClick={leave}>
+            Discard changes
+          </Button>
+        </>
+      }
+    >
+      <p>What you have changed in this form will be lost.</p>
+    </Dialog>
+  );
+}
