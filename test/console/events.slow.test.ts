@@ -155,6 +155,7 @@ describe("the Events page", () => {
       "-5.75",
       expect.stringContaining('{"celsius":-5.75}'),
     ]);
+    expect(await oldestOfRoof.locator("th").textContent()).toMatch(/^[\d-]{10} \d\d:00 \+0[12]:00 · roof$/);
     await screenshot(page, "stats-chart");
     await expectAccessible(page);
     await page.setViewportSize({ width: 390, height: 844 });

@@ -39,22 +39,22 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
   const { groups } = stats;
   const measures = measuresOf(query);
   const formats = measures.map((measure) => createMeasureFormat(measure, groups));
-  const sizeOf = (group: StatsGroup): number =>
-    Math.min(Math.abs(Number(group.sum ?? group.count)), Number.MAX_VALUE);
+  const valueOf = (group: StatsGroup): number => Number(group[measures[0] ?? "count"] ?? 0);
+  const sizeOf = (group: StatsGroup): number => Math.min(Math.abs(valueOf(group)), Number.MAX_VALUE);
   const largest = Math.max(...groups.map(sizeOf)) || 1;
   const rows = groups.slice(0, shown).map((group) => (
     <tr key={JSON.stringify(group.key)}>
       <th scope="row">
         {group.filter === undefined ? (
-          <GroupName group={group} />
+          <GroupName group={group} by={by} />
         ) : (
           <Link href={href("/events", { ...others, filter: and(filter, group.filter) })}>
-            <GroupName group={group} />
+            <GroupName group={group} by={by} />
           </Link>
         )}
         <span
           className="stats-bar"
-          data-negative={group.sum?.startsWith("-") || undefined}
+          data-negative={valueOf(group) < 0 || undefined}
           style={{ width: `${100 * (sizeOf(group) / largest)}%` }}
         />
       </th>
@@ -116,7 +116,11 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
   );
 }
 
-function GroupName({ group: { key } }: { readonly group: StatsGroup }) {
+function GroupName({ group, by }: { readonly group: StatsGroup; readonly by: readonly string[] }) {
+  // The offset stays, because it tells a repeated hour from the first.
+  const key = group.key.map((value, level) =>
+    by[level] === "minute" || by[level] === "hour" ? value!.replace(/T(\d\d:\d\d):00Z?/, " $1 ").trim() : value,
+  );
   return (
     <span className="stats-name">
       {key.length === 0 && "All events"}
