@@ -10,7 +10,7 @@ import { toDuration } from "../rpc/mappers.ts";
 /** Measures how a subscription's backlog moves. Returns undefined if it has none, or if that cannot be known. */
 export async function readTrend(
   database: Database,
-  { subscription: { key, destination, state }, backlog }: SubscriptionView,
+  { subscription: { key, destination, state }, backlog, isBacklogCapped }: SubscriptionView,
   signal: AbortSignal,
 ): Promise<BacklogTrend | undefined> {
   // Nothing counts the deliveries that coalescing or a follow-up removes.
@@ -21,7 +21,7 @@ export async function readTrend(
   const { hasWork, ...rates } = measured;
   // The last minute's rate does not go on during a pause, or if all that is left waits for a retry.
   const goesOn = state === "ACTIVE" && hasWork === true;
-  const { timeLeftMs, ...trend } = trendOf(backlog, rates);
+  const { timeLeftMs, ...trend } = trendOf(backlog, rates, isBacklogCapped);
   return create(BacklogTrendSchema, {
     ...trend,
     timeLeft: timeLeftMs === undefined || !goesOn ? undefined : toDuration(timeLeftMs),

@@ -13,12 +13,13 @@ export interface BacklogTrend extends BacklogRates {
 /** A busy subscription always has a few deliveries under way, and its two rates are never exactly equal. */
 const STEADY_WITHIN = 0.05;
 
-/** Says which way a backlog of this size moves, and how long it lasts. */
-export function trendOf(backlog: number, rates: BacklogRates): BacklogTrend {
+/** Says which way a backlog of this size moves, and how long it lasts. With `isCapped`, the backlog is larger. */
+export function trendOf(backlog: number, rates: BacklogRates, isCapped = false): BacklogTrend {
   const difference = rates.addedPerSecond - rates.finishedPerSecond;
   const isSteady =
     Math.abs(difference) <= STEADY_WITHIN * Math.max(rates.addedPerSecond, rates.finishedPerSecond);
-  const growthPerSecond = isSteady ? 0 : difference;
+  // The rates may come from a few seconds, and in the last minute a backlog cannot have grown by more than its size.
+  const growthPerSecond = isSteady ? 0 : Math.min(difference, isCapped ? Infinity : backlog / 60);
   const timeLeftMs = growthPerSecond < 0 ? Math.ceil(backlog / -growthPerSecond) * 1_000 : undefined;
   return { ...rates, growthPerSecond, timeLeftMs };
 }

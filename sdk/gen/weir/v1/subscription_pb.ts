@@ -1033,7 +1033,7 @@ export type BacklogTrend = Message<"weir.v1.BacklogTrend"> & {
 
   /**
    * By how many deliveries the backlog grows each second. Negative if the backlog shrinks, and 0 if the two rates are
-   * within 5 % of each other.
+   * within 5 % of each other. A minute of this growth is never more than the backlog, unless backlog_capped is set.
    *
    * @generated from field: double growth_per_second = 3;
    */
