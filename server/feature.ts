@@ -24,6 +24,8 @@ export interface FeatureParts {
   readonly note?: () => string | undefined;
   /** Wraps the router on which the RPC services of all features are registered. */
   readonly wrapRouter?: (router: ConnectRouter) => ConnectRouter;
+  /** Is told of each RPC that is rejected because its token lacks the method's scope. */
+  readonly onScopeMissing?: (method: DescMethod, principal: string) => void;
   /** Serves one of its services without connect-node where possible. Meant for ingest, where the saving matters. */
   readonly fastPath?: FastPath;
   /** Streaming methods that finish by themselves on `streamsEnd`. All other streams are aborted then. */

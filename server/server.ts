@@ -101,6 +101,7 @@ export async function createServer(
       if (!tenantsOnly) addReflection(router);
     },
     onAuthorized: createSupervise({ ...context, operators, limiter: tenantLimiter }),
+    onScopeMissing: (method, principal) => parts.forEach((part) => part.onScopeMissing?.(method, principal)),
     tenantsOnly,
     fastPaths: parts.flatMap((part) => part.fastPath ?? []),
     readLimitBytes: http.readLimitBytes,

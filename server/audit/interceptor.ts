@@ -141,7 +141,8 @@ export function entryName(id: bigint): string {
   return `auditEntries/${id}`;
 }
 
-function isAudited(method: DescMethod): boolean {
+/** Whether calls of this method get an audit entry. */
+export function isAudited(method: DescMethod): boolean {
   // Reading erasures needs the same scope as starting one.
   if (method.idempotency === MethodOptions_IdempotencyLevel.NO_SIDE_EFFECTS) return false;
   // It is called for every page view, and allows only reads that its caller could make without an entry.

@@ -12,8 +12,11 @@ export function createAuditService(server: AdminContext): ServiceImpl<typeof Aud
   const { adminDatabase: database, adminLimiter: withPermit } = server;
   return {
     async listAuditEntries(request, context) {
-      const { after, limit, toPage } = readPage(request, rowTokens("audit entries, id desc"));
-      const rows = await withPermit(context, () => listEntries(database, { before: after?.id, limit }));
+      const { principal } = request;
+      const { after, limit, toPage } = readPage(request, rowTokens("audit entries, id desc", principal));
+      const rows = await withPermit(context, () =>
+        listEntries(database, { before: after?.id, limit, principal }),
+      );
       const { items, nextPageToken } = toPage(rows, ({ time, id }) => ({ time, id }));
       return { auditEntries: items.map(toEntryMessage), nextPageToken };
     },

@@ -94,6 +94,7 @@ export type Authorize = (
   header: string | null | undefined,
   access: Access,
   exceptions?: Exceptions,
+  onScopeMissing?: (principal: string) => void,
 ) => Promise<AnyCaller>;
 
 const VIEWER_DENIED: Failure = {
@@ -120,7 +121,7 @@ export function createAuthorize(authenticate: Authenticate<AnyCaller>): Authoriz
     }
   }
 
-  return async (header, access, exceptions = {}) => {
+  return async (header, access, exceptions = {}, onScopeMissing) => {
     if (access === "open") return ANONYMOUS;
     const { tenants, viewers, anyKey, narrowScope, otherScopes, inOutage } = exceptions;
     const caller = await (inOutage ? authenticateInOutage : authenticate)(header, access);
@@ -132,8 +133,10 @@ export function createAuthorize(authenticate: Authenticate<AnyCaller>): Authoriz
       !includesScope(caller.scopes, access) &&
       !(narrowScope && hasOnlyNarrow(caller.scopes, access)) &&
       !otherScopes?.some((scope) => includesScope(caller.scopes, scope))
-    )
+    ) {
+      onScopeMissing?.(caller.principal);
       throw scopeMissing(caller, access, otherScopes);
+    }
     return caller;
   };
 }

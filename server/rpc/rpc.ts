@@ -41,6 +41,8 @@ export interface RpcOptions {
    * away, and may abort it later. For a tenant or viewer, it returns the step to take once the request has arrived.
    */
   readonly onAuthorized?: (authorized: AuthorizedCall) => Admit | undefined;
+  /** Runs for each call whose token lacks the method's scope, except the short ones of a fast path. */
+  readonly onScopeMissing?: (method: DescMethod, principal: string) => void;
   /** Whether the server has no calls of the operator, for whom some streams are otherwise kept free. */
   readonly tenantsOnly?: boolean;
   readonly mapError: ErrorMapper;
@@ -129,7 +131,9 @@ export function createRpc(options: RpcOptions): Rpc {
       const needed = access.get(method);
       if (needed === undefined) throw new Error("The method was registered after startup");
       const header = context.requestHeader.get("authorization");
-      const authorizing = options.authorize(header, needed, exceptions.get(method));
+      const authorizing = options.authorize(header, needed, exceptions.get(method), (principal) =>
+        options.onScopeMissing?.(method, principal),
+      );
       const caller = await abortable(authorizing, signal);
       values.set(callerKey, caller);
       // Some unsafe releases let a Brotli body run code (CVE-2026-111497), so only the operator's own callers may send one.

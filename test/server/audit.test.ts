@@ -165,6 +165,28 @@ describe("the audit trail", () => {
     });
   });
 
+  test("records a change that lacked its scope once a minute, and is searched by principal", async () => {
+    const { audit } = suite.clients;
+    const token = await suite.weir.token({ sub: "leaked-100%", scope: "events.write" });
+    const { deadLetters, consumers } = createClients(suite.weir.baseUrl, token);
+    await rejectionOf(deadLetters.listDeadLetters({}));
+    for (let call = 0; call < 3; call += 1) await rejectionOf(deadLetters.replayDeadLetters({}));
+    await rejectionOf(consumers.pauseConsumer({ name: "consumers/any" }));
+    const found = async (principal: string) =>
+      (await audit.listAuditEntries({ principal })).auditEntries
+        .map((entry) => `${entry.principal} ${entry.method} ${entry.result}`)
+        .toSorted();
+    await expect
+      .poll(() => found("leaked"))
+      .toEqual([
+        "leaked-100% weir.admin.v1.ConsumerAdminService/PauseConsumer SCOPE_MISSING",
+        `leaked-100% ${METHOD} SCOPE_MISSING`,
+      ]);
+    expect([await found("l%"), await found("\0")]).toEqual([[], []]);
+    const { nextPageToken: pageToken } = await audit.listAuditEntries({ principal: "leaked", pageSize: 1 });
+    expect((await audit.listAuditEntries({ principal: "leaked", pageToken })).auditEntries).toHaveLength(1);
+  });
+
   test("is listed page by page", async () => {
     const { audit } = suite.clients;
     const whole = await audit.listAuditEntries({ pageSize: 200 });

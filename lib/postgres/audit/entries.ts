@@ -1,4 +1,4 @@
-import { desc, eq, lt, sql } from "../db/drizzle.ts";
+import { and, desc, eq, lt, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { auditEntries } from "../schema/tables/audit.ts";
@@ -23,8 +23,8 @@ export interface AuditEntry {
 /** The fields that are known when a call starts. */
 export type StartedEntry = Pick<AuditEntry, "principal" | "method" | "resource" | "dryRun" | "detail">;
 
-/** Records the start of a call. Returns the entry's id once it is durable. */
-export async function startEntry(db: Database, entry: StartedEntry): Promise<bigint> {
+/** Records the start of a call, or with a `result` all of it. Returns the entry's id once it is durable. */
+export async function startEntry(db: Database, entry: StartedEntry, result = "STARTED"): Promise<bigint> {
   const [row] = await orm(db.pool)
     .insert(auditEntries)
     .values({
@@ -32,7 +32,7 @@ export async function startEntry(db: Database, entry: StartedEntry): Promise<big
       method: entry.method,
       resource: sanitize(entry.resource),
       dryRun: entry.dryRun,
-      result: "STARTED",
+      result,
       detail: toJsonb(entry.detail),
     })
     .returning({ id: auditEntries.id });
@@ -72,18 +72,28 @@ export async function endEntry(
 }
 
 /**
- * Lists up to `limit` entries, newest first. If `before` is given, only entries with a lower id are listed.
+ * Lists up to `limit` entries, newest first. If `before` is given, only entries with a lower id are listed. If `principal`
+ * is given, only those whose principal contains it.
  *
  * @throws QueryTimeoutError if the query exceeds the pool's statement timeout.
  */
 export async function listEntries(
   db: Database,
-  { before, limit }: { readonly before: bigint | undefined; readonly limit: number },
+  {
+    before,
+    limit,
+    principal,
+  }: { readonly before: bigint | undefined; readonly limit: number; readonly principal?: string },
 ): Promise<readonly AuditEntry[]> {
   return ormRead(db)
     .select()
     .from(auditEntries)
-    .where(before === undefined ? undefined : lt(auditEntries.id, before))
+    .where(
+      and(
+        before === undefined ? undefined : lt(auditEntries.id, before),
+        principal ? sql`strpos(${auditEntries.principal}, ${sanitize(principal)}) > 0` : undefined,
+      ),
+    )
     .orderBy(desc(auditEntries.id))
     .limit(limit);
 }

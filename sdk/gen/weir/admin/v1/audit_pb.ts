@@ -13,7 +13,7 @@ import type { JsonObject, Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/audit.proto.
  */
 export const file_weir_admin_v1_audit: GenFile = /*@__PURE__*/
-  fileDesc("Chl3ZWlyL2FkbWluL3YxL2F1ZGl0LnByb3RvEg13ZWlyLmFkbWluLnYxIkAKF0xpc3RBdWRpdEVudHJpZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJImUKGExpc3RBdWRpdEVudHJpZXNSZXNwb25zZRIwCg1hdWRpdF9lbnRyaWVzGAEgAygLMhkud2Vpci5hZG1pbi52MS5BdWRpdEVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSLDAQoKQXVkaXRFbnRyeRIMCgRuYW1lGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXByaW5jaXBhbBgDIAEoCRIOCgZtZXRob2QYBCABKAkSEAoIcmVzb3VyY2UYBSABKAkSDwoHZHJ5X3J1bhgGIAEoCBIOCgZyZXN1bHQYByABKAkSJwoGZGV0YWlsGAggASgLMhcuZ29vZ2xlLnByb3RvYnVmLlN0cnVjdDKGAQoMQXVkaXRTZXJ2aWNlEnYKEExpc3RBdWRpdEVudHJpZXMSJi53ZWlyLmFkbWluLnYxLkxpc3RBdWRpdEVudHJpZXNSZXF1ZXN0Gicud2Vpci5hZG1pbi52MS5MaXN0QXVkaXRFbnRyaWVzUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_google_protobuf_struct, file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Chl3ZWlyL2FkbWluL3YxL2F1ZGl0LnByb3RvEg13ZWlyLmFkbWluLnYxIlMKF0xpc3RBdWRpdEVudHJpZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEhEKCXByaW5jaXBhbBgDIAEoCSJlChhMaXN0QXVkaXRFbnRyaWVzUmVzcG9uc2USMAoNYXVkaXRfZW50cmllcxgBIAMoCzIZLndlaXIuYWRtaW4udjEuQXVkaXRFbnRyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiwwEKCkF1ZGl0RW50cnkSDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglwcmluY2lwYWwYAyABKAkSDgoGbWV0aG9kGAQgASgJEhAKCHJlc291cmNlGAUgASgJEg8KB2RyeV9ydW4YBiABKAgSDgoGcmVzdWx0GAcgASgJEicKBmRldGFpbBgIIAEoCzIXLmdvb2dsZS5wcm90b2J1Zi5TdHJ1Y3QyhgEKDEF1ZGl0U2VydmljZRJ2ChBMaXN0QXVkaXRFbnRyaWVzEiYud2Vpci5hZG1pbi52MS5MaXN0QXVkaXRFbnRyaWVzUmVxdWVzdBonLndlaXIuYWRtaW4udjEuTGlzdEF1ZGl0RW50cmllc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_google_protobuf_struct, file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of ListAuditEntries.
@@ -34,6 +34,13 @@ export type ListAuditEntriesRequest = Message<"weir.admin.v1.ListAuditEntriesReq
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
+
+  /**
+   * Only entries whose principal contains this text. The search reads entries, newest first, until the page is full.
+   *
+   * @generated from field: string principal = 3;
+   */
+  principal: string;
 };
 
 /**
@@ -146,7 +153,9 @@ export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
 
 /**
  * The audit trail of the admin services. Every call to a method with the scope admin.write has an entry, including dry
- * runs and rejected calls. Calls that lack the scope or cannot be decoded are rejected earlier and have no entry.
+ * runs and rejected calls. A call that lacks the scope is rejected before its request is read, so its entry has the result
+ * SCOPE_MISSING and neither a resource nor a detail. Each server records one such call a minute for each principal and
+ * method. Calls that cannot be decoded have no entry.
  *
  * The entry is written before the call does anything, and the call fails if it cannot be written. A call that was
  * interrupted by a crash keeps the result STARTED.
