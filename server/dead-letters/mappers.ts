@@ -11,8 +11,10 @@ import {
 import { type IndexedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
-/** The parts of a record that a dead letter keeps. */
-export type RecordParts = Pick<DeadLetter, "key" | "value" | "headers">;
+/** The parts of a record that a dead letter keeps, and for a conflict the name of its replay's event. */
+export type RecordParts = Pick<DeadLetter, "key" | "value" | "headers"> & {
+  readonly replayEvent?: string | undefined;
+};
 
 /** Converts a dead letter to its protobuf message, with its record if that is given. */
 export function toDeadLetterMessage(letter: IndexedDeadLetter, record?: RecordParts): DeadLetterMessage {
@@ -42,7 +44,7 @@ export function toDeadLetterMessage(letter: IndexedDeadLetter, record?: RecordPa
     state: DeadLetterState[state ?? "UNSPECIFIED"],
     ...(dismissal && { dismissal: { ...dismissal, time: fromMicros(dismissal.time) } }),
     principal: letter.principal,
-    ...(record && { record: toDeadRecord(record) }),
+    ...(record && { record: toDeadRecord(record), replayEvent: record.replayEvent ?? "" }),
   });
 }
 

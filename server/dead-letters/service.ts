@@ -3,6 +3,7 @@ import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
+import { replayNameOf } from "#event-log/dead-letters/conflicts.ts";
 import { orCopy } from "#event-log/dead-letters/copies.ts";
 import { readDeadLetter } from "#event-log/dead-letters/reader.ts";
 import { EventLogError } from "#event-log/errors.ts";
@@ -142,9 +143,8 @@ async function recordOf(
   const read = await orCopy(db.pool, letter, await readDeadLetter(admin, topic, letter));
   if (read === undefined) return gone;
   if (!read.ok) return `it cannot be decoded: ${read.violations[0].description}`;
-  return matchesIndexedRecord(read.value, letter)
-    ? read.value
-    : `${topic.name} has a different record under its name`;
+  if (!matchesIndexedRecord(read.value, letter)) return `${topic.name} has a different record under its name`;
+  return { ...read.value, replayEvent: letter.reason === "CONFLICT" ? replayNameOf(read.value) : undefined };
 }
 
 function notFound(name: string): ConnectError {

@@ -4,6 +4,7 @@ import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { encodeKafkaBinary, isEventHeader, type RecordHeader } from "#core/cloudevents/kafka-binary.ts";
 import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
+import { formatEventName } from "#core/event-name.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import {
   IDEMPOTENCY_KEY_EXTENSION,
@@ -36,6 +37,14 @@ export function withNewId(
   const kept = idCoversKept && isFromSource(conflict) ? canonicalKeptOf(event) : "";
   if (kept !== "") more.push(kept);
   return { ...conflict, event: { ...event, id: derive(event.id, DEFAULT_LIMITS.idBytes, event, more) } };
+}
+
+/** The name of the event that the replay of a conflict publishes. Undefined if its record cannot be decoded. */
+export function replayNameOf(conflict: DeadLetter): string | undefined {
+  const decoded = decodeRecord({ ...conflict, ...conflict.position });
+  if (!decoded.ok) return undefined;
+  const { source, id } = withNewId(decoded.value, conflict).event;
+  return formatEventName(source, id);
 }
 
 /**
