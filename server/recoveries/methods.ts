@@ -242,7 +242,10 @@ function toRangeFields(subscriptionId: string, range: RecoveryRange) {
     mode: RecoveryMode[mode],
     ...(byFailureTime ? { failedSince: start } : { since: start }),
     filter,
-    ...(selection && { selection: toSelectionMessage(selection) }),
+    ...(selection &&
+      (Object.keys(selection).length > 0
+        ? { selection: toSelectionMessage(selection) }
+        : { includeWaiting: true })),
     until: fromOptionalMicros(until),
     incomplete: mode === "CANCEL" && !range.logEnds,
   };

@@ -50,8 +50,13 @@ export function readRecover(
       "failed_since",
       "Only RECOVERY_MODE_FAILED and RECOVERY_MODE_UNDO_CANCEL select by when a delivery ended. Set since instead.",
     );
+  const includesWaiting = "includeWaiting" in request && request.includeWaiting;
+  if (includesWaiting && mode !== "FAILED")
+    fields.check("include_waiting", "Use it only with RECOVERY_MODE_FAILED.");
   fields.throwIfInvalid();
-  return { ref: ref!, range: { mode: mode!, since: since!, until, byFailureTime, filter } };
+  const range = { mode: mode!, since: since!, until, byFailureTime, filter };
+  // A recovery with a selection includes the retrying deliveries, and this selection leaves nothing out.
+  return { ref: ref!, range: includesWaiting ? { ...range, selection: {} } : range };
 }
 
 /** @throws ConnectError listing every violation in the request. */

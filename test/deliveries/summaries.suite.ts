@@ -335,6 +335,37 @@ export function testSummaries(fixtureOf: () => DeliveryFixture): void {
     });
   });
 
+  it("includes the waiting retries that match its filter in a recovery, if asked to", async () => {
+    const queue = await fixtureOf().pull({}, RETRY_IN_AN_HOUR);
+    const failedSince = timestampNow();
+    await handle(queue, "waiting", { nack: "later" });
+    await handle(queue, "failed", { reject: "no" });
+    await handle(queue, "other", { nack: "later" });
+    await handle(queue, "delivered");
+    const plain = {
+      subscription: queue.name,
+      mode: RecoveryMode.FAILED,
+      failedSince,
+      filter: 'id != "other"',
+    };
+    expect((await api().recoverDeliveries(plain)).recovery).toMatchObject({ counts: { retried: 1n } });
+    const request = { ...plain, includeWaiting: true };
+    expect((await api().recoverDeliveries(request)).recovery).toMatchObject({ counts: { retried: 2n } });
+    const { violations } = await rejectionOf(
+      api().recoverDeliveries({ ...request, mode: RecoveryMode.UNDO_CANCEL }),
+    );
+    expect(violations).toMatchObject([{ field: "include_waiting" }]);
+
+    const { recovery } = await api().recoverDeliveries({ ...request, dryRun: false });
+    const completed = await untilCompleted(fixtureOf().clients, recovery!);
+    expect([completed.includeWaiting, completed.selection, completed.counts!.retried]).toEqual([
+      true,
+      undefined,
+      2n,
+    ]);
+    expect(await pullIds(queue)).toEqual(["failed", "waiting"]);
+  });
+
   it("rejects a selection that is empty, or could mean nothing", async () => {
     const { name: subscription } = await fixtureOf().pull();
     const recover = async (selection: object, mode: RecoveryMode = RecoveryMode.ALL) =>
