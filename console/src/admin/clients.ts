@@ -51,3 +51,6 @@ export const LIVE = {
   refetchInterval: ({ state }: { readonly state: { readonly error: unknown } }) =>
     isNotFound(state.error) ? false : 3000,
 } as const;
+
+/** Query options for what changes now and then. */
+export const CURRENT = { refetchInterval: 10_000 } as const;

@@ -3,6 +3,8 @@ import { History } from "lucide-react";
 import { Link } from "wouter";
 
 import { type AuditEntry, AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
+import { CURRENT } from "../admin/clients.ts";
+import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { humanize, idOf, Text } from "../admin/values.tsx";
 import { href, useUrlState } from "../lib/url-state.ts";
@@ -46,12 +48,13 @@ export default function AuditPage() {
   const [name, setName] = useUrlState("name");
   const [dryRuns, setDryRuns] = useUrlState("dryRuns", "show");
   const hrefWith = useHrefWith();
-  const request = { pageSize: 100, pageToken: usePageToken() };
-  const query = useQuery(AuditService.method.listAuditEntries, request, { refetchInterval: 10_000 });
+  const [principal] = useUrlState("user");
+  const request = { principal, pageSize: 100, pageToken: usePageToken() };
+  const query = useQuery(AuditService.method.listAuditEntries, request, CURRENT);
   return (
     <Page
       title="Audit log"
-      description="Every administrative change, including dry runs and rejected calls."
+      description="Administrative changes, dry runs and rejected changes. Reading and publishing are not recorded."
       actions={
         <Checkbox
           label="Show dry runs"
@@ -60,6 +63,9 @@ export default function AuditPage() {
         />
       }
     >
+      <div className="admin-toolbar">
+        <ListSearch param="user" label="Search by user" placeholder="Search by user or key" />
+      </div>
       <Panel flush query={query}>
         {({ auditEntries, nextPageToken }) => (
           <>
@@ -72,7 +78,13 @@ export default function AuditPage() {
               empty={
                 <EmptyState
                   icon={History}
-                  title={auditEntries.length > 0 ? "This page has only dry runs" : "No changes yet"}
+                  title={
+                    auditEntries.length > 0
+                      ? "This page has only dry runs"
+                      : principal
+                        ? "No changes by this user"
+                        : "No changes yet"
+                  }
                 >
                   Replays, offset resets and changes to subscriptions are recorded here.
                 </EmptyState>
@@ -118,7 +130,13 @@ function EntryDialog({
           ["Result", <Result result={entry.result} />],
         ]}
       />
-      <CodeBlock label="Request and outcome" text={JSON.stringify(entry.detail ?? {}, null, 2)} />
+      {entry.result === "SCOPE_MISSING" && !entry.detail?.["request"] ? (
+        <p className="muted">
+          The call was rejected before its request was read. Repeats within a minute have no entry.
+        </p>
+      ) : (
+        <CodeBlock label="Request and outcome" text={JSON.stringify(entry.detail ?? {}, null, 2)} />
+      )}
     </Dialog>
   );
 }

@@ -1,7 +1,7 @@
 import { config } from "../api/config.ts";
 import { messageOf } from "../api/errors.ts";
 import { signInError } from "./session.ts";
-import { reportIncompleteSignOut } from "./sign-out.ts";
+import { followSignOuts, reportIncompleteSignOut } from "./sign-out.ts";
 import { resumeSession, signIn } from "./token.ts";
 
 /** Signs in from a link, from the provider's redirect or from the browser's storage. Never rejects. */
@@ -9,6 +9,7 @@ export async function restoreSession(): Promise<void> {
   reportIncompleteSignOut();
   const linked = takeTokenFromLink();
   const { oidc, scopeClaims } = await config;
+  await followSignOuts();
   await resumeSession(scopeClaims);
   if (linked !== null) await signIn(linked);
   const followLink = (): void => {

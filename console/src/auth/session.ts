@@ -1,4 +1,4 @@
-import { includesScope, type Scope } from "#core/scope-claims.ts";
+import { includesScope, patternsOf, type Scope } from "#core/scope-claims.ts";
 
 import { createStore, useStore } from "../lib/store.ts";
 
@@ -46,9 +46,15 @@ export async function acceptedToken(): Promise<string> {
   return session.get()?.token ?? "";
 }
 
-/** Explains why the token does not allow an action. Returns undefined if it does. */
-export function useMissingScope(scope: Scope | undefined): string | undefined {
-  const scopes = useStore(session)?.scopes ?? [];
-  if (scope === undefined || includesScope(new Set(scopes), scope)) return undefined;
-  return `Your token does not have the ${scope} scope.`;
+/** Explains why the token does not allow an action. Returns undefined if it does. With `orNarrow`, a narrow form of the scope is enough. */
+export function useMissingScope(scope: Scope | undefined, { orNarrow = false } = {}): string | undefined {
+  const scopes = new Set(useStore(session)?.scopes);
+  if (scope === undefined || includesScope(scopes, scope)) return undefined;
+  if (!patternsOf(scopes, scope)?.length) return `Your token does not have the ${scope} scope.`;
+  return orNarrow ? undefined : `Your token does not have the full ${scope} scope.`;
+}
+
+/** The patterns of the event types that the token may read. Undefined if it may read all. */
+export function useReadableTypes(): readonly string[] | undefined {
+  return patternsOf(new Set(useStore(session)?.scopes), "events.read");
 }

@@ -68,7 +68,9 @@ export function DeadLetterDetail({ name }: { readonly name: string }) {
               items={[
                 ["Reason", <strong>{humanize(deadLetter.reason || "FOREIGN_RECORD")}</strong>],
                 ["Problem", deadLetter.detail],
-                ["What to do", REASONS.get(deadLetter.reason)],
+                deadLetter.state === DeadLetterState.REPLAYED && deadLetter.event !== ""
+                  ? ["Replayed as", <EventLink name={deadLetter.replayEvent || deadLetter.event} />]
+                  : ["What to do", REASONS.get(deadLetter.reason)],
               ]}
             />
           )

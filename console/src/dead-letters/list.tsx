@@ -3,11 +3,12 @@ import { Check, CircleCheck, RotateCcw, SearchX } from "lucide-react";
 import { useState } from "react";
 
 import { type DeadLetter, DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { CURRENT } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { useSelection } from "../admin/selection.tsx";
-import { Dash, humanize, Text } from "../admin/values.tsx";
-import { formatBytes, formatCount, plural } from "../lib/format.ts";
+import { EventName, humanize, Text } from "../admin/values.tsx";
+import { formatCount, plural } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
@@ -44,11 +45,10 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
     cell: ({ reason }) => humanize(reason || "FOREIGN_RECORD"),
   },
   {
-    header: "Source",
-    wideOnly: true,
-    width: 150,
-    cell: ({ source }) => (source === "" ? <Dash /> : <Text>{source}</Text>),
+    header: "Event",
+    cell: ({ event, source }) => (event === "" ? <Text>{source}</Text> : <EventName name={event} />),
   },
+  { header: "Subject", wideOnly: true, cell: ({ subject }) => <Text className="mono">{subject}</Text> },
   { header: "Problem", wideOnly: true, cell: ({ detail }) => <Text className="muted">{detail}</Text> },
   {
     header: "Partition",
@@ -64,13 +64,6 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
     align: "right",
     cell: ({ origin }) => origin.value?.position?.offset,
   },
-  {
-    header: "Size",
-    wideOnly: true,
-    width: 84,
-    align: "right",
-    cell: ({ valueSize }) => (valueSize === undefined ? <Dash /> : formatBytes(valueSize)),
-  },
 ];
 
 /** The dead letters that match the filter in the URL, with bulk actions. */
@@ -83,7 +76,7 @@ export function DeadLetterList() {
   const query = useQuery(
     DeadLetterAdminService.method.listDeadLetters,
     { filter, reason, unresolved, pageToken },
-    { refetchInterval: 10_000 },
+    CURRENT,
   );
   const selection = useSelection(query.data?.deadLetters.filter(({ origin }) => origin.case === "log") ?? []);
   const [replaying, setReplaying] = useState<readonly string[]>();

@@ -8,6 +8,7 @@ import { Suspense, useEffect } from "react";
 import { useLocation } from "wouter";
 
 import { attributeOf, SearchService, Severity, weirErrorOf } from "#sdk/index.ts";
+import { useMissingScope } from "../auth/session.ts";
 import { TypeWarnings } from "../event-types/warnings.tsx";
 import { lastSearch } from "../events/view.ts";
 import { useKeys } from "../lib/keys.ts";
@@ -31,10 +32,13 @@ export default function EventPage() {
   const [, navigate] = useLocation();
   const { name, time, position } = requestOf(useParams());
   const stored = useQuery(SearchService.method.getEvent, { name, time });
+  const cannotReadAll = useMissingScope("events.read");
+  const readsAll = cannotReadAll === undefined;
   const journey = useQuery(
     SearchService.method.getEventJourney,
     { name, time, position },
     {
+      enabled: readsAll,
       refetchInterval: ({ state }) => (state.data !== undefined && isUnfinished(state.data) ? 2000 : 15_000),
     },
   );
@@ -73,16 +77,23 @@ export default function EventPage() {
       actions={actions}
     >
       <OtherTimes name={name} times={stored.data?.otherTimes ?? []} />
-      {event && !event.eraseTime && <TypeWarnings event={event} />}
-      {event && <Chain name={name} time={time} />}
+      {readsAll && event && !event.eraseTime && <TypeWarnings event={event} />}
+      {readsAll && event && <Chain name={name} time={time} />}
       <div className="event-layout">
         <div className="stack">
           {isMissing ? (
             <Panel title="Attributes">
               {known && <Attributes event={known} />}
-              <EmptyState icon={FileQuestion} title="This event is not stored">
-                The journey shows what Weir knows about <code>{name}</code>.
-              </EmptyState>
+              {readsAll ? (
+                <EmptyState icon={FileQuestion} title="This event is not stored">
+                  The journey shows what Weir knows about <code>{name}</code>.
+                </EmptyState>
+              ) : (
+                <EmptyState
+                  icon={FileQuestion}
+                  title="This event is not stored, or your token may not read its type"
+                />
+              )}
             </Panel>
           ) : (
             <Panel title="Attributes" query={stored}>
@@ -92,9 +103,15 @@ export default function EventPage() {
           {event && <Payload key={`${name} ${event.timeText}`} event={event} />}
         </div>
         <div className="stack">
-          <Panel title="Journey" query={journey}>
-            {(data) => <Journey journey={data} />}
-          </Panel>
+          {readsAll ? (
+            <Panel title="Journey" query={journey}>
+              {(data) => <Journey journey={data} />}
+            </Panel>
+          ) : (
+            <Panel title="Journey">
+              <p className="muted">The journey and the chain are not shown. {cannotReadAll}</p>
+            </Panel>
+          )}
           {event && journey.data && <NotDelivered event={event} time={time} journey={journey.data} />}
           {event && subject !== undefined && <Neighbours event={event} subject={subject} />}
         </div>

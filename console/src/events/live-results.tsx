@@ -2,13 +2,16 @@ import { ArrowUp, Pause, Play, Radio } from "lucide-react";
 import { type ReactNode, useEffect, useRef, useState } from "react";
 
 import { messageOf } from "../api/errors.ts";
+import { session } from "../auth/session.ts";
 import { formatCount, plural } from "../lib/format.ts";
+import { createStore, type Store, useStore } from "../lib/store.ts";
 import { Button } from "../ui/button.tsx";
 import { Badge, EmptyState, ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
+import { useAddedColumns } from "./queries.ts";
 import { dataColumns } from "./rows.ts";
 import { EventTable } from "./table.tsx";
-import { CONNECTING, followEvents, MAX_TAIL_ROWS, type TailState } from "./tail.ts";
+import { createLiveTail, type LiveTail, MAX_TAIL_ROWS, type TailState } from "./tail.ts";
 import { type View } from "./view.ts";
 
 const STATUS = {
@@ -26,39 +29,56 @@ interface LiveResultsProps {
   readonly controls?: ReactNode;
 }
 
+/** The latest tail, with the user's place in it. It outlives the page, so that going back from an event returns there. */
+let kept: KeptTail | undefined;
+
+interface KeptTail {
+  readonly key: string;
+  readonly tail: LiveTail;
+  readonly paused: Store<boolean>;
+  readonly selection: Store<string | undefined>;
+  readonly lastShown: Store<TailState>;
+}
+
+function keptTail(filter: string): KeptTail {
+  const key = JSON.stringify([session.get()?.subject, filter]);
+  if (kept?.key === key) return kept;
+  const tail = createLiveTail(filter);
+  const selection = createStore<string | undefined>(undefined);
+  kept = { key, tail, selection, paused: createStore(false), lastShown: createStore(tail.state.get()) };
+  return kept;
+}
+
 /** The live tail. Its rows hold still while the user points at them, selects one, scrolls or pauses. */
-export function LiveResults({ view: { filter, columns }, title, controls }: LiveResultsProps) {
+export function LiveResults(props: LiveResultsProps) {
+  const { key, ...current } = keptTail(props.view.filter);
+  return <TailPanel key={key} {...props} {...current} />;
+}
+
+function TailPanel(props: LiveResultsProps & Omit<KeptTail, "key">) {
+  const { view, title, controls, tail, paused, selection, lastShown } = props;
   const [attempt, setAttempt] = useState(0);
-  const [latest, setLatest] = useState(CONNECTING);
-  const [shown, setShown] = useState<TailState>(CONNECTING);
-  const [isPaused, setPaused] = useState(false);
+  const [latest, isPaused, selected] = [useStore(tail.state), useStore(paused), useStore(selection)];
+  const [shown, setShown] = useState(lastShown.get);
+  useEffect(() => lastShown.set(shown), [lastShown, shown]);
   const [isPointing, setPointing] = useState(false);
   const [isAtTop, setAtTop] = useState(true);
-  const [selected, setSelected] = useState<string>();
   const scroller = useRef<HTMLDivElement>(null);
+  const rows = useAddedColumns(view, shown.rows);
 
-  const paths = JSON.stringify(dataColumns(columns));
+  const paths = JSON.stringify(dataColumns(view.columns));
   useEffect(() => {
     const stop = new AbortController();
-    setLatest(CONNECTING);
-    setShown(CONNECTING);
-    setAtTop(true);
-    setSelected(undefined);
-    void followEvents({
-      filter,
-      paths: JSON.parse(paths) as string[],
-      signal: stop.signal,
-      onUpdate: setLatest,
-    });
+    void tail.follow(JSON.parse(paths) as string[], stop.signal);
     return () => stop.abort();
-  }, [filter, paths, attempt]);
+  }, [tail, paths, attempt]);
 
   const isFrozen = isPaused || (shown.rows.length > 0 && (isPointing || !isAtTop || selected !== undefined));
   if (!isFrozen && shown !== latest) setShown(latest);
   const waiting = latest.received - shown.received;
   const resume = (): void => {
-    setPaused(false);
-    setSelected(undefined);
+    paused.set(false);
+    selection.set(undefined);
     scroller.current?.scrollTo({ top: 0 });
   };
 
@@ -86,7 +106,7 @@ export function LiveResults({ view: { filter, columns }, title, controls }: Live
         size="small"
         variant="ghost"
         icon={isPaused ? Play : Pause}
-        onClick={isPaused ? resume : () => setPaused(true)}
+        onClick={isPaused ? resume : () => paused.set(true)}
       >
         {isPaused ? "Resume" : "Pause"}
       </Button>
@@ -109,11 +129,11 @@ export function LiveResults({ view: { filter, columns }, title, controls }: Live
       >
         {shown.rows.length > 0 && (
           <EventTable
-            rows={shown.rows}
-            columns={columns}
+            rows={rows}
+            columns={view.columns}
             scroller={scroller}
             selected={selected}
-            onSelect={setSelected}
+            onSelect={selection.set}
             onScroll={setAtTop}
           />
         )}

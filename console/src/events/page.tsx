@@ -1,9 +1,10 @@
 import "./events.css";
 
 import { Download, Forward, Radio, RotateCw, Sigma } from "lucide-react";
-import { lazy, Suspense, useEffect, useMemo, useRef, useState } from "react";
+import { lazy, Suspense, useEffect, useMemo, useState } from "react";
 
 import { type SearchEventsResponse, Summary } from "#sdk/index.ts";
+import { useMissingScope, useReadableTypes } from "../auth/session.ts";
 import { SendButton } from "../event/send-button.tsx";
 import { problemsOf, requiredTenant, withTenant } from "../filter/conditions.ts";
 import { FilterBox } from "../filter/filter-box.tsx";
@@ -12,6 +13,7 @@ import { setParams, useParams } from "../lib/url-state.ts";
 import { TenantPicker } from "../tenants/picker.tsx";
 import { Button } from "../ui/button.tsx";
 import { Chart, Legend } from "../ui/chart.tsx";
+import { EmptyState, Notice } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
 import { type Loadable, Panel } from "../ui/panel.tsx";
 import { severityChartData } from "../ui/severity.tsx";
@@ -41,19 +43,16 @@ export default function EventsPage() {
   const volume = useSummaries(view, Summary.HISTOGRAM, Summary.TOTAL);
   const [isExporting, setExporting] = useState(false);
   const [isSending, setSending] = useState(false);
-  const draft = useRef(view.filter);
 
   const run = (filter: string): void => {
     if (filter === view.filter) refreshEvents();
     else setParams({ filter });
   };
-  // The buttons apply what has been typed, unless it is invalid.
-  const typedFilter = (): string =>
-    problemsOf(draft.current).length === 0 ? draft.current.trim() : view.filter;
   const columnPicker = <ColumnPicker columns={view.columns} />;
-  const whyNotAll = view.isLive
-    ? "Turn off the live tail first."
-    : problemsOf(rangedFilter(view))[0]?.message;
+  const problem = problemsOf(rangedFilter(view))[0]?.message;
+  const whyNotAll = view.isLive ? "Turn off the live tail first." : problem;
+  const cannotReadAll = useMissingScope("events.read");
+  const readableTypes = useReadableTypes();
   const expected = volume.data?.histogram?.buckets.reduce((sum, { count }) => sum + Number(count), 0) ?? 0;
   const actions = (
     <>
@@ -66,14 +65,14 @@ export default function EventsPage() {
       >
         Group and sum
       </Button>
-      <Button variant="ghost" icon={Download} onClick={() => setExporting(true)}>
+      <Button variant="ghost" icon={Download} disabledReason={problem} onClick={() => setExporting(true)}>
         Export
       </Button>
       <Button
         variant="ghost"
         icon={Forward}
         scope="subscriptions.write"
-        disabledReason={whyNotAll}
+        disabledReason={cannotReadAll ?? whyNotAll}
         onClick={() => setSending(true)}
       >
         Send these to…
@@ -88,31 +87,34 @@ export default function EventsPage() {
           label="Filter"
           value={view.filter}
           facets={facets.data?.facets}
-          onChange={(text) => (draft.current = text)}
           onSubmit={run}
+          onLeave={(filter) => filter !== view.filter && setParams({ filter })}
         />
         <TenantPicker
           value={requiredTenant(view.filter)}
           others={ANY_TENANT}
-          onChange={(tenant) => setParams({ filter: withTenant(typedFilter(), tenant) })}
+          onChange={(tenant) => setParams({ filter: withTenant(view.filter, tenant) })}
         />
         <TimePicker view={view} />
         <Button
           icon={RotateCw}
           label="Run the search"
           busy={!view.isLive && volume.isFetching}
-          onClick={() => run(typedFilter())}
+          onClick={refreshEvents}
         />
         <Button
           icon={Radio}
           className="live-switch"
           role="switch"
           aria-checked={view.isLive}
-          onClick={() => setParams({ live: view.isLive ? undefined : "1", filter: typedFilter() })}
+          onClick={() => setParams({ live: view.isLive ? undefined : "1" })}
         >
           Live
         </Button>
       </div>
+      {readableTypes && (
+        <Notice tone="neutral">Your token can read only these types: {readableTypes.join(", ")}</Notice>
+      )}
       <div className="events-layout">
         <VolumePanel query={volume} />
         {view.isLive ? (
@@ -122,7 +124,9 @@ export default function EventsPage() {
             key={JSON.stringify(requestOf(view))}
             view={view}
             controls={columnPicker}
-            beforeFirstEvent={<FirstEventGuide />}
+            beforeFirstEvent={
+              readableTypes ? <EmptyState title="No events of these types" /> : <FirstEventGuide />
+            }
             total={
               volume.isPlaceholderData || countedSince(volume.data, Summary.TOTAL)
                 ? undefined
@@ -130,7 +134,7 @@ export default function EventsPage() {
             }
           />
         )}
-        <Panel title="Fields" className="events-facets" flush query={facets}>
+        <Panel title="Fields" className="events-facets" flush query={facets} hideAge>
           {(data) => (
             <Facets facets={data.facets} since={countedSince(data, Summary.FACETS)} filter={view.filter} />
           )}

@@ -3,7 +3,7 @@ import { type InfiniteData, queryOptions, useInfiniteQuery, useQuery } from "@ta
 
 import { type SearchEventsResponse, SearchService, Summary } from "#sdk/index.ts";
 import { queryClient, transport } from "../api/client.ts";
-import { dataColumns, rowMaker } from "./rows.ts";
+import { dataColumns, isLoaded, type Row, rowMaker } from "./rows.ts";
 import { rangedFilter, type View } from "./view.ts";
 
 /** The search service, with the session's token. */
@@ -27,11 +27,12 @@ export function requestOf(view: View): { filter: string; orderBy: string; allowP
 }
 
 /** The pages of matching events. A page with `searchedTo` was ended by the server's time budget, and may be empty. */
-export function useEventPages(view: View) {
+export function useEventPages(view: View, enabled = true) {
   const request = requestOf(view);
   const paths = dataColumns(view.columns);
   return useInfiniteQuery({
     queryKey: ["events", "rows", request, paths],
+    enabled,
     initialPageParam: "",
     async queryFn({ pageParam: pageToken, signal }) {
       const { events, nextPageToken, searchedTo } = await (paths.length > 0
@@ -40,7 +41,7 @@ export function useEventPages(view: View) {
             { ...request, pageToken, pageSize: PAGE_SIZE, summaries: [Summary.NONE], withPreview: true },
             { signal },
           ));
-      return { rows: events.map(rowMaker(paths)), nextPageToken, searchedTo };
+      return { rows: events.map(rowMaker(paths)), nextPageToken, searchedTo, loadedAt: Date.now() };
     },
     getNextPageParam: ({ nextPageToken }, pages) =>
       nextPageToken !== "" && pages.reduce((sum, { rows }) => sum + rows.length, 0) < MAX_ROWS
@@ -50,6 +51,16 @@ export function useEventPages(view: View) {
     refetchOnMount: (query) => !hasScanned(query),
     structuralSharing: false,
   });
+}
+
+/** Fills in the payload columns that were added after these rows arrived, for as many as the first page of a search has. */
+export function useAddedColumns(view: View, rows: readonly Row[]): readonly Row[] {
+  const paths = dataColumns(view.columns);
+  const isComplete = (row: Row): boolean => !row.event || paths.every((path) => isLoaded(row, path));
+  const newest = { ...view, isLive: false, from: "all", to: "", isOldestFirst: false };
+  const { data } = useEventPages(newest, !rows.every(isComplete));
+  const found = new Map(data?.pages[0]?.rows.map((row) => [row.key, row]));
+  return rows.map((row) => (isComplete(row) ? row : (found.get(row.key) ?? row)));
 }
 
 /** Runs the page's queries again. A scan starts over, because refetching its pages would show no progress. */

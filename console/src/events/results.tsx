@@ -11,7 +11,7 @@ import { Button } from "../ui/button.tsx";
 import { EmptyState, Skeleton } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
-import { PAGE_SIZE, useEventPages } from "./queries.ts";
+import { PAGE_SIZE, refreshEvents, useEventPages } from "./queries.ts";
 import { EventTable } from "./table.tsx";
 import { type View } from "./view.ts";
 
@@ -94,7 +94,12 @@ export function Results({ view, total, controls, beforeFirstEvent }: ResultsProp
       description={description}
       actions={actions}
       flush
-      query={query}
+      query={{
+        data,
+        error: query.error,
+        refetch: refreshEvents,
+        dataUpdatedAt: data?.pages[0]?.loadedAt ?? 0,
+      }}
     >
       {() =>
         rows.length === 0 ? (

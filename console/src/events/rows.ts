@@ -34,6 +34,11 @@ export function dataColumns(columns: readonly string[]): string[] {
   return columns.filter((column) => /^data[.[]/.test(column));
 }
 
+/** Whether a row has what a column shows. It has only the payload values of the columns with which it was made. */
+export function isLoaded({ data }: EventRow, column: string): boolean {
+  return data.has(column) || dataColumns([column]).length === 0;
+}
+
 /** Returns a function that turns events into rows. Payload values are cut to `maxLength`. */
 export function rowMaker(columns: readonly string[], maxLength = 200): (event: Event) => EventRow {
   const paths = dataColumns(columns).map((column) => [column, pathOf(column)] as const);
@@ -46,8 +51,8 @@ export function rowMaker(columns: readonly string[], maxLength = 200): (event: E
     const payload = paths.length > 0 && text !== undefined ? parseJson(text) : undefined;
     const data = new Map([["payload", shorten(text ?? event.dataPreview ?? "")]]);
     for (const [column, path] of paths) {
-      if (payload === undefined || path === undefined) continue;
-      data.set(column, shorten(valuesAt(payload, path).map(textOf).join(", ")));
+      const values = payload === undefined || path === undefined ? [] : valuesAt(payload, path);
+      data.set(column, shorten(values.map(textOf).join(", ")));
     }
     if (cloudEvent) cloudEvent.data = { case: undefined };
     return { key: `${position?.partition}:${position?.offset}:${event.name}:${event.timeText}`, event, data };

@@ -7,7 +7,7 @@ import { formatBytes } from "../lib/format.ts";
 import { useKeys } from "../lib/keys.ts";
 import { SeverityLabel } from "../ui/severity.tsx";
 import { Time } from "../ui/time.tsx";
-import { cellText, eventHref, type EventRow, type Row, timeOf } from "./rows.ts";
+import { cellText, eventHref, type EventRow, isLoaded, type Row, timeOf } from "./rows.ts";
 import { DEFAULT_COLUMNS } from "./view.ts";
 
 const TIME_WIDTH = 200;
@@ -203,6 +203,7 @@ const Cells = memo(function Cells({
             {column === "severity" && <SeverityLabel severity={row.event.severity} />}
             {column === "receive_time" && <Time value={row.event.receiveTime} precise />}
             {column !== "severity" && column !== "receive_time" && text}
+            {!isLoaded(row, column) && <span className="muted">Not loaded</span>}
             {column === "payload" && row.event.eraseTime && <span className="muted">Erased</span>}
             {column === "payload" &&
               text === "" &&

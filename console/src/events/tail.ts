@@ -1,9 +1,10 @@
 import { Code } from "@connectrpc/connect";
 
-import { createWeirTailClient, type TailGap } from "#sdk/tail.ts";
+import { createWeirTailClient, type Tail, type TailGap } from "#sdk/tail.ts";
 import { API_URL } from "../api/environment.ts";
 import { acceptedToken, expireSession } from "../auth/session.ts";
 import { plural } from "../lib/format.ts";
+import { createStore, type Store } from "../lib/store.ts";
 import { type Row, rowMaker } from "./rows.ts";
 
 /** The newest rows of a live tail, and the state of its connection. */
@@ -20,33 +21,30 @@ export interface TailState {
 /** How many rows a tail keeps. */
 export const MAX_TAIL_ROWS = 2000;
 
-/** The state before the stream opens. */
-export const CONNECTING: TailState = { rows: [], received: 0, status: "connecting" };
-
 const INITIAL_EVENTS = 50;
 const UPDATE_INTERVAL_MS = 250;
 
-interface TailOptions {
-  readonly filter: string;
-  /** The payload paths to keep. */
-  readonly paths: readonly string[];
-  readonly signal: AbortSignal;
-  /** Called a few times a second at most, however fast events arrive. */
-  readonly onUpdate: (state: TailState) => void;
+/** A tail that keeps its rows and its position while nobody follows it. */
+export interface LiveTail {
+  /** It changes a few times a second at most, however fast events arrive. */
+  readonly state: Store<TailState>;
+  /** Continues until the signal aborts or the tail fails. New rows keep the payload's values at `paths`. Never rejects. */
+  follow(paths: readonly string[], signal: AbortSignal): Promise<void>;
 }
 
-/** Follows matching events until the signal aborts or the tail fails. Never rejects. */
-export async function followEvents({ filter, paths, signal, onUpdate }: TailOptions): Promise<void> {
+/** Creates a tail that begins with the newest events that match the filter. */
+export function createLiveTail(filter: string): LiveTail {
+  const state = createStore<TailState>({ rows: [], received: 0, status: "connecting" });
   const rows: Row[] = [];
-  let { received, status, isBehind = false, error } = CONNECTING;
+  let { received, status, isBehind = false, error } = state.get();
+  let stream: Tail | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let token = "";
 
   const changed = (): void => {
     timer ??= setTimeout(() => {
       timer = undefined;
-      if (!signal.aborted)
-        onUpdate({ rows: rows.slice(-MAX_TAIL_ROWS).reverse(), received, status, isBehind, error });
+      state.set({ rows: rows.slice(-MAX_TAIL_ROWS).reverse(), received, status, isBehind, error });
     }, UPDATE_INTERVAL_MS);
   };
   const add = (row: Row): void => {
@@ -60,40 +58,51 @@ export async function followEvents({ filter, paths, signal, onUpdate }: TailOpti
     baseUrl: API_URL,
     token: async () => (token = await acceptedToken()),
   });
-  const tail = client.tail({
-    filter,
-    signal,
-    last: INITIAL_EVENTS,
-    withData: paths.length > 0,
-    withPreview: true,
-    heartbeatMs: 5000,
-    onGap: (gap) => addNote(describeGap(gap)),
-    onOpen() {
-      if (status === "reconnecting" && rows.length > 0)
-        addNote("Reconnected. The tail resumed where it stopped.");
-      [status, error] = ["live", undefined];
-      changed();
-    },
-    onStoringBehind(value) {
-      isBehind = value;
-      changed();
-    },
-    onLost({ code, message }) {
-      if (code === Code.Unauthenticated) expireSession(token, message);
-      [status, error] = ["reconnecting", message];
-      changed();
-    },
-  });
-  const toRow = rowMaker(paths);
-  try {
-    for await (const event of tail) {
-      received += 1;
-      add(toRow(event));
-    }
-  } catch (failure) {
-    [status, error] = ["failed", failure];
+
+  async function follow(paths: readonly string[], signal: AbortSignal): Promise<void> {
+    [status, error, isBehind] = ["connecting", undefined, false];
     changed();
+    stream = client.tail({
+      filter,
+      signal,
+      cursor: stream?.cursor,
+      last: rows.length === 0 ? INITIAL_EVENTS : undefined,
+      withData: paths.length > 0,
+      withPreview: true,
+      heartbeatMs: 5000,
+      onGap: (gap) => addNote(describeGap(gap)),
+      onOpen() {
+        if (status === "reconnecting" && rows.length > 0)
+          addNote("Reconnected. The tail resumed where it stopped.");
+        [status, error] = ["live", undefined];
+        changed();
+      },
+      onStoringBehind(value) {
+        isBehind = value;
+        changed();
+      },
+      onLost({ code, message }) {
+        if (code === Code.Unauthenticated) expireSession(token, message);
+        [status, error] = ["reconnecting", message];
+        changed();
+      },
+    });
+    const toRow = rowMaker(paths);
+    try {
+      for await (const event of stream) {
+        received += 1;
+        add(toRow(event));
+      }
+    } catch (failure) {
+      // The cursor may be the cause, so the next try does without it.
+      [status, error, stream] = ["failed", failure, undefined];
+      if (rows.length > 0)
+        addNote("The tail stopped here. Search to see the events until it was started again.");
+      changed();
+    }
   }
+
+  return { state, follow };
 }
 
 function describeGap({ reason, missed }: TailGap): string {

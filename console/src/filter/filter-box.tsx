@@ -2,7 +2,7 @@ import "./filter-box.css";
 
 import type { EditorView } from "@codemirror/view";
 import { Search } from "lucide-react";
-import { useEffect, useEffectEvent, useRef, useState } from "react";
+import { type FocusEvent, useEffect, useEffectEvent, useRef, useState } from "react";
 
 import { type Facet } from "#sdk/index.ts";
 import { useKeys } from "../lib/keys.ts";
@@ -19,6 +19,8 @@ interface FilterBoxProps {
   readonly onChange?: (text: string) => void;
   /** Called on Enter, if the filter is valid. */
   readonly onSubmit?: (text: string) => void;
+  /** Called with the text, valid or not, when the user turns to something else on the page, before that is clicked. */
+  readonly onLeave?: (text: string) => void;
 }
 
 /** How long typing must pause before an error is spelled out. */
@@ -28,7 +30,7 @@ const PROBLEM_DELAY_MS = 900;
  * An input for a filter. The key / focuses it. The editor is large, so it loads only when the user points at the box or
  * focuses it. Until then a plain input stands in.
  */
-export function FilterBox({ label, value, facets = [], onChange, onSubmit }: FilterBoxProps) {
+export function FilterBox({ label, value, facets = [], onChange, onSubmit, onLeave }: FilterBoxProps) {
   const container = useRef<HTMLDivElement>(null);
   const input = useRef<HTMLTextAreaElement>(null);
   const [editor, setEditor] = useState<EditorView>();
@@ -90,6 +92,13 @@ export function FilterBox({ label, value, facets = [], onChange, onSubmit }: Fil
     },
   });
   const load = (): void => setWanted(true);
+  const blur = ({ currentTarget, relatedTarget }: FocusEvent): void => {
+    if (!document.hasFocus() || currentTarget.contains(relatedTarget)) return;
+    const leave = (): void => onLeave?.(text.trim());
+    // If the page changed while the button is down, the click could miss its target.
+    if (document.body.matches(":active")) addEventListener("mouseup", leave, { once: true, capture: true });
+    else leave();
+  };
   return (
     <div className="filter-box">
       <div
@@ -97,6 +106,7 @@ export function FilterBox({ label, value, facets = [], onChange, onSubmit }: Fil
         data-invalid={problem !== undefined || undefined}
         onPointerEnter={load}
         onFocus={load}
+        onBlur={blur}
       >
         <Search />
         <div ref={container} className="grow">

@@ -5,7 +5,7 @@ import { useState } from "react";
 import { type ApiKey, ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { labelsOf, warningsAbout } from "#frontend/scopes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
-import { api } from "../admin/clients.ts";
+import { api, CURRENT } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { idOf, Text } from "../admin/values.tsx";
 import { session } from "../auth/session.ts";
@@ -70,7 +70,7 @@ function Expiry({ apiKey: { expireTime } }: { readonly apiKey: ApiKey }) {
 
 /** The API keys. */
 export default function KeysPage() {
-  const query = useQuery(ApiKeyService.method.listApiKeys, { pageToken: usePageToken() });
+  const query = useQuery(ApiKeyService.method.listApiKeys, { pageToken: usePageToken() }, CURRENT);
   const [isCreating, setCreating] = useState(false);
   return (
     <Page

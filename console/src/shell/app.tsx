@@ -38,8 +38,12 @@ export function App() {
   );
 }
 
-function RoutedPage({ route: { page: Content, scope, link } }: { readonly route: PageRoute }) {
-  const missing = useMissingScope(scope);
+function RoutedPage({
+  route: { page: Content, scope, orNarrow = false, link },
+}: {
+  readonly route: PageRoute;
+}) {
+  const missing = useMissingScope(scope, { orNarrow });
   if (missing !== undefined) {
     return (
       <Page title={link?.label ?? "No access"}>

@@ -24,6 +24,8 @@ export interface PageRoute {
   readonly page: ComponentType;
   /** The scope without which the page has nothing to show, if there is one. */
   readonly scope?: Scope;
+  /** Whether a narrow form of that scope is enough. */
+  readonly orNarrow?: boolean;
   readonly link?: {
     readonly label: string;
     readonly icon: LucideIcon;
@@ -43,9 +45,10 @@ export const ROUTES: readonly PageRoute[] = [
     path: "/events",
     page: lazy(() => import("../events/page.tsx")),
     scope: "events.read",
+    orNarrow: true,
     link: { label: "Events", icon: ListFilter, group: "Explore" },
   },
-  { path: "/event", page: lazy(() => import("../event/page.tsx")), scope: "events.read" },
+  { path: "/event", page: lazy(() => import("../event/page.tsx")), scope: "events.read", orNarrow: true },
   {
     path: "/event-types",
     page: lazy(() => import("../event-types/page.tsx")),

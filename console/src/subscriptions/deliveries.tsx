@@ -9,7 +9,7 @@ import {
   type ListDeliveriesRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { followUpStateOf } from "#frontend/deliveries/expectations.ts";
-import { LIVE } from "../admin/clients.ts";
+import { CURRENT, LIVE } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { Count, EventName, humanize, labelOf, Text } from "../admin/values.tsx";
@@ -132,8 +132,10 @@ export function Deliveries({ parent, filter = {}, columns = COLUMNS, hrefOf, chi
   const query = useQuery(
     DeliveryService.method.listDeliveries,
     { ...filter, parent, state, webhookId, pageToken: usePageToken() },
-    // These searches can read many deliveries, so they are not repeated.
-    webhookId === "" && (filter.eventType ?? filter.selection) === undefined ? LIVE : { retry: false },
+    // These searches can read many deliveries, so they are not repeated. An error's list reads only those that fail.
+    webhookId === "" && (filter.eventType ?? filter.selection) === undefined
+      ? LIVE
+      : { retry: false, ...(filter.selection?.error ? CURRENT : {}) },
   );
   const hrefWith = useHrefWith();
   return (

@@ -1,11 +1,9 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { lazy, Suspense } from "react";
 
-import { patternsOf } from "#core/scope-claims.ts";
 import { type Delivery } from "#gen/weir/v1/delivery_pb.ts";
 import { SearchService, weirErrorOf } from "#sdk/index.ts";
-import { session } from "../auth/session.ts";
-import { useStore } from "../lib/store.ts";
+import { useReadableTypes } from "../auth/session.ts";
 import { Panel } from "../ui/panel.tsx";
 
 // Its menus need the filter parser.
@@ -13,7 +11,7 @@ const Payload = lazy(async () => ({ default: (await import("../event/payload.tsx
 
 /** Loads a delivery's event. `whyMissing` is set if the token may not read it, or it is gone. */
 export function useEventOf({ event: name, eventTime: time }: Delivery) {
-  const types = patternsOf(new Set(useStore(session)?.scopes), "events.read");
+  const types = useReadableTypes();
   const enabled = types?.length !== 0;
   const query = useQuery(SearchService.method.getEvent, { name, time }, { enabled });
   const whyMissing = !enabled

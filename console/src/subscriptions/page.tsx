@@ -194,6 +194,11 @@ function SubscriptionList() {
     { ...view.request, parent, query: text, includeExpectations: true, pageToken },
     { refetchInterval: 5000 },
   );
+  const ofTenants = useQuery(SubscriptionService.method.listSubscriptions, {
+    parent: "tenants/-",
+    pageSize: 1,
+  });
+  const hasTenants = Boolean(ofTenants.data?.subscriptions.length);
   return (
     <Page
       title="Subscriptions"
@@ -219,7 +224,12 @@ function SubscriptionList() {
           label="Search subscriptions"
           placeholder="Search by ID, description or URL"
         />
-        <TenantPicker value={tenant} others={OWNERS} onChange={(id) => setListParams({ tenant: id })} />
+        <TenantPicker
+          value={tenant}
+          others={OWNERS}
+          hasTenants={hasTenants}
+          onChange={(id) => setListParams({ tenant: id })}
+        />
         <Segmented
           label="Show"
           options={VIEWS}
@@ -235,7 +245,19 @@ function SubscriptionList() {
             )}
             <Tables subscriptions={subscriptions} />
             {subscriptions.length === 0 &&
-              (text !== "" || tenant !== "" || view.value !== "" ? (
+              (hasTenants && tenant === "" ? (
+                <EmptyState
+                  icon={Webhook}
+                  title={
+                    text + view.value === ""
+                      ? "You have no subscriptions of your own"
+                      : "None of your own subscriptions matches"
+                  }
+                  action={
+                    <Button onClick={() => setListParams({ tenant: "-" })}>Show those of all tenants</Button>
+                  }
+                />
+              ) : text !== "" || tenant !== "" || view.value !== "" ? (
                 <EmptyState icon={Webhook} title="No subscription matches" />
               ) : (
                 <EmptyState icon={Webhook} title="No subscriptions yet">

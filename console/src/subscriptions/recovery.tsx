@@ -16,6 +16,7 @@ import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Checkbox } from "../ui/fields.tsx";
 import { Time } from "../ui/time.tsx";
+import { useErrorName } from "./summary/error-name.ts";
 
 // How to start and describe a recovery. A cancellation is a recovery with the mode CANCEL.
 
@@ -27,6 +28,7 @@ export type RecoveryRequest = Pick<Recovery, "subscription" | "mode" | "since" |
   readonly filter?: string;
   readonly selection?: Selection | undefined;
   readonly allowRepeats?: boolean;
+  readonly includeWaiting?: boolean;
 };
 
 const ACTIONS: Partial<Record<RecoveryMode, string>> = {
@@ -39,17 +41,31 @@ const ACTIONS: Partial<Record<RecoveryMode, string>> = {
 
 /** Plans or starts a recovery. */
 export function recover(
-  { filter = "", selection, failedSince, allowRepeats = false, ...request }: RecoveryRequest,
+  {
+    filter = "",
+    selection,
+    failedSince,
+    allowRepeats = false,
+    includeWaiting = false,
+    ...request
+  }: RecoveryRequest,
   dryRun: boolean,
 ): Promise<RecoveryPlan> {
   return selection
     ? api.deliveries.recoverSelectedDeliveries({ ...request, selection, filter, dryRun })
-    : api.deliveries.recoverDeliveries({ ...request, failedSince, filter, allowRepeats, dryRun });
+    : api.deliveries.recoverDeliveries({
+        ...request,
+        failedSince,
+        filter,
+        allowRepeats,
+        includeWaiting,
+        dryRun,
+      });
 }
 
 /** Plans or starts a cancellation. Without a filter or a time, it selects every unfinished delivery. Rejects if it has started, but is incomplete. */
 export async function cancelDeliveries(
-  request: Omit<RecoveryRequest, "mode" | "failedSince" | "selection" | "allowRepeats">,
+  request: Omit<RecoveryRequest, "mode" | "failedSince" | "selection" | "allowRepeats" | "includeWaiting">,
   dryRun: boolean,
 ): Promise<RecoveryPlan> {
   const all = !request.filter && !request.since && !request.until;
@@ -131,12 +147,13 @@ export function PlanWarnings({ recovery }: Pick<RecoveryPlan, "recovery">) {
 }
 
 /** A recovery's selection and time range, and which time that refers to. */
-export function Range({ selection, ...range }: Omit<RecoveryRequest, "subscription">) {
+export function Range({ subscription, selection, ...range }: RecoveryRequest) {
   const chosenZone = useStore(zone);
+  const error = useErrorName(subscription, selection?.error ?? "");
   if (selection === undefined) return <TimeRange {...range} />;
   return (
     <>
-      Selected by {describeSelection(selection, (time) => formatTime(time, chosenZone))}
+      Selected by {describeSelection({ ...selection, error }, (time) => formatTime(time, chosenZone))}
       {(range.since ?? range.until) && (
         <>
           . <TimeRange {...range} />
@@ -146,7 +163,13 @@ export function Range({ selection, ...range }: Omit<RecoveryRequest, "subscripti
   );
 }
 
-function TimeRange({ mode, since, failedSince, until }: Omit<RecoveryRequest, "subscription">) {
+function TimeRange({
+  mode,
+  since,
+  failedSince,
+  until,
+  includeWaiting,
+}: Omit<RecoveryRequest, "subscription">) {
   const start = failedSince ?? since;
   const ended = mode === RecoveryMode.UNDO_CANCEL ? "Cancelled" : "Failures";
   if (start === undefined && until === undefined) return "Events of any time";
@@ -163,6 +186,7 @@ function TimeRange({ mode, since, failedSince, until }: Omit<RecoveryRequest, "s
           {start ? "to" : "before"} <Time value={until} />
         </>
       )}
+      {includeWaiting && " and waiting retries"}
     </>
   );
 }

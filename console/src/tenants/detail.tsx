@@ -4,7 +4,7 @@ import { useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
-import { api } from "../admin/clients.ts";
+import { api, CURRENT } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
 import { equals } from "../filter/conditions.ts";
 import { formatCount } from "../lib/format.ts";
@@ -22,7 +22,7 @@ import { Tokens } from "./tokens.tsx";
 
 /** One tenant: its health, tokens and limits, with links to its subscriptions and events. */
 export function TenantDetail({ name }: { readonly name: string }) {
-  const query = useQuery(TenantService.method.getTenant, { name });
+  const query = useQuery(TenantService.method.getTenant, { name }, CURRENT);
   const [dialog, setDialog] = useState<"edit" | "delete">();
   const current = query.data?.tenant;
   const id = tenantLabel(name);

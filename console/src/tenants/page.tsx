@@ -4,6 +4,7 @@ import { Link } from "wouter";
 
 import { type Tenant, TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { formatTenantName } from "#sdk/index.ts";
+import { CURRENT } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, Text } from "../admin/values.tsx";
@@ -14,7 +15,7 @@ import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { TenantDetail } from "./detail.tsx";
 import { TenantHealth } from "./health.tsx";
-import { tenantLabel } from "./names.ts";
+import { isTenantId, tenantLabel } from "./names.ts";
 import { OpenPortalButton } from "./open-portal.tsx";
 
 const COLUMNS: readonly Column<Tenant>[] = [
@@ -45,15 +46,15 @@ export default function TenantsPage() {
 
 function TenantList() {
   const [text] = useUrlState("query");
-  const query = useQuery(TenantService.method.listTenants, { query: text, pageToken: usePageToken() });
+  const query = useQuery(
+    TenantService.method.listTenants,
+    { query: text, pageToken: usePageToken() },
+    CURRENT,
+  );
+  const typed = formatTenantName(text);
+  const isUnlisted = isTenantId(text) && query.data?.tenants.every(({ name }) => name !== typed);
   const empty = (
-    <EmptyState
-      icon={Building2}
-      title={text === "" ? "No tenants yet" : "No tenant matches"}
-      action={
-        text && <Link href={href("/tenants", { name: formatTenantName(text) })}>Go to the tenant {text}</Link>
-      }
-    >
+    <EmptyState icon={Building2} title={text === "" ? "No tenants yet" : "No tenant matches"}>
       An event belongs to the tenant in its <code>tenant</code> extension. You do not need to create a tenant:
       it is listed once it has a token or a subscription. To go to any other tenant, search for its ID.
     </EmptyState>
@@ -62,6 +63,7 @@ function TenantList() {
     <Page title="Tenants" description="Your customers, who manage their own webhooks in the portal.">
       <div className="admin-toolbar">
         <ListSearch param="query" label="Search tenants" placeholder="Search by ID or display name" />
+        {isUnlisted && <Link href={href("/tenants", { name: typed })}>Go to the tenant {text}</Link>}
       </div>
       <Panel flush query={query}>
         {({ tenants, nextPageToken }) => (

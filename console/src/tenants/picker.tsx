@@ -9,31 +9,35 @@ import { useDebounced } from "../lib/use-debounced.ts";
 import { Button } from "../ui/button.tsx";
 import { TextField } from "../ui/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
-import { tenantLabel } from "./names.ts";
+import { isTenantId, tenantLabel } from "./names.ts";
 
 interface TenantPickerProps {
   /** A tenant's id, or a key of `others`. */
   readonly value: string;
   /** The labels of the choices that are not one tenant. */
   readonly others: ReadonlyMap<string, string>;
+  /** Set if the page knows that there are tenants. */
+  readonly hasTenants?: boolean;
   readonly onChange: (value: string) => void;
 }
 
-/** Narrows a page to a tenant. Until one is chosen, it is hidden if the token can list none. */
-export function TenantPicker({ value, others, onChange }: TenantPickerProps) {
+/** Narrows a page to a tenant. Until one is chosen, it is hidden unless tenants are known to exist. */
+export function TenantPicker({ value, others, hasTenants = false, onChange }: TenantPickerProps) {
   const [text, setText] = useState("");
   const query = useDebounced(text.trim());
-  const enabled = useMissingScope("tenants.read") === undefined;
+  const cannotList = useMissingScope("tenants.read");
+  const enabled = cannotList === undefined;
   const list = TenantService.method.listTenants;
   const first = useQuery(list, { query: "", pageSize: 8 }, { enabled });
   const found = useQuery(list, { query, pageSize: 8 }, { enabled, placeholderData: keepPreviousData });
-  if (value === "" && !first.data?.tenants.length) return null;
+  if (value === "" && !hasTenants && !first.data?.tenants.length) return null;
 
   const label = others.get(value) ?? value;
   const tenants = (found.data?.tenants ?? []).map(({ name, displayName }) => {
     const id = tenantLabel(name);
     return [id, displayName ? `${id} (${displayName})` : id] as const;
   });
+  if (isTenantId(query) && tenants.every(([id]) => id !== query)) tenants.push([query, `The ID “${query}”`]);
   const trigger = (
     <Button icon={Building2} aria-label={`Tenant: ${label}`}>
       {label}
@@ -59,6 +63,7 @@ export function TenantPicker({ value, others, onChange }: TenantPickerProps) {
               hideLabel
               label="Tenant ID"
               placeholder="Search, or enter an ID"
+              hint={cannotList && `Tenants are not listed. ${cannotList}`}
               value={text}
               onChange={setText}
             />

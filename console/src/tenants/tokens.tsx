@@ -5,7 +5,7 @@ import { useState } from "react";
 
 import { type CreateTenantTokenResponse, TenantService, type TenantToken } from "#gen/weir/v1/tenant_pb.ts";
 import { ActionButton } from "../admin/action-button.tsx";
-import { api } from "../admin/clients.ts";
+import { api, CURRENT } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { idOf, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -54,7 +54,11 @@ const LIFETIMES = [
 
 /** A tenant's tokens that have not expired. */
 export function Tokens({ parent }: { readonly parent: string }) {
-  const query = useQuery(TenantService.method.listTenantTokens, { parent, pageToken: usePageToken() });
+  const query = useQuery(
+    TenantService.method.listTenantTokens,
+    { parent, pageToken: usePageToken() },
+    CURRENT,
+  );
   const [isCreating, setCreating] = useState(false);
   const actions = (
     <>

@@ -1,5 +1,6 @@
 import { type ReactNode, useId } from "react";
 
+import { Age } from "./age.tsx";
 import { ErrorBoundary } from "./error-boundary.tsx";
 import { ErrorNotice, Skeleton } from "./feedback.tsx";
 
@@ -8,6 +9,8 @@ export interface Loadable<T> {
   readonly data: T | undefined;
   readonly error: unknown;
   readonly refetch: () => unknown;
+  /** When the data was read, in epoch milliseconds. */
+  readonly dataUpdatedAt?: number;
 }
 
 interface LoadedProps<T> {
@@ -37,12 +40,17 @@ type PanelProps<T> = {
   readonly actions?: ReactNode;
   /** Removes the padding, for a table. */
   readonly flush?: boolean;
+  /** For a list that is read together with another one, which says how old both are. */
+  readonly hideAge?: boolean;
   readonly className?: string;
 } & (LoadedProps<T> | { readonly query?: undefined; readonly children: ReactNode });
 
-/** A card. With a `query` it loads and fails on its own, and its child is a function of the data. */
+/**
+ * A card. With a `query` it loads and fails on its own, and its child is a function of the data. A list, which is
+ * flush, also says how old it is if it has not been refreshed lately.
+ */
 export function Panel<T>(props: PanelProps<T>) {
-  const { title, description, actions, flush = false, className = "" } = props;
+  const { title, description, actions, flush = false, hideAge = false, className = "", query } = props;
   const id = useId();
   return (
     <section className={`panel ${className}`} aria-labelledby={title === undefined ? undefined : id}>
@@ -58,6 +66,9 @@ export function Panel<T>(props: PanelProps<T>) {
           {props.query === undefined ? props.children : <Loaded query={props.query}>{props.children}</Loaded>}
         </ErrorBoundary>
       </div>
+      {flush && !hideAge && query?.data !== undefined && query.dataUpdatedAt ? (
+        <Age loadedAt={query.dataUpdatedAt} onRefresh={query.refetch} />
+      ) : null}
     </section>
   );
 }

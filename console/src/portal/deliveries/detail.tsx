@@ -89,9 +89,14 @@ function Request({ delivery, endpoint }: { readonly delivery: Delivery; readonly
   if (webhook === undefined) return null;
   return (
     <Panel title="Request" description="With the endpoint's current settings" query={stored}>
-      {({ otherTimes }) =>
-        // A preview selects its event by name alone, so it could show another event's body.
-        otherTimes.length > 0 ? (
+      {({ event: found, otherTimes }) =>
+        found?.eraseTime ? (
+          <p className="muted">
+            This event's data was erased <Time value={found.eraseTime} relative />, so the request cannot be
+            shown.
+          </p>
+        ) : otherTimes.length > 0 ? (
+          // A preview selects its event by name alone, so it could show another event's body.
           <p className="muted">Several events have this ID. Open the event to see the data that was sent.</p>
         ) : (
           <RequestView

@@ -155,7 +155,9 @@ interface PlanDialogProps extends DialogProps {
 
 function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, onClose }: PlanDialogProps) {
   const { since, until, filter } = scope;
-  const request = { subscription: name, ...startingAt(mode, since), until, filter };
+  const isNarrowed = filter !== "" || until !== undefined;
+  const includeWaiting = mode === "FAILED" && isNarrowed && until === undefined;
+  const request = { subscription: name, ...startingAt(mode, since), until, filter, includeWaiting };
   const plan = useQuery({
     queryKey: ["plan", useId()],
     queryFn: () => recover(request, true),
@@ -166,8 +168,6 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
   const count = countOf(plan.data?.recovery);
   const hasWork = count > 0n || plan.data?.truncated === true;
   const isActive = state === SubscriptionState.ACTIVE;
-  const isNarrowed = filter !== "" || until !== undefined;
-  // Waiting retries can only be sent all at once.
   const sendsWaiting = isActive && mode === "FAILED" && !isNarrowed;
   const waiting = sendsWaiting ? (health?.backlog ?? 0n) : 0n;
   async function send(): Promise<void> {
@@ -206,13 +206,14 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
                 {hasWork
                   ? `We will ${verb} ${truncated ? "at least " : ""}${sends(count)}. `
                   : `${isNarrowed ? "Nothing matches your choices." : none} `}
+                {hasWork && includeWaiting && "That includes deliveries that wait for a retry. "}
                 {truncated && "We stopped counting early, so there may be many more. "}
                 {waiting > 0n &&
                   `${plural(waiting, "waiting delivery", "waiting deliveries")} will be sent now.`}
                 {isActive &&
                   mode === "FAILED" &&
-                  !sendsWaiting &&
-                  "Deliveries that wait for a retry keep their schedule."}
+                  until !== undefined &&
+                  "To send the deliveries that wait for a retry too, leave Until empty."}
                 {hasWork && !isActive && "Nothing is sent until you resume the endpoint."}
               </Notice>
               <PlanWarnings recovery={recovery} />

@@ -6,6 +6,7 @@ import { useParams } from "../../lib/url-state.ts";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { Deliveries } from "../deliveries.tsx";
+import { useErrorName } from "./error-name.ts";
 
 /** A subscription's deliveries, or only those of the group that the URL names. `children` explains why there are none at all. */
 export function SelectedDeliveries({
@@ -22,7 +23,7 @@ export function SelectedDeliveries({
     consumer: read("consumer"),
     consumerVersion: read("consumerVersion"),
   };
-  const text = describeSelection(selection, String);
+  const text = describeSelection({ ...selection, error: useErrorName(parent, selection.error) }, String);
   const notice = useRef<HTMLDivElement>(null);
   // The link to a group's list is far above it.
   useEffect(() => void notice.current?.scrollIntoView({ block: "center" }), [text]);
