@@ -119,7 +119,9 @@ export function StatsResult({ stats, query, filter, readAt, params }: StatsResul
 function GroupName({ group, by }: { readonly group: StatsGroup; readonly by: readonly string[] }) {
   // The offset stays, because it tells a repeated hour from the first.
   const key = group.key.map((value, level) =>
-    by[level] === "minute" || by[level] === "hour" ? value!.replace(/T(\d\d:\d\d):00Z?/, " $1 ").trim() : value,
+    by[level] === "minute" || by[level] === "hour"
+      ? value!.replace(/T(\d\d:\d\d):00Z?/, " $1 ").trim()
+      : value,
   );
   return (
     <span className="stats-name">

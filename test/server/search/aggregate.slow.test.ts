@@ -11,6 +11,7 @@ import {
 } from "#gen/weir/v1/search_pb.ts";
 
 import { weirErrorOf } from "../../../sdk/index.ts";
+import { runWithEnv } from "../../support/cli/command.ts";
 import { erase } from "../../support/erasures/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../../support/server/clients.ts";
 import { sketch } from "../../support/server/events.ts";
@@ -321,6 +322,11 @@ test("retention makes a result incomplete only if the filter starts before what 
   await site.publish(order("old", "late", {}, { time: daysAgo(88) }));
   expect(await keptSince(site.operator, daysAgo(51))).toBeGreaterThan(TODAY - 50 * DAY_MS);
   expect(await keptSince(site.acme, daysAgo(300))).toBe(ofTenant);
+  const env = { WEIR_URL: site.weir.baseUrl, WEIR_TOKEN: viewerToken };
+  expect(await runWithEnv(env, ["stats", "--since", daysAgo(300)])).toMatchObject({
+    code: 4,
+    stdout: expect.stringContaining(`events from before ${new Date(ofTenant!).toISOString()}`) as string,
+  });
   for (const caller of [site.operator, site.acme])
     for (const start of ["", daysAgo(6)]) expect(await keptSince(caller, start)).toBeUndefined();
 });
