@@ -9,6 +9,8 @@ export const MAX_UNITS = 1e15;
 export const POWERS: readonly number[] = Array.from({ length: 10 }, (_, places) => Number(`1e${places}`));
 const MAX_PARTIAL_SUM = Number.MAX_SAFE_INTEGER - MAX_UNITS;
 const AVERAGE_DIGITS = 20;
+/** A number of at most 15 digits, which a double holds exactly enough to print it back. */
+const SHORT_NUMBER = /^(?=.{1,15}$)-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
 
 /** The fewest decimal places, at least `from`, that make a payload's number an integer below {@link MAX_UNITS}; or -1. */
 export function placesOf(number: number, from: number): number {
@@ -34,7 +36,8 @@ export class Numbers {
   #bigMax: Decimal | undefined;
 
   /** Adds a value as `number()` reads it in a filter. Returns false if it is no number. */
-  add(value: JsonNode): boolean {
+  add(node: JsonNode): boolean {
+    const value = typeof node === "string" && SHORT_NUMBER.test(node) ? Number(node) : node;
     const places = typeof value === "number" ? placesOf(value, this.#places) : -1;
     if (places >= 0) {
       this.addScaled(Math.round((value as number) * POWERS[places]!), places);

@@ -86,7 +86,7 @@ function lazily<T>(compute: () => T): () => T {
 const MAY_BE_INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3}/;
 
 /** Returns a payload's values, with a Decimal for each number that a double might not represent exactly. */
-export function exactRoot({ json, root }: StructuredPayload): JsonNode {
+export function exactRoot({ json, root }: Pick<StructuredPayload, "json" | "root">): JsonNode {
   if (!MAY_BE_INEXACT.test(json)) return root as JsonNode;
   // The SDK runs on Node.js 20, whose JSON.parse does not give a reviver the digits. So such a number is passed as a
   // string that starts with U+0000, which no string of a readable payload contains.

@@ -7,6 +7,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { countPendingOffsets } from "../log/segments.ts";
 import { rollUp } from "../rollups/roll-up.ts";
+import { backfillPayloads } from "../search/row-groups/payloads/backfill.ts";
 import { groupRows } from "../search/row-groups/build.ts";
 
 /** The options of {@link createRollUp}. */
@@ -78,6 +79,7 @@ export function createRollUp(options: RollUpOptions): Job {
       let groupedAt = -Infinity;
       let rowsSinceRollup = 0;
       let isIdle = false;
+      let isBackfilling = false;
       const backOff = { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS };
       const loop = { name: "Rolling up events", stuckAfterMs: BULK_STEP_MS, intervalMs, signal, backOff };
       await repeat(loop, async () => {
@@ -98,10 +100,15 @@ export function createRollUp(options: RollUpOptions): Job {
           groupedAt = startedAt;
           isIdle = false;
         }
+        // New events come first. An earlier version may build groups without payload columns at any time.
+        if (grouped?.lag === 0 && (isBackfilling || rolledUpAt === startedAt))
+          isBackfilling =
+            (await attempt("adding payload columns", () => backfillPayloads(db, extensions))) ?? false;
         const tookMs = performance.now() - startedAt;
         // Group often: searches read every ungrouped event, and under load thousands arrive per second.
         let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 1);
-        if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
+        if ((lag ?? 0) + (grouped?.lag ?? 0) > 0 || (isBackfilling && grouped?.lag === 0))
+          pauseMs = Math.min(intervalMs, tookMs);
         if ((grouped?.lag ?? 0) > URGENT_OFFSETS) pauseMs = 0;
         if (errors.size > 0) pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
         return isIdle && pauseMs === intervalMs ? undefined : { waitMs: pauseMs };

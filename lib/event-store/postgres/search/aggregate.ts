@@ -16,15 +16,21 @@ import { type Budget } from "#runtime/budget.ts";
 import { scanInto } from "../../scan-aggregate.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
 import { PAGE_INDEX_PREDICATE } from "./planner/page-index.ts";
+import { aggregateGroups, areGroupsFaster } from "./row-groups/aggregate/aggregate.ts";
 import { exportEvents } from "./search.ts";
 
 /** Implements `EventSearch.aggregate`, for a query that has its visibility in its filter. */
 export async function* aggregateEvents(
   db: Database,
-  { filter, now, plan }: AggregateQuery,
+  query: AggregateQuery,
   budget: Budget | undefined,
   signal?: AbortSignal,
 ): AsyncGenerator<AggregateStep> {
+  const { filter, now, plan } = query;
+  if (await areGroupsFaster(db, query)) {
+    const aggregation = yield* aggregateGroups(db, query, budget, signal);
+    if (aggregation !== undefined) return yield { aggregation };
+  }
   const aggregation = new Aggregation(plan);
   const batches = exportEvents(db, { filter, now, order: "time desc", after: undefined }, budget, signal);
   yield* scanInto(aggregation, batches, signal);

@@ -409,7 +409,10 @@ CREATE TABLE events.row_group (
     subjects bytea,
     tags bytea,
     extension_values bytea[] NOT NULL,
-    term_events bytea
+    term_events bytea,
+    payload_names text[] COLLATE pg_catalog."C",
+    payload_ends integer[],
+    payload_columns bytea
 );
 ALTER TABLE ONLY events.row_group ALTER COLUMN times SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN severities SET STORAGE EXTERNAL;
@@ -419,6 +422,7 @@ ALTER TABLE ONLY events.row_group ALTER COLUMN subjects SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN tags SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN extension_values SET STORAGE EXTERNAL;
 ALTER TABLE ONLY events.row_group ALTER COLUMN term_events SET STORAGE EXTERNAL;
+ALTER TABLE ONLY events.row_group ALTER COLUMN payload_columns SET STORAGE EXTERNAL;
 COMMENT ON TABLE events.row_group IS 'The attributes of a few thousand events in columnar form, from which facets are counted.';
 COMMENT ON COLUMN events.row_group.day IS 'The start of the UTC day that contains all of its events.';
 COMMENT ON COLUMN events.row_group.first_time IS 'With last_time: the earliest and latest occurred_at.';
@@ -427,6 +431,9 @@ COMMENT ON COLUMN events.row_group.extensions IS 'The names of the extension att
 COMMENT ON COLUMN events.row_group.term_ends IS 'For each term, where its entries end in term_events. They start where those of the previous term end.';
 COMMENT ON COLUMN events.row_group.types IS 'Null if an event''s value is too long to keep here. The same holds for sources, subjects, tags and each element of extension_values.';
 COMMENT ON COLUMN events.row_group.term_events IS 'For each term, the indexes of the events that have it, as two bytes each.';
+COMMENT ON COLUMN events.row_group.payload_names IS 'The name of each column in payload_columns: a payload path, or something else that aggregations need.';
+COMMENT ON COLUMN events.row_group.payload_ends IS 'Where each column ends in payload_columns. Null if an earlier version built the group, which a worker then replaces.';
+COMMENT ON COLUMN events.row_group.payload_columns IS 'The values in the events'' payloads, path by path. It is not compressed, so that one column can be read alone.';
 
 CREATE TABLE events.timeless_key (
     event_hash uuid NOT NULL,
@@ -552,6 +559,9 @@ COMMENT ON INDEX events.rollup_pkey IS 'Finds the count to increment, and reads 
 CREATE INDEX row_group_day_idx ON events.row_group USING btree (day);
 COMMENT ON INDEX events.row_group_day_idx IS 'Finds the row groups of a range of days, for searches, erasures and retention.';
 COMMENT ON INDEX events.row_group_pkey IS 'Loads row groups by id.';
+
+CREATE INDEX row_group_unfinished_idx ON events.row_group USING btree (day) WHERE (payload_ends IS NULL);
+COMMENT ON INDEX events.row_group_unfinished_idx IS 'Finds the newest row groups without payload columns, to rebuild them.';
 COMMENT ON INDEX events.timeless_key_pkey IS 'Finds the stored event that has an idempotency key, or that has a source and id and no time.';
 
 CREATE INDEX timeless_key_time_idx ON events.timeless_key USING btree (occurred_at);

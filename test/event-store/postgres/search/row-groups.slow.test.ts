@@ -207,7 +207,8 @@ test("row groups do not serve what they omit: long values, unknown extensions, a
   expect(await total(db, "type = a.b zeppelin")).toBe(10);
   expect(await total(db, "type = a.b nobodysaidthis")).toBe(0);
   expect(await total(db, "ext.tenant = x")).toBe(0);
-  for (const unsupported of ["subject = short", "ext.region = eu", "data.note = zeppelin", '"a zeppelin"'])
+  expect(await total(db, "data.note = zeppelin")).toBe(10);
+  for (const unsupported of ["subject = short", "ext.region = eu", "data.note[0] = zeppelin", '"a zeppelin"'])
     expect([unsupported, await total(db, unsupported)]).toEqual([unsupported, undefined]);
   const many = sketches(10, 11, () => json(Array.from({ length: 1_100 }, (_, index) => `w${index}`)));
   await store(db, await claim(db), many, 11n);

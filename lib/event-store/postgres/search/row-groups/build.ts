@@ -1,7 +1,10 @@
 import type pg from "pg";
 
 import { floorMicros } from "#core/encoding/timestamp.ts";
+import { declaredKind } from "#core/payload/read.ts";
+import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 import { encodeArray, encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
@@ -11,8 +14,10 @@ import {
   RANGES,
   lockPendingRanges,
   rangeValues,
+  type SegmentRange,
 } from "../../log/segments.ts";
 import { boundedText, bytesOf, createColumn, encodeColumn, MAX_EVENTS, TAGS_TEXT } from "./columns.ts";
+import { collectPayloads, type PayloadColumns, type PayloadRow } from "./payloads/collect.ts";
 import { collectTerms, type Terms, TERMS_TEXT } from "./terms.ts";
 
 /** The result of one step. */
@@ -25,7 +30,7 @@ export interface GroupRowsResult {
 
 /** The options of {@link groupRows}. */
 export interface GroupRowsOptions {
-  /** The extension attributes that get columns. */
+  /** The extension attributes that get columns, besides the tenant. */
   readonly extensions: readonly string[];
   /**
    * Does nothing while fewer offsets are pending. Default: 2,048. Searches read ungrouped rows directly, at 3 µs each.
@@ -36,13 +41,24 @@ export interface GroupRowsOptions {
 const DEFAULT_MIN_OFFSETS = 2_048;
 const MICROS_PER_DAY = 86_400_000_000n;
 
+/** The limit on the payloads that one step reads, unless a single one is larger. Erasures wait for a step. */
+export const STEP_BYTES: number = 16 * 1024 * 1024;
+const IS_JSON = "data_form in ('j', 'J')";
+/** SQL: what an event counts towards {@link STEP_BYTES}. */
+const PAYLOAD_BYTES = `case when ${IS_JSON} then data_size else 0 end`;
+
 /** The columns of a row, in PostgreSQL's text format. The extension attributes come last. */
-const [TIME, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS, EXTENSIONS] = [0, 1, 2, 3, 4, 5, 6, 7] as const;
+const [TIME, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS] = [0, 1, 2, 3, 4, 5, 6] as const;
+const [PARTITION, OFFSET, ERASED_AT, JSON_TEXT, OTHER_MEDIA_TYPE, EXTENSIONS] = [
+  7, 8, 9, 10, 11, 12,
+] as const;
 
 type Row = readonly (string | null)[];
 
 const COLUMNS = `(extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity,
-  ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")}, ${TERMS_TEXT}`;
+  ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")}, ${TERMS_TEXT},
+  partition, "offset", erased_at, case when ${IS_JSON} then convert_from(coalesce(readable_data, data), 'UTF8') end,
+  case when data is not null and data_type_url is null and (${IS_JSON}) is not true then coalesce(datacontenttype, 'application/json') end`;
 
 // `offset 0` makes PostgreSQL look up each range's rows instead of joining against all events.
 const PENDING_ROWS = `from (
@@ -60,11 +76,8 @@ export async function groupRows(
   const { extensions, minOffsets = DEFAULT_MIN_OFFSETS } = options;
   if ((await countPendingOffsets(db, "grouped_offset")) < Math.max(minOffsets, 1)) return { rows: 0, lag: 0 };
   return transaction(db, async (tx) => {
-    const lock = await tx.query<{ locked: boolean }>({
-      text: "select pg_try_advisory_xact_lock(hashtext('weir.row-groups')) as locked",
-    });
-    if (!lock.rows[0]!.locked) return undefined;
-    const ranges = await lockPendingRanges(tx, "grouped_offset", MAX_EVENTS);
+    if (!(await tryLockGroups(tx))) return undefined;
+    const ranges = await lockNextRanges(tx);
     const rows = await groupQuery(tx, { from: PENDING_ROWS, values: rangeValues(ranges), extensions });
     const reached = await tx.query<{ lag: string }>({
       name: "row-groups.reached",
@@ -85,15 +98,70 @@ export async function groupRows(
   });
 }
 
+/** Takes the lock that every change to the groups needs, unless another transaction has it. */
+export async function tryLockGroups(tx: Tx): Promise<boolean> {
+  const { rows } = await tx.query<{ locked: boolean }>({
+    text: "select pg_try_advisory_xact_lock(hashtext('weir.row-groups')) as locked",
+  });
+  return rows[0]!.locked;
+}
+
+/** The ranges of the next step. If their payloads are too large, it tries ever fewer offsets. */
+async function lockNextRanges(tx: Tx): Promise<readonly SegmentRange[]> {
+  for (let offsets = MAX_EVENTS; ;) {
+    const ranges = await lockPendingRanges(tx, "grouped_offset", offsets);
+    const { rows } = await tx.query<{ bytes: number }>({
+      text: `select coalesce(sum(${PAYLOAD_BYTES}), 0)::float8 as bytes ${PENDING_ROWS}`,
+      values: rangeValues(ranges),
+    });
+    const { bytes } = rows[0]!;
+    if (bytes <= STEP_BYTES || offsets === 0) return ranges;
+    const taken = ranges.reduce((sum, { from, to }) => sum + Number(to - from), 0);
+    offsets = Math.floor((0.9 * Math.min(offsets, taken) * STEP_BYTES) / bytes);
+  }
+}
+
+/** An event's row, as {@link LOCATION} selects it. It stays in its place while the groups are locked. */
+export interface Location {
+  /** In microseconds since 1970. */
+  readonly time: string;
+  readonly place: string;
+  readonly bytes: number;
+}
+
+/** SQL: the columns of a {@link Location}. */
+export const LOCATION: string = `${microsSql("occurred_at")} as time, ctid as place, ${PAYLOAD_BYTES} as bytes`;
+
+const LOCATED_ROWS = `from unnest($1::timestamptz[], $2::tid[]) as wanted (at_time, place)
+cross join lateral (select * from events.event where occurred_at = at_time and ctid = place offset 0) as event`;
+
+/** Inserts groups for some events that are in none, although the positions are past them. */
+export async function groupLocated(
+  tx: Tx,
+  events: readonly Location[],
+  extensions: readonly string[],
+): Promise<void> {
+  for (let start = 0, end = 0; start < events.length; start = end) {
+    for (let bytes = 0; end < events.length && end - start < MAX_EVENTS && bytes < STEP_BYTES; end += 1)
+      bytes += events[end]!.bytes;
+    const batch = events.slice(start, end);
+    const times = batch.map(({ time }) => BigInt(time));
+    const values = [encodeArray("timestamptz", times), batch.map(({ place }) => place)];
+    await groupQuery(tx, { from: LOCATED_ROWS, values, extensions });
+  }
+}
+
 /** Inserts a group for each day among at most {@link MAX_EVENTS} rows of events, and returns the number of rows. */
-export async function groupQuery(
+async function groupQuery(
   tx: Tx,
   {
     from,
     values,
-    extensions,
+    extensions: named,
   }: { readonly from: string; readonly values: unknown[] } & Pick<GroupRowsOptions, "extensions">,
 ): Promise<number> {
+  // Without it, no query of a tenant could use the groups.
+  const extensions = [...new Set([...named, TENANT_EXTENSION])];
   const extensionColumns = extensions.map((_, index) =>
     boundedText(`extensions ->> $${values.length + 1 + index}`),
   );
@@ -113,10 +181,25 @@ export async function groupQuery(
       attributes: [TYPE, SOURCE, SUBJECT, TAGS].map(column),
       extensions: new Map(extensions.map((name, index) => [name, column(EXTENSIONS + index)])),
       terms: await collectTerms(column(TERMS)),
+      payloads: await collectPayloads(rows.map(toPayloadRow)),
     });
   }
   return all.length;
 }
+
+function toPayloadRow(row: Row): PayloadRow {
+  const datacontenttype = row[OTHER_MEDIA_TYPE]!;
+  // An early release may have stored a payload as unreadable that has paths for today's reader.
+  const kind = datacontenttype === null ? undefined : declaredKind({ data: SOME_DATA, datacontenttype });
+  return {
+    partition: Number(row[PARTITION]),
+    offset: Number(row[OFFSET]),
+    isErased: row[ERASED_AT] !== null,
+    json: kind === "json" || kind === "form" ? undefined : row[JSON_TEXT],
+  };
+}
+
+const SOME_DATA = { bytes: new Uint8Array(), protoType: undefined };
 
 /** The start of a time's UTC day. Both are in microseconds since 1970. */
 export function dayOf(time: bigint): bigint {
@@ -136,16 +219,19 @@ export interface NewGroup {
   readonly attributes: readonly (Values | undefined)[];
   readonly extensions: ReadonlyMap<string, Values | undefined>;
   readonly terms: Terms | undefined;
+  readonly payloads: PayloadColumns | undefined;
 }
 
 const INSERT = `
 insert into events.row_group (day, first_time, last_time, events, times, severities, types, sources, subjects, tags, extensions, extension_values,
-  least_events, terms, term_ends, term_events)
-values ($1::timestamptz, $2::timestamptz, $3::timestamptz, $4, $5, $6, $7, $8, $9, $10, $11, $12::bytea[], $13, $14::int4[], $15::int4[], $16)`;
+  least_events, terms, term_ends, term_events, payload_names, payload_ends, payload_columns)
+values ($1::timestamptz, $2::timestamptz, $3::timestamptz, $4, $5, $6, $7, $8, $9, $10, $11, $12::bytea[], $13, $14::int4[], $15::int4[], $16,
+  $17::text[], $18::int4[], $19)`;
 
 /** Inserts a group, with a new id. */
 export async function insertGroup(tx: Tx, group: NewGroup): Promise<void> {
-  const { day, times, extensions, terms } = group;
+  const { day, times, extensions, terms, payloads } = group;
+  let end = 0;
   const bound = (of: (a: number, b: number) => number): Buffer =>
     encodeTimestamptz(day + BigInt(times.reduce((a, b) => of(a, b))));
   const encode = (values: Values | undefined): Buffer | undefined => {
@@ -169,6 +255,9 @@ export async function insertGroup(tx: Tx, group: NewGroup): Promise<void> {
       terms && encodeArray("int4", terms.terms),
       terms && encodeArray("int4", terms.ends),
       terms && bytesOf(terms.rowIndexes),
+      payloads && encodeArray("text", [...payloads.keys()]),
+      payloads && Array.from(payloads.values(), ({ length }) => (end += length)),
+      payloads && Buffer.concat([...payloads.values()]),
     ],
   });
 }

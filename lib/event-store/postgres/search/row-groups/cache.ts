@@ -6,7 +6,9 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 import { type RowIndexes } from "./row-indexes.ts";
 import { toFloat64s, toUint16s } from "./columns.ts";
 import { Dictionary } from "./dictionary.ts";
-import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
+import { type Column, type ColumnName, hasPart, type Part, partsOf, type RowGroup } from "./filter.ts";
+import { PayloadColumn } from "./payloads/column.ts";
+import { isPayloadName, OTHER_PATHS, type PayloadName } from "./payloads/names.ts";
 
 /** A process's cache of one database's row groups. Groups never change, and recent days are queried repeatedly. */
 export interface GroupCache {
@@ -22,6 +24,7 @@ export interface GroupCache {
 interface CachedGroup extends RowGroup {
   readonly columns: Map<ColumnName, Column | undefined>;
   readonly terms: Map<number, RowIndexes | undefined>;
+  readonly payloads: Map<PayloadName, PayloadColumn | undefined>;
 }
 
 /**
@@ -57,28 +60,38 @@ export async function loadGroups(
   signal: AbortSignal | undefined,
 ): Promise<readonly RowGroup[] | undefined> {
   const { groups } = cache;
-  const lacks = (id: string, part: Part): boolean => partsOf(groups.get(id), part)?.has(part) !== true;
   const isComplete = (id: string): boolean =>
-    groups.has(id) && parts.every((part) => partsOf(groups.get(id), part)!.get(part) !== undefined);
+    groups.has(id) && parts.every((part) => hasPart(groups.get(id)!, part));
   const incomplete = ids.filter((id) => !isComplete(id));
   for (let at = 0; at < incomplete.length; at += BATCH_SIZE) {
     const batch = incomplete.slice(at, at + BATCH_SIZE);
-    const unknown = batch.filter((id) => !groups.has(id));
-    const missing = parts.filter((part) => batch.some((id) => lacks(id, part)));
-    if (unknown.length + missing.length > 0) {
-      const rows = await readParts(db, { ids: batch, unknown, parts: missing }, signal);
-      const steps = rows.flatMap((stored) => [
-        () => cache.groups.has(stored.id) || addGroup(cache, stored),
-        ...missing.map(
-          (part, index) => () => addPart(cache, stored.id, part, stored[`c${index}`] ?? undefined),
-        ),
-      ]);
-      // What has been read is kept even if the query is cancelled meanwhile.
-      await forEachInTurns(steps, undefined, (step) => step());
-    }
+    await loadBatch(db, cache, { ids: batch, parts }, signal);
     if (!batch.every(isComplete)) return undefined;
   }
   return ids.map((id) => groups.get(id)!);
+}
+
+/** Caches what some groups have of the given parts, with at most one statement. It skips the groups that are gone. */
+export async function loadBatch(
+  db: Database,
+  cache: GroupCache,
+  { ids: all, parts }: { readonly ids: readonly string[]; readonly parts: readonly Part[] },
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { groups } = cache;
+  const lacks = (id: string, part: Part): boolean =>
+    !groups.has(id) || !partsOf(groups.get(id)!, part).has(part);
+  const ids = all.filter((id) => !groups.has(id) || parts.some((part) => lacks(id, part)));
+  if (ids.length === 0) return;
+  const unknown = ids.filter((id) => !groups.has(id));
+  const missing = parts.filter((part) => ids.some((id) => lacks(id, part)));
+  const rows = await readParts(db, { ids, unknown, parts: missing }, signal);
+  const steps = rows.flatMap((stored) => [
+    () => groups.has(stored.id) || addGroup(cache, stored),
+    ...missing.map((part, index) => () => addPart(cache, stored.id, part, stored[`c${index}`] ?? undefined)),
+  ]);
+  // What has been read is kept even if the query is cancelled meanwhile.
+  await forEachInTurns(steps, undefined, (step) => step());
 }
 
 /** Starts to load a part of some groups for later queries, unless an earlier call is still at work. */
@@ -92,13 +105,15 @@ export function loadInBackground(db: Database, ids: readonly string[], part: Par
     .finally(() => (cache.isLoading = false));
 }
 
-function partsOf(group: RowGroup | undefined, part: Part): ReadonlyMap<Part, unknown> | undefined {
-  return typeof part === "number" ? group?.terms : group?.columns;
-}
-
 function addPart(cache: GroupCache, id: string, part: Part, bytes: Buffer | undefined): void {
   const group = cache.groups.get(id)!;
-  if (partsOf(group, part)!.has(part)) return;
+  if (partsOf(group, part).has(part)) return;
+  if (isPayloadName(part)) {
+    const column = bytes && new PayloadColumn(bytes, group.events);
+    group.payloads.set(part, column);
+    cache.bytes += 2 * PART_BYTES + (column?.bytes ?? 0);
+    return;
+  }
   if (typeof part === "number") group.terms.set(part, bytes && toUint16s(bytes));
   else if (part === "severity") group.columns.set(part, severityColumn(bytes!));
   else group.columns.set(part, bytes && shareValues(cache, part, bytes, group.events));
@@ -120,6 +135,7 @@ function addGroup(cache: GroupCache, { id, day, events, first, last, times }: St
     times: toFloat64s(times!),
     columns: new Map(),
     terms: new Map(),
+    payloads: new Map(),
   };
   cache.groups.set(id, group);
   cache.bytes += 3 * PART_BYTES + times!.length;
@@ -200,6 +216,9 @@ function readParts(
       return `(select case when slot is not null then substring(term_events from 2 * coalesce(term_ends[slot - 1], 0) + 1
         for 2 * (term_ends[slot] - coalesce(term_ends[slot - 1], 0))) when least_events = 1 then ''::bytea end
       from array_position(terms, ${bind(part, "int4")}) as slot)`;
+    if (isPayloadName(part))
+      return `(select substring(payload_columns from coalesce(payload_ends[slot - 1], 0) + 1 for payload_ends[slot] - coalesce(payload_ends[slot - 1], 0))
+      from coalesce(array_position(payload_names, ${bind(part, "text")}), array_position(payload_names, '${OTHER_PATHS}')) as slot)`;
     if (!part.startsWith("ext.")) return storedIn(part);
     return `extension_values[array_position(extensions, ${bind(part.slice("ext.".length), "text")})]`;
   });

@@ -1,18 +1,27 @@
-import { type ExaminedEvent } from "#core/filter/examine.ts";
+import { conjunctsOf } from "#core/filter/conjuncts.ts";
+import { type ExaminedEvent, type JsonNode } from "#core/filter/examine.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { fullTextOf } from "#core/filter/full-text.ts";
 import { microsOf } from "#core/filter/time-bounds.ts";
-import { type Condition, type Filter, type Operator, type TimeValue } from "#core/filter/tree.ts";
+import {
+  type Condition,
+  type Filter,
+  type Operator,
+  type Segment,
+  type TimeValue,
+} from "#core/filter/tree.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { type Dictionary } from "./dictionary.ts";
-import { allRows, filterByCode, type RowIndexes, within, without } from "./row-indexes.ts";
+import { type PayloadColumn } from "./payloads/column.ts";
+import { ERASED, isPayloadName, nameOfPath, type PayloadName } from "./payloads/names.ts";
+import { allRows, filterByCode, filterRows, type RowIndexes, within, without } from "./row-indexes.ts";
 
 /** An attribute that row groups store as a column. */
 export type ColumnName = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
 
 /** The unit in which a group is loaded: a column, or the rows that have one term. */
-export type Part = ColumnName | number;
+export type Part = ColumnName | PayloadName | number;
 
 /** One attribute of a group's events. */
 export interface Column {
@@ -35,13 +44,24 @@ export interface RowGroup {
   /** The parts loaded so far. A value is undefined if the group does not store that part. */
   readonly columns: ReadonlyMap<ColumnName, Column | undefined>;
   readonly terms: ReadonlyMap<number, RowIndexes | undefined>;
+  readonly payloads: ReadonlyMap<PayloadName, PayloadColumn | undefined>;
+}
+
+/** The map of a group that a part is loaded into. */
+export function partsOf(group: RowGroup, part: Part): ReadonlyMap<Part, unknown> {
+  return typeof part === "number" ? group.terms : isPayloadName(part) ? group.payloads : group.columns;
+}
+
+/** Whether a part of a group is stored and loaded. */
+export function hasPart(group: RowGroup, part: Part): boolean {
+  return partsOf(group, part).get(part) !== undefined;
 }
 
 /** A filter compiled for the row groups of one query. */
 export interface GroupFilter {
   /** The parts that it reads. A group must have all of them. */
   readonly parts: readonly Part[];
-  /** Returns the rows of `among` that match. */
+  /** Returns the rows of `among` that match. The result means nothing for rows with an unknown value. */
   match(group: RowGroup, among: RowIndexes): RowIndexes;
 }
 
@@ -63,7 +83,7 @@ export function createGroupFilter(filter: Filter | undefined, now: number): Grou
       return inner && not(inner);
     }
     case "erased":
-      return undefined;
+      return payloadFilter(ERASED, (value) => value === true);
     case "visible": {
       const { tenant, publicTypes } = filter.to;
       return allOf([
@@ -78,6 +98,27 @@ export function createGroupFilter(filter: Filter | undefined, now: number): Grou
     case "text":
       return createConditionFilter(filter, now);
   }
+}
+
+/**
+ * Returns a function that finds the rows of a group that may match a filter, but have no known value for some of the
+ * parts. The filter must be one that {@link createGroupFilter} supports, and the parts must include its own.
+ */
+export function createUnknownFinder(
+  filter: Filter | undefined,
+  now: number,
+  parts: readonly Part[],
+): (group: RowGroup) => RowIndexes {
+  const conditions = (filter ? conjunctsOf(filter) : []).map((each) => createGroupFilter(each, now)!);
+  return (group) => {
+    const all = allRows(group.events);
+    const unknownIn = (part: Part): RowIndexes =>
+      !hasPart(group, part) ? all : (group.payloads.get(part as PayloadName)?.unknown ?? allRows(0));
+    const isKnown = (part: Part): boolean => unknownIn(part).length === 0;
+    if (parts.every(isKnown)) return allRows(0);
+    const unknown = without(all, parts.map(unknownIn).reduce(without, all));
+    return allOf(conditions.filter((each) => each.parts.every(isKnown))).match(group, unknown);
+  };
 }
 
 function allOf(filters: readonly GroupFilter[]): GroupFilter {
@@ -119,9 +160,43 @@ function createConditionFilter(condition: Condition, now: number): GroupFilter |
       return timeFilter(condition.op, microsOf(condition.value as TimeValue, now));
     }
     case "data":
+      return pathFilter(field.path, (event) => matches(event, now));
     case "position":
       return undefined;
   }
+}
+
+function pathFilter(
+  path: readonly Segment[],
+  matches: (event: ExaminedEvent) => boolean,
+): GroupFilter | undefined {
+  const name = nameOfPath(path);
+  if (name === undefined) return undefined;
+  // A payload that has only this path, whose value is replaced for each test.
+  const parent: Record<string, JsonNode> = Object.create(null);
+  const root = path.slice(0, -1).reduceRight<JsonNode>((inner, each) => ({ [each]: inner }), parent);
+  const [event, member] = [eventWith({}, { json: () => root }), path.at(-1) as string];
+  const ifMissing = matches(event);
+  return payloadFilter(name, (value) => {
+    if (value === undefined) return ifMissing;
+    parent[member] = value;
+    return matches(event);
+  });
+}
+
+/** A condition on a payload column, evaluated once per distinct value, or for scaled numbers once per row. */
+function payloadFilter(name: PayloadName, matches: (value: JsonNode | undefined) => boolean): GroupFilter {
+  return {
+    parts: [name],
+    match({ payloads }, among) {
+      const column = payloads.get(name)!;
+      const { codes, values } = column;
+      if (codes === undefined || among.length < values.length)
+        return filterRows(among, (row) => matches(column.valueAt(row)));
+      const results = values.map(matches);
+      return filterRows(among, (row) => results[codes[row]!]!);
+    },
+  };
 }
 
 function termFilter(term: number): GroupFilter {

@@ -11,6 +11,7 @@ import { type GroupCache, cacheOf, loadGroups, severityColumn, shareValues, stor
 import { allRows, type RowIndexes } from "./row-indexes.ts";
 import { boundedText, createColumn, encodeColumn, TAGS_TEXT } from "./columns.ts";
 import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
+import { isPayloadName } from "./payloads/names.ts";
 
 /** A query over row groups. */
 export interface GroupQuery {
@@ -124,10 +125,15 @@ function compileGroups(
       ...fields.map((name, index) => `json_agg(${textOf(name, parameters)}) ${ofSet} as v${set}_${index}`),
     ];
   });
-  const names = parts.filter((part) => typeof part === "string");
-  const terms = parts.length - names.length;
+  const names = parts.filter((part): part is ColumnName => typeof part === "string" && !isPayloadName(part));
+  const payloads = parts.filter(isPayloadName).length;
+  const terms = parts.length - names.length - payloads;
   const extensions = names.filter((name) => name.startsWith("ext.")).map((name) => name.slice("ext.".length));
-  const isUsable = `extensions @> ${bind(extensions, "text[]")}${terms > 0 ? " and least_events is not null" : ""}`;
+  const isUsable = [
+    `extensions @> ${bind(extensions, "text[]")}`,
+    ...(terms > 0 ? ["least_events is not null"] : []),
+    ...(payloads > 0 ? ["payload_ends is not null"] : []),
+  ].join(" and ");
   const sizes = new Set(names.map((name) => `coalesce(pg_column_size(${storedIn(name)}), 0)`));
   return `
 with ${pendingSegments("grouped_offset")}, about as materialized (
@@ -135,7 +141,7 @@ with ${pendingSegments("grouped_offset")}, about as materialized (
       and count(*) <= ${MAX_GROUPS} and coalesce(sum(events), 0) <= ${MAX_GROUPED} and coalesce(sum(bytes), 0) <= ${MAX_BYTES}
       and coalesce(bool_and(is_usable), true) as is_known, json_agg(id) as ids
   from (
-    select id, events, ${[`${2 * terms} * events`, ...sizes].join(" + ")} as bytes, ${isUsable} as is_usable
+    select id, events, ${[`${2 * terms + 8 * payloads} * events`, ...sizes].join(" + ")} as bytes, ${isUsable} as is_usable
     from ${groupsWithin(first, end)} limit ${MAX_GROUPS + 1}
   ) as chosen
 )

@@ -3,8 +3,9 @@ import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { isProcessed } from "../../log/segments.ts";
-import { dayOf, groupQuery, insertGroup, type NewGroup } from "./build.ts";
+import { dayOf, groupLocated, insertGroup, LOCATION, type Location, type NewGroup } from "./build.ts";
 import { bytesOf, decodeColumn, MAX_EVENTS, toFloat64s, toUint16s } from "./columns.ts";
+import { pickPayloads } from "./payloads/collect.ts";
 import { type Terms } from "./terms.ts";
 
 // A group knows its events only by their times. So when a row changes, all events with its time leave their groups, and
@@ -16,15 +17,18 @@ select distinct id from unnest($1::timestamptz[], $2::timestamptz[], $3::bytea[]
 join events.row_group on row_group.day = wanted.day and time between first_time and last_time
 where position(bytes in times) > 0`;
 
-const TAKE = `delete from events.row_group where id = $1 returning *, ${microsSql("day")} as day_micros`;
+const EVENTS_AT = `
+select ${LOCATION} from events.event where occurred_at = any($1::timestamptz[]) and ${isProcessed("grouped_offset")}
+order by occurred_at, source, id limit ${MAX_EVENTS} offset $2`;
 
-const ROWS_AT = `
-from (
-  select * from events.event where occurred_at = any($1::timestamptz[]) and ${isProcessed("grouped_offset")}
-  order by occurred_at, source, id limit ${MAX_EVENTS} offset $2
-) as event`;
+/** SQL: the columns of a {@link StoredGroup}. */
+export const GROUP_COLUMNS: string = `*, ${microsSql("day")} as day_micros`;
 
-interface StoredGroup extends Readonly<Record<"types" | "sources" | "subjects" | "tags", Buffer | null>> {
+/** A whole row of events.row_group. */
+export interface StoredGroup extends Readonly<
+  Record<"types" | "sources" | "subjects" | "tags", Buffer | null>
+> {
+  readonly id: string;
   readonly day_micros: string;
   readonly events: number;
   readonly times: Buffer;
@@ -35,6 +39,9 @@ interface StoredGroup extends Readonly<Record<"types" | "sources" | "subjects" |
   readonly terms: readonly number[];
   readonly term_ends: readonly number[];
   readonly term_events: Buffer;
+  readonly payload_names: readonly string[];
+  readonly payload_ends: readonly number[] | null;
+  readonly payload_columns: Buffer;
 }
 
 /** Brings the row groups up to date after rows with these times have changed. `tx` must hold the lock of the groups. */
@@ -53,7 +60,8 @@ export async function regroupTimes(tx: Tx, times: readonly bigint[]): Promise<vo
   });
   const [removed, extensions] = [new Set<bigint>(), new Set<string>()];
   for (const { id } of found) {
-    const group = (await tx.query<StoredGroup>({ text: TAKE, values: [id] })).rows[0]!;
+    const text = `delete from events.row_group where id = $1 returning ${GROUP_COLUMNS}`;
+    const group = (await tx.query<StoredGroup>({ text, values: [id] })).rows[0]!;
     const day = BigInt(group.day_micros);
     const kept: number[] = [];
     for (const [row, sinceMidnight] of toFloat64s(group.times).entries()) {
@@ -62,16 +70,22 @@ export async function regroupTimes(tx: Tx, times: readonly bigint[]): Promise<vo
       else kept.push(row);
     }
     for (const name of group.extensions) extensions.add(name);
-    if (kept.length > 0) await insertGroup(tx, pickRows(group, kept));
+    if (kept.length > 0) await insertGroup(tx, await pickRows(group, kept));
   }
   const wanted = encodeArray("timestamptz", [...removed]);
   for (let done = 0; removed.size > 0; done += MAX_EVENTS) {
-    const query = { from: ROWS_AT, values: [wanted, done], extensions: [...extensions] };
-    if ((await groupQuery(tx, query)) < MAX_EVENTS) break;
+    const { rows } = await tx.query<Location>({ text: EVENTS_AT, values: [wanted, done] });
+    await groupLocated(tx, rows, [...extensions]);
+    if (rows.length < MAX_EVENTS) break;
   }
 }
 
-function pickRows(group: StoredGroup, rows: readonly number[]): NewGroup {
+/** A group of some ascending rows of another, which keeps nothing of the other rows. */
+export async function pickRows(group: StoredGroup, rows: readonly number[]): Promise<NewGroup> {
+  const newIndexes = new Int32Array(group.events).fill(-1);
+  for (const [index, row] of rows.entries()) newIndexes[row] = index;
+  const { payload_names: names, payload_ends: ends, payload_columns: all } = group;
+  const payloads = ends && new Map(ends.map((end, at) => [names[at]!, all.subarray(ends[at - 1] ?? 0, end)]));
   const column = (bytes: Buffer | null) => {
     if (bytes === null) return undefined;
     const { codes, values } = decodeColumn(bytes, group.events);
@@ -84,14 +98,13 @@ function pickRows(group: StoredGroup, rows: readonly number[]): NewGroup {
     severities: Uint8Array.from(rows, (row) => group.severities[row]!),
     attributes: [group.types, group.sources, group.subjects, group.tags].map(column),
     extensions: new Map(group.extensions.map((name, at) => [name, column(group.extension_values[at]!)])),
-    terms: pickTerms(group, rows),
+    terms: pickTerms(group, newIndexes),
+    payloads: payloads ? await pickPayloads(payloads, newIndexes, rows.length) : undefined,
   };
 }
 
-function pickTerms(group: StoredGroup, rows: readonly number[]): Terms | undefined {
+function pickTerms(group: StoredGroup, newIndexes: Int32Array): Terms | undefined {
   if (group.least_events === null) return undefined;
-  const newIndexes = new Int32Array(group.events).fill(-1);
-  for (const [index, row] of rows.entries()) newIndexes[row] = index;
   const all = toUint16s(group.term_events);
   const [terms, ends, rowIndexes]: [number[], number[], number[]] = [[], [], []];
   for (const [slot, term] of group.terms.entries()) {

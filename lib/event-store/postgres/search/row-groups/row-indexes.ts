@@ -10,6 +10,13 @@ export function allRows(events: number): RowIndexes {
   return ALL.subarray(0, events);
 }
 
+/** The rows that pass a test, which must not call the functions of this file. It is faster than `filter`. */
+export function filterRows(rows: RowIndexes, test: (row: number) => boolean): RowIndexes {
+  let count = 0;
+  for (let at = 0; at < rows.length; at += 1) if (test(rows[at]!)) SCRATCH[count++] = rows[at]!;
+  return SCRATCH.slice(0, count);
+}
+
 /** The rows that are also in `others`. */
 export function within(rows: RowIndexes, others: RowIndexes): RowIndexes {
   return filterByMembership(rows, others, true);

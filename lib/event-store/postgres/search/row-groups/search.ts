@@ -5,7 +5,7 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 import { estimateRows } from "../planner/estimates.ts";
 import { RARE_TERM_RATIO } from "./terms.ts";
 import { allRows } from "./row-indexes.ts";
-import { createGroupFilter } from "./filter.ts";
+import { createGroupFilter, createUnknownFinder } from "./filter.ts";
 import { type GroupMatches, type GroupQuery, MAX_GROUPED, readGroups } from "./read.ts";
 import { estimateEvents } from "../planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "../planner/statistics.ts";
@@ -24,7 +24,7 @@ const MAX_SEARCHED = 300_000;
 const MAX_SEARCHED_RECENT = 1_000_000;
 const RECENT_MS = 2 * 86_400_000;
 /** The maximum number of conditions in all filters together. Each is evaluated for every distinct value. */
-const MAX_CONDITIONS = 32;
+export const MAX_CONDITIONS = 32;
 
 /** The matches of each set of a query. */
 export type MatchesBySet = readonly (readonly GroupMatches[])[];
@@ -83,9 +83,15 @@ export async function findInGroups(
   const read = await readGroups(db, query, matched, signal);
   if (read === undefined) return undefined;
   const found = read.recent.map((recent) => [recent]);
+  const finders = query.sets.map(({ filter }, set) =>
+    createUnknownFinder(filter, query.now, matchers[set]!.parts),
+  );
+  let isKnown = true;
   await forEachInTurns(read.groups, signal, (group) => {
+    isKnown &&= finders.every((findUnknown) => findUnknown(group).length === 0);
+    if (!isKnown) return;
     for (const [set, matcher] of matchers.entries())
       found[set]!.push({ group, rows: matcher.match(group, allRows(group.events)) });
   });
-  return found;
+  return isKnown ? found : undefined;
 }

@@ -1,0 +1,129 @@
+import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { isRestricted } from "#core/filter/restrict.ts";
+import { type Filter } from "#core/filter/tree.ts";
+import { type AggregateQuery, type AggregateStep, type SearchQuery } from "#core/store/search.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Budget } from "#runtime/budget.ts";
+import { forEachInTurns } from "#runtime/in-turns.ts";
+
+import { scanInto } from "../../../../scan-aggregate.ts";
+import { estimateRows } from "../../planner/estimates.ts";
+import { estimateEvents } from "../../planner/plan.ts";
+import { storeStatistics } from "../../planner/statistics.ts";
+import { timeRangeOf } from "../../planner/time-range.ts";
+import { exportEvents } from "../../search.ts";
+import { cacheOf, loadBatch } from "../cache.ts";
+import { createGroupFilter, createUnknownFinder, hasPart, type Part, type RowGroup } from "../filter.ts";
+import { MAX_CONDITIONS } from "../search.ts";
+import { type Days, listDays, type ListedGroup } from "./list.ts";
+import { createRowAdder, partsOfPlan } from "./rows.ts";
+import { ScannedTimes, withinRange } from "./scanned-times.ts";
+
+// An aggregation takes a few days at a time. It first finds the times at which their columns cannot answer, then adds the
+// rows at all other times, and then scans the events at those times. It holds only one batch of groups at once.
+
+/** Scanning one match takes as long as loading and filtering this many events in groups. */
+const SCAN_COST_RATIO = 500;
+/** The limits of a batch: its groups, and its events times the parts of each. */
+const BATCH = { groups: 256, values: 1_048_576 };
+
+/** Whether reading the groups of the query's time range should be faster than finding its matches with an index. */
+export async function areGroupsFaster(db: Database, query: SearchQuery): Promise<boolean> {
+  const statistics = await storeStatistics(db);
+  const events = estimateRows(timeRangeOf(query.filter, query.now), statistics);
+  return events <= SCAN_COST_RATIO * estimateEvents(query, statistics);
+}
+
+/** One aggregation, with the parts that its filter and plan read. */
+interface Run extends SearchQuery {
+  readonly db: Database;
+  readonly aggregation: Aggregation;
+  readonly parts: readonly Part[];
+  readonly budget: Budget | undefined;
+  readonly signal: AbortSignal | undefined;
+}
+
+/**
+ * Aggregates from the row groups, and scans only the events that they cannot answer for. Returns undefined if no group
+ * could serve the query, or in the rare case that a group left both the cache and the database while it was being used.
+ *
+ * @param query has its visibility in its filter.
+ */
+export async function* aggregateGroups(
+  db: Database,
+  { filter, now, plan }: AggregateQuery,
+  budget: Budget | undefined,
+  signal?: AbortSignal,
+): AsyncGenerator<AggregateStep, Aggregation | undefined> {
+  const [matched, wanted] = [createGroupFilter(filter, now)?.parts, partsOfPlan(plan)];
+  if (matched === undefined || wanted === undefined || matched.length > MAX_CONDITIONS) return undefined;
+  const aggregation = new Aggregation(plan);
+  const run = { db, filter, now, aggregation, parts: [...new Set([...matched, ...wanted])], budget, signal };
+  for (let left = timeRangeOf(filter, now); left.from < left.before;) {
+    const listed = await listDays(db, run, left, signal);
+    if (listed === undefined) {
+      yield* scan(run, withinRange(filter, left));
+      break;
+    }
+    for (const days of listed) if (!(yield* addDays(run, days))) return undefined;
+    left = { from: left.from, before: listed.at(-1)!.from };
+  }
+  return aggregation;
+}
+
+/** Returns false if a group was lost, which leaves the aggregation incomplete. */
+async function* addDays(run: Run, days: Days): AsyncGenerator<AggregateStep, boolean> {
+  const { filter, now, parts, signal } = run;
+  const scanned = new ScannedTimes(days);
+  const unusable = new Set<ListedGroup>();
+  const isUsable = (group: RowGroup | undefined): group is RowGroup =>
+    group !== undefined && parts.every((part) => hasPart(group, part));
+  for await (const batch of load(run, days.groups)) {
+    const findUnknown = createUnknownFinder(filter, now, parts);
+    await forEachInTurns(batch, signal, ([listed, group]) => {
+      if (group === undefined) scanned.addRange(listed, listed.events);
+      else scanned.addRows(group, findUnknown(group));
+      if (!isUsable(group)) unusable.add(listed);
+    });
+    yield progressOf(run);
+  }
+  const needed = days.groups.filter((listed) => !unusable.has(listed) && !scanned.covers(listed));
+  for await (const batch of load(run, needed)) {
+    if (!batch.every(([, group]) => isUsable(group))) return false;
+    // They are made for each batch, because they remember the codes of its cache.
+    const [matcher, addRows] = [createGroupFilter(filter, now)!, createRowAdder(run.aggregation)];
+    await forEachInTurns(batch, signal, ([listed, group]) =>
+      addRows(group!, matcher.match(group!, scanned.otherRows(group!, listed))),
+    );
+    yield progressOf(run);
+  }
+  for (const narrowed of scanned.narrow(filter)) yield* scan(run, narrowed);
+  return true;
+}
+
+/** Yields groups in batches, with those of the parts that they have. A group that is gone is undefined. */
+async function* load(
+  { db, parts, signal }: Run,
+  groups: readonly ListedGroup[],
+): AsyncGenerator<readonly (readonly [ListedGroup, RowGroup | undefined])[]> {
+  for (let start = 0, end = 0; start < groups.length; start = end) {
+    for (let values = 0; end < groups.length && end - start < BATCH.groups && values < BATCH.values; end += 1)
+      values += groups[end]!.events * (parts.length + 1);
+    const [batch, cache] = [groups.slice(start, end), cacheOf(db)];
+    await loadBatch(db, cache, { ids: batch.map(({ id }) => id), parts }, signal);
+    yield batch.map((listed) => [listed, cache.groups.get(listed.id)]);
+  }
+}
+
+async function* scan(run: Run, filter: Filter | undefined): AsyncGenerator<AggregateStep> {
+  const { db, now, aggregation, budget, signal } = run;
+  const batches = exportEvents(db, { filter, now, order: "time desc", after: undefined }, budget, signal);
+  for await (const step of scanInto(aggregation, batches, signal))
+    yield isRestricted(run.filter) ? progressOf(run) : step;
+  yield progressOf(run);
+}
+
+/** Where a group or a scan ends depends on everyone's events, so a restricted reader is not told how far it has come. */
+function progressOf({ filter, aggregation }: Run): AggregateStep {
+  return { count: isRestricted(filter) ? 0 : aggregation.count };
+}

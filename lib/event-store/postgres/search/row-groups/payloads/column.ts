@@ -1,0 +1,215 @@
+import { type ValueColumn } from "#core/aggregate/aggregation.ts";
+import { MAX_UNITS, placesOf, POWERS } from "#core/aggregate/numbers.ts";
+import { isDecimal } from "#core/filter/decimal.ts";
+import { exactRoot, type JsonNode } from "#core/filter/examine.ts";
+
+import { bytesOf, MAX_EVENTS, toUint16s } from "../columns.ts";
+import { allRows, type RowIndexes } from "../row-indexes.ts";
+
+// The format of one payload path in events.row_group:
+//
+// - A header: the kind, the width of an integer in bytes, the decimal places, the number of rows that have the path (two
+//   bytes), and the lowest integer (a double).
+// - Those rows: nothing if they are all, and otherwise a list or a bitmap, whichever is shorter.
+// - An integer for each, less the lowest. It is a scaled number, or else a code: 0 for unknown, or an index plus one.
+// - For codes, the distinct values as a JSON array.
+//
+// No bytes at all mean that no row has the path.
+
+/** Stands for a value that the column does not keep. Only the event can tell what it has there. */
+export const UNKNOWN: unique symbol = Symbol("unknown");
+/** Stands for every object and array. */
+export const NESTED: JsonNode = {};
+
+/** What a column has for a row. */
+export type Cell = JsonNode | typeof UNKNOWN;
+
+/** The ascending rows that have a path, and their values. */
+export interface Cells {
+  readonly rows: readonly number[];
+  readonly cells: readonly Cell[];
+}
+
+/** With NULLABLE_NUMBERS, the lowest integer stands for null. */
+const [CODES, NUMBERS, NULLABLE_NUMBERS] = [0, 1, 2];
+const HEADER_BYTES = 13;
+const ARRAYS = { 0: Uint8Array, 1: Uint8Array, 2: Uint16Array, 4: Uint32Array, 8: Float64Array } as const;
+type Width = keyof typeof ARRAYS;
+
+interface Integers {
+  readonly kind: number;
+  readonly places: number;
+  readonly integers: Float64Array;
+  readonly text: string;
+}
+
+/** Serializes a column of a group with `events` rows. `textBytes` is the part that its distinct values take. */
+export function encodeCells(
+  { rows, cells }: Cells,
+  events: number,
+): { readonly bytes: Buffer; readonly textBytes: number } {
+  if (rows.length === 0) return { bytes: Buffer.alloc(0), textBytes: 0 };
+  const { kind, places, integers, text } = toScaled(cells) ?? toCodes(cells);
+  let [min, max] = [Infinity, -Infinity];
+  for (let at = 0; at < integers.length; at += 1) {
+    if (integers[at]! < min) min = integers[at]!;
+    if (integers[at]! > max) max = integers[at]!;
+  }
+  for (let at = 0; at < integers.length; at += 1) integers[at]! -= min;
+  const width = ([0, 1, 2, 4] as const).find((each) => max - min < 256 ** each) ?? 8;
+  const start = HEADER_BYTES + sizeOfRows(rows.length, events);
+  const textBytes = Buffer.byteLength(text);
+  const bytes = Buffer.allocUnsafe(start + width * rows.length + textBytes).fill(0, 0, start);
+  bytes.set([kind, width, places]);
+  bytes.writeDoubleLE(min, bytes.writeUInt16LE(rows.length, 3));
+  if (start === HEADER_BYTES + 2 * rows.length) bytes.set(bytesOf(new Uint16Array(rows)), HEADER_BYTES);
+  else if (rows.length < events) for (const row of rows) bytes[HEADER_BYTES + (row >> 3)]! |= 1 << (row & 7);
+  if (width > 0) bytes.set(new Uint8Array(new ARRAYS[width](integers).buffer), start);
+  bytes.write(text, bytes.length - textBytes);
+  return { bytes, textBytes };
+}
+
+function sizeOfRows(count: number, events: number): number {
+  return count === events ? 0 : Math.min(2 * count, Math.ceil(events / 8));
+}
+
+/** Undefined unless the cells are short numbers, and perhaps nulls. */
+function toScaled(cells: readonly Cell[]): Integers | undefined {
+  let [kind, places, min, max] = [NUMBERS, 0, Infinity, -Infinity];
+  for (const cell of cells) {
+    if (cell === null) kind = NULLABLE_NUMBERS;
+    else if (typeof cell !== "number" || (places = placesOf(cell, places)) < 0) return undefined;
+    else [min, max] = [Math.min(min, cell), Math.max(max, cell)];
+  }
+  const power = POWERS[places]!;
+  if (min > max || Math.round(Math.max(-min, max) * power) >= MAX_UNITS) return undefined;
+  const [integers, ofNull] = [new Float64Array(cells.length), Math.round(min * power) - 1];
+  for (let at = 0; at < cells.length; at += 1)
+    integers[at] = cells[at] === null ? ofNull : Math.round((cells[at] as number) * power);
+  return { kind, places, integers, text: "" };
+}
+
+function toCodes(cells: readonly Cell[]): Integers {
+  const codes = new Map<Cell, number>([[UNKNOWN, 0]]);
+  const integers = new Float64Array(cells.length);
+  for (let at = 0; at < cells.length; at += 1)
+    integers[at] = codes.get(cells[at]!) ?? codes.set(cells[at]!, codes.size).size - 1;
+  const values = [...codes.keys()].slice(1) as JsonNode[];
+  const text = values.some(isExact) ? `[${values.map(toJson).join(",")}]` : JSON.stringify(values);
+  return { kind: CODES, places: 0, integers, text };
+}
+
+function isExact(node: JsonNode): boolean {
+  return typeof node === "object" && node !== null && node !== NESTED;
+}
+
+function toJson(node: JsonNode): string {
+  if (typeof node !== "object" || node === null || !isDecimal(node)) return JSON.stringify(node);
+  return `${node.isNegative ? "-" : ""}0.${node.digits || "0"}e${node.exponent}`;
+}
+
+/** A column as it is stored, with an entry in `integers` for each of `rows`. */
+interface Parsed {
+  readonly rows: RowIndexes;
+  /** Infinity stands for a number that is null. */
+  readonly integers: Float64Array;
+  readonly places: number;
+  /** By code, with undefined for 0. Undefined for scaled numbers. */
+  readonly values: readonly (JsonNode | undefined)[] | undefined;
+}
+
+function parse(bytes: Buffer, events: number): Parsed {
+  if (bytes.length === 0)
+    return { rows: allRows(0), integers: new Float64Array(0), places: 0, values: [undefined] };
+  const [kind, width, places] = [bytes[0]!, bytes[1] as Width, bytes[2]!];
+  const [count, min] = [bytes.readUInt16LE(3), bytes.readDoubleLE(5)];
+  const start = HEADER_BYTES + sizeOfRows(count, events);
+  const end = start + width * count;
+  const rows = count === events ? allRows(events) : parseRows(bytes.subarray(HEADER_BYTES, start), count);
+  const integers = new Float64Array(count);
+  integers.set(new ARRAYS[width](new Uint8Array(bytes.subarray(start, end)).buffer));
+  for (let at = 0; at < count; at += 1)
+    integers[at] = kind === NULLABLE_NUMBERS && integers[at] === 0 ? Infinity : integers[at]! + min;
+  if (kind !== CODES) return { rows, integers, places, values: undefined };
+  const json = bytes.toString("utf8", end);
+  const values = exactRoot({ json, root: JSON.parse(json) }) as readonly JsonNode[];
+  return { rows, integers, places, values: [undefined, ...values] };
+}
+
+function parseRows(bytes: Buffer, count: number): RowIndexes {
+  if (bytes.length === 2 * count) return toUint16s(bytes);
+  const rows = new Uint16Array(count);
+  for (let row = 0, at = 0; at < count; row += 1) if (bytes[row >> 3]! & (1 << (row & 7))) rows[at++] = row;
+  return rows;
+}
+
+/**
+ * The cells of some rows of a serialized column.
+ *
+ * @param newRows For each of the group's rows, its index in the result, or -1 to leave it out.
+ */
+export function pickCells(bytes: Buffer, newRows: Int32Array): Cells {
+  const { rows: all, integers, places, values } = parse(bytes, newRows.length);
+  const [rows, cells]: [number[], Cell[]] = [[], []];
+  for (let at = 0; at < all.length; at += 1) {
+    if (newRows[all[at]!] === -1) continue;
+    const integer = integers[at]!;
+    const cell = values === undefined ? unscaled(integer, places) : values[integer];
+    rows.push(newRows[all[at]!]!);
+    cells.push(cell === undefined ? UNKNOWN : typeof cell === "object" && isNested(cell) ? NESTED : cell);
+  }
+  return { rows, cells };
+}
+
+function isNested(node: object | null): boolean {
+  return node !== null && !isDecimal(node);
+}
+
+function unscaled(units: number, places: number): number | null {
+  return units === Infinity ? null : units / POWERS[places]!;
+}
+
+const NO_CODES = new Uint16Array(MAX_EVENTS);
+const NO_ROWS = allRows(0);
+/** The memory of a decoded value, besides its characters. */
+const VALUE_BYTES = 48;
+
+/** One payload path of a group's events, by row. It has either `units` or `codes`. */
+export class PayloadColumn implements ValueColumn {
+  /** The scaled numbers. NaN is a missing value, and Infinity is null. */
+  readonly units: Float64Array | undefined;
+  readonly places: number;
+  /** The index of each row's value in `values`. */
+  readonly codes: Uint16Array | undefined;
+  readonly values: readonly (JsonNode | undefined)[];
+  /** The rows whose value is not kept. They read as missing, so they must not be used. */
+  readonly unknown: RowIndexes;
+  /** About the memory that it takes. */
+  readonly bytes: number;
+
+  /** Decodes a column of a group with `events` rows. */
+  constructor(bytes: Buffer, events: number) {
+    const { rows, integers, places, values } = parse(bytes, events);
+    const unknown: number[] = [];
+    if (values === undefined) {
+      this.units = rows.length === events ? integers : new Float64Array(events).fill(NaN);
+      if (rows.length < events)
+        for (let at = 0; at < rows.length; at += 1) this.units[rows[at]!] = integers[at]!;
+    } else {
+      this.codes = rows.length === 0 ? NO_CODES : new Uint16Array(events);
+      for (let at = 0; at < rows.length; at += 1)
+        if ((this.codes[rows[at]!] = integers[at]!) === 0) unknown.push(rows[at]!);
+    }
+    this.places = places;
+    this.values = values ?? [];
+    this.unknown = unknown.length === 0 ? NO_ROWS : new Uint16Array(unknown);
+    const ofCodes = 2 * (events + unknown.length) + bytes.length + VALUE_BYTES * this.values.length;
+    this.bytes = rows.length === 0 ? 0 : (this.units?.byteLength ?? ofCodes);
+  }
+
+  valueAt(row: number): JsonNode | undefined {
+    if (this.codes !== undefined) return this.values[this.codes[row]!];
+    const units = this.units![row]!;
+    return Number.isNaN(units) ? undefined : unscaled(units, this.places);
+  }
+}

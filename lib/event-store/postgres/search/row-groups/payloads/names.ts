@@ -1,0 +1,27 @@
+import { type Segment } from "#core/filter/tree.ts";
+
+/** The name of one of a group's payload columns: "$", and then a path as a JSON array, or one of the words below. */
+export type PayloadName = `$${string}`;
+
+/** The event's position in the log. */
+export const PARTITION = "$partition";
+export const OFFSET = "$offset";
+/** True for an erased event. Unknown for an event whose payload the columns may lack. */
+export const ERASED = "$erased";
+/** Stands in for every path without a column of its own. It is unknown for the events that have such a path. */
+export const OTHER_PATHS = "$other";
+
+/** Longer paths, and paths with a longer name, get no column. */
+export const MAX_DEPTH = 8;
+export const MAX_NAME_LENGTH = 128;
+
+/** The name of a path's column; undefined if no group has one, as for a path into an array. */
+export function nameOfPath(path: readonly Segment[]): PayloadName | undefined {
+  const isKept = path.every((each) => typeof each === "string" && each.length <= MAX_NAME_LENGTH);
+  return isKept && path.length > 0 && path.length <= MAX_DEPTH ? `$${JSON.stringify(path)}` : undefined;
+}
+
+/** Whether a part of a group is a payload column. */
+export function isPayloadName(part: string | number): part is PayloadName {
+  return typeof part === "string" && part.startsWith("$");
+}

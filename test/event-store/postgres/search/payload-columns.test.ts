@@ -1,0 +1,441 @@
+import { expect, test, vi } from "vitest";
+
+import { Aggregation } from "#core/aggregate/aggregation.ts";
+import { type AggregateRequest, planAggregation } from "#core/aggregate/query.ts";
+import { describeGroup, sortedGroups, totalsOfAll } from "#core/aggregate/result.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { restrictFilter } from "#core/filter/restrict.ts";
+import { type AggregateQuery } from "#core/store/search.ts";
+import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+import { filterOf } from "#core/testing/event-sketch.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { createRollUp } from "#event-store/postgres/maintenance/roll-up.ts";
+import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
+import { groupRows, STEP_BYTES } from "#event-store/postgres/search/row-groups/build.ts";
+import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
+import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloads/backfill.ts";
+import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
+import { countMatches } from "#event-store/postgres/search/row-groups/tally.ts";
+import { exportEvents } from "#event-store/postgres/search/search.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
+import { createTelemetry } from "#runtime/telemetry.ts";
+
+import { erase } from "../../../support/event-store/fixture.ts";
+import { silentLogger as log } from "../../../support/logger.ts";
+import { expire } from "../../../support/persist.ts";
+import { type EventSketch, openDatabase } from "../../../support/postgres/fixture.ts";
+import { createRandom } from "../../../support/random.ts";
+import { claim, fill, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
+
+const DAY_MS = 86_400_000;
+const NOW = Math.floor(Date.now() / DAY_MS) * DAY_MS;
+const ACME = { tenant: "acme", publicTypes: new Set(["paid"]) };
+
+/** Stores events in one partition, after those that are there, and returns them. */
+async function append(
+  db: Database,
+  count: number,
+  each: (index: number) => Partial<EventSketch>,
+): Promise<StoredEvent[]> {
+  const { rows } = await db.pool.query<{ next: number }>(
+    "select coalesce(max(high_water), 0)::int as next from consumer.checkpoint",
+  );
+  const { next } = rows[0]!;
+  const events = sketches(next, next + count, (index) => ({ time: at(-DAY_MS + index), ...each(index) }));
+  await store(db, await claim(db), events, BigInt(next + count));
+  return events;
+}
+
+const at = (millis: number): string => new Date(NOW + millis).toISOString();
+const json = (value: unknown) => ({ data: Buffer.from(JSON.stringify(value)) });
+
+async function groupAll(db: Database): Promise<void> {
+  while ((await groupRows(db, { extensions: ["n"], minOffsets: 1 }))!.lag > 0);
+}
+
+/** Makes groups look as if Weir 0.12 had built them. */
+async function dropColumns(db: Database, where = "true"): Promise<void> {
+  await db.pool.query(`update events.row_group
+    set id = gen_random_uuid(), payload_names = null, payload_ends = null, payload_columns = null where ${where}`);
+}
+
+async function backfillAll(db: Database): Promise<void> {
+  while (await backfillPayloads(db, []));
+}
+
+async function select<T>(db: Database, text: string): Promise<T[]> {
+  return (await db.pool.query<[T]>({ text, rowMode: "array" })).rows.map(([value]) => value);
+}
+
+function queryOf(
+  text: string,
+  request: AggregateRequest,
+  visibility: Visibility = ALL_EVENTS,
+): AggregateQuery {
+  const plan = planAggregation(request);
+  if (!plan.ok) throw new Error(plan.violations[0].description);
+  return { filter: restrictFilter(filterOf(text), visibility), now: NOW, visibility, plan: plan.value };
+}
+
+function resultOf(aggregation: Aggregation) {
+  return sortedGroups(aggregation).map((group) => ({
+    ...describeGroup(aggregation, group),
+    latest: aggregation.plan.latest && group.latest,
+  }));
+}
+
+/** Aggregates from the columns, expects what a scan gives, and says how many events were read whole. */
+async function compare(db: Database, query: AggregateQuery) {
+  using addEvent = vi.spyOn(Aggregation.prototype, "addEvent");
+  const steps = aggregateGroups(db, query, undefined);
+  let step = await steps.next();
+  while (!step.done) step = await steps.next();
+  const [aggregation, scanned] = [step.value!, addEvent.mock.calls.length];
+  const expected = new Aggregation(query.plan);
+  for await (const { events } of exportEvents(db, { ...query, order: "time", after: undefined }))
+    for (const event of events) expected.addEvent(event);
+  expect(resultOf(aggregation)).toEqual(resultOf(expected));
+  return { aggregation, scanned };
+}
+
+const scannedFor = async (db: Database, ...question: Parameters<typeof queryOf>): Promise<number> =>
+  (await compare(db, queryOf(...question))).scanned;
+
+/** The count, and the sum and extremes of a top-level member, by type, as PostgreSQL computes them. */
+async function bySql(db: Database, { filter }: AggregateQuery, member: string): Promise<unknown[]> {
+  const parameters = createParameters();
+  const { rows } = await db.pool.query(
+    parameters.statement(`
+      select type, count(*)::int as count, trim_scale(coalesce(sum(n), 0))::text as sum, trim_scale(min(n))::text as min, trim_scale(max(n))::text as max
+      from events.event,
+        lateral (select case when data_form in ('j', 'J') then convert_from(coalesce(readable_data, data), 'UTF8')::jsonb -> ${parameters.bind(member, "text")} end as value) as parsed,
+        lateral (select case jsonb_typeof(value) when 'number' then value::numeric when 'string' then events.number_of(value #>> '{}') end as n) as number
+      where ${filter ? compileFilter(filter, { parameters, now: NOW }) : "true"} group by type order by type`),
+  );
+  return rows;
+}
+
+const VALUES =
+  String.raw`0 -0 7 -3 1.25 1e2 1E-9 1e-12 0.1 0.30000000000000004 999999999999999 1000000000000000 9007199254740993
+  12345678901234567891.5 1e100 -1e-100 1.50 "19.90" "-0" "007" "1e3" "12345678901234567891" "n/a" "" "\u0000" "\ud800" "😀" "{…}"
+  null true false [] [1,2] {} {"v":1} "${"long".repeat(20)}" ${"9".repeat(70)}`.split(/\s+/);
+const NUMBERS = {
+  cents: (n: number) => String((n - 300) / 100),
+  wide: (n: number) => String(n % 2 === 0 ? -999_999_999_999_000 - n : 999_999_999_999_000 + n),
+  tiny: (n: number) => (n % 9 === 0 ? "null" : n % 7 === 0 ? "1e-9" : String(n * 1_001)),
+  same: () => "5",
+};
+
+function awkwardEvents(seed: number, day?: number): (index: number) => Partial<EventSketch> {
+  const random = createRandom(seed);
+  const below = (limit: number): number => random.below(limit);
+  const value = (): string => VALUES[below(VALUES.length)]!;
+  const payloads = [
+    () => ({ data: undefined }),
+    () => ({ data: Buffer.from(value()) }),
+    () => ({ data: Buffer.from('{"v": 1') }),
+    () => ({ data: Buffer.from('{"v": 1}'), datacontenttype: "text/plain" }),
+    () => ({ data: Buffer.from("v=2.5&k=c1"), datacontenttype: "application/x-www-form-urlencoded" }),
+    () => ({
+      data: Buffer.from(`\ufeff{"v": 1, "v": ${value()}, "__proto__": {"v": 3}, "a.b": 4, "rare": 1}`),
+    }),
+  ];
+  const usual = () => {
+    const numbers = Object.entries(NUMBERS).map(([name, make]) => `"${name}": ${make(below(1_000))}`);
+    const members = [...numbers, `"v": ${value()}`, `"k": "c${below(4)}"`, `"a": {"b": ${value()}}`];
+    return { data: Buffer.from(`{${members.filter(() => below(8) > 0).join(",")}}`) };
+  };
+  return () => {
+    // Many events share a time, and some differ only in microseconds.
+    const millis = (day ?? -1 - below(3)) * DAY_MS + below(400) * 216_000;
+    return {
+      type: ["paid", "sent"][below(2)]!,
+      subject: below(3) === 0 ? undefined : `s${below(3)}`,
+      time: at(millis).replace("Z", `00${below(2)}Z`),
+      acceptTime: NOW + millis,
+      extensions: new Map([
+        ["n", ["1", "2.5", "x"][below(3)]!],
+        ["severitynumber", String(below(25))],
+        ["tenant", below(4) === 0 ? "other" : "acme"],
+      ]),
+      ...(payloads[below(40)] ?? usual)(),
+    };
+  };
+}
+
+const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
+  [
+    "",
+    {
+      groupBy: ["data.v"],
+      sum: "data.cents",
+      min: "data.wide",
+      max: "data.tiny",
+      avg: "data.same",
+      latest: true,
+    },
+  ],
+  [
+    "data.cents > 0.5 OR NOT data.k = c1",
+    { groupBy: ["data.tiny", "severity"], sum: "data.a.b", max: "ext.n" },
+  ],
+  [
+    "time >= now-30h time < now-5h",
+    { groupBy: ["hour", "subject"], sum: "data.v", timeZone: "Asia/Kathmandu" },
+  ],
+  [
+    "data.a.b:* number(data.v) >= 1",
+    { groupBy: ["data.a", "ext.n"], sum: "data.__proto__.v", min: 'data."a.b"' },
+  ],
+  ["", { groupBy: ["data.k", "day"], sum: "data.rare", max: "data.none", latest: true }, ACME],
+  ["", { groupBy: ["source"], sum: "data.wide" }, { within: ACME, only: filterOf("NOT data.k = c2")! }],
+];
+const SQL_QUESTIONS = [
+  ["", "v"],
+  ["data.v = null OR data.tiny < 1 OR data.k = c*", "wide"],
+  ["NOT data.v > 1", "tiny"],
+] as const;
+
+async function expectAgreement(db: Database): Promise<void> {
+  for (const question of QUESTIONS) await compare(db, queryOf(...question));
+  for (const [text, member] of SQL_QUESTIONS) {
+    const field = `data.${member}`;
+    const query = queryOf(text, { groupBy: ["type"], sum: field, min: field, max: field });
+    const groups = resultOf((await compare(db, query)).aggregation)
+      .map(({ key: [type], count, sum, min = null, max = null }) => ({ type: type!, count, sum, min, max }))
+      .toSorted((a, b) => a.type.localeCompare(b.type));
+    expect(groups).toEqual(await bySql(db, query, member));
+  }
+}
+
+test("columns, scans and plain SQL agree on awkward payloads, through late events, erasure, retention and a restart", async () => {
+  const { db, url } = await openRollupDatabase();
+  const first = await append(db, 500, awkwardEvents(1));
+  await append(db, 40, awkwardEvents(2, -100));
+  await groupAll(db);
+  await expectAgreement(db);
+  const { aggregation, scanned } = await compare(db, queryOf(...QUESTIONS[0]!));
+  expect([aggregation.count, scanned < aggregation.count / 4]).toEqual([540, true]);
+
+  const late = await append(db, 60, awkwardEvents(3));
+  await expectAgreement(db);
+  await groupAll(db);
+  await append(db, 20, awkwardEvents(4));
+  const erased = [...first, ...late].filter((_, index) => index % 25 === 0);
+  await erase({ db, store: createEventStore(db) }, erased, NOW);
+  await expectAgreement(db);
+
+  await dropColumns(db, "events % 3 > 0");
+  await expectAgreement(db);
+  await backfillAll(db);
+  await expire(db, new Date(NOW - 60 * DAY_MS));
+  await restart(db, 620);
+  await append(db, 30, awkwardEvents(5));
+  await groupAll(db);
+  await using restarted = openDatabase(url);
+  for (const each of [db, restarted]) await expectAgreement(each);
+  expect(totalsOfAll((await compare(restarted, queryOf("", {}))).aggregation)).toMatchObject({
+    count: 610,
+    erased: erased.length,
+  });
+});
+
+const SUM = { groupBy: ["data.k"], sum: "data.v", latest: true };
+const plain = (index: number) => json({ k: `c${index % 3}`, v: index / 4 });
+
+test("only the events of a group without columns are scanned, and a worker then gives it columns", async () => {
+  const { db } = await openRollupDatabase();
+  await append(db, 600, (index) => ({ time: at(-DAY_MS + index * 1_000), ...plain(index) }));
+  await groupAll(db);
+  expect(await scannedFor(db, "", SUM)).toBe(0);
+  await append(db, 2, (index) => ({
+    time: at(-DAY_MS + (index - 600) * 500_000),
+    subject: "late",
+    ...plain(index),
+  }));
+  // Each shares its time with one other event.
+  expect(await scannedFor(db, "", SUM)).toBe(4);
+  await groupAll(db);
+  await dropColumns(db, "events = 2");
+  expect(await scannedFor(db, "", SUM)).toBe(4);
+
+  const [large] = await select(db, "select id from events.row_group where events = 600");
+  const stopping = new AbortController();
+  const running = createRollUp({ db, log, telemetry: createTelemetry(log) }).run(stopping.signal);
+  try {
+    await expect
+      .poll(() => select(db, "select id from events.row_group where payload_ends is null"))
+      .toEqual([]);
+  } finally {
+    stopping.abort();
+    await running;
+  }
+  expect(await scannedFor(db, "", SUM)).toBe(0);
+  expect(await select(db, "select id from events.row_group where events > 2")).toEqual([large]);
+});
+
+test("events that differ only in their payloads get their columns, whichever groups they are in", async () => {
+  const { db } = await openRollupDatabase();
+  for (const count of [30, 20, 10]) {
+    await append(db, count, (index) => ({ time: at(-DAY_MS + (index % 4)), ...plain(index) }));
+    await groupAll(db);
+  }
+  await dropColumns(db, "events <> 20");
+  await backfillAll(db);
+  expect(await scannedFor(db, "", SUM)).toBe(0);
+});
+
+test("a worker does not try forever to add columns where too many events share a time", async () => {
+  const { db } = await openRollupDatabase();
+  await fill(db, 0, 0);
+  await db.pool.query(
+    `insert into events.event (occurred_at, receive_time, "offset", partition, data_size, source, id, type, topic, principal, tags, extensions, terms)
+     select $1, $1, n, 0, 0, '/s', n, 't', 'events', 'alice', '{}', '{}', '{}' from generate_series(0, 32999) as n`,
+    [at(-DAY_MS)],
+  );
+  await db.pool.query("update consumer.checkpoint set next_offset = 33000, high_water = 33000");
+  await groupAll(db);
+  await dropColumns(db, "events < 8192");
+  await backfillAll(db);
+  const count = async (text: string) => {
+    const found = await findInGroups(db, { sets: [{ filter: filterOf(text), fields: [] }], now: NOW });
+    return found && countMatches(found[0]!);
+  };
+  expect([await count("type = t"), await count("NOT data.v:*")]).toEqual([33_000, undefined]);
+});
+
+test("an erased value and an erased member name leave the columns", async () => {
+  const { db } = await openRollupDatabase();
+  const secret = json({ k: "zeppelin", v: -123_456_789, "ada@example.com": { v: 1 } });
+  const events = await append(db, 20, (index) => (index === 7 ? secret : plain(index)));
+  await groupAll(db);
+  const lowest = Buffer.from(Float64Array.of(-12_345_678_900).buffer);
+  const traces = async (): Promise<boolean[]> => {
+    const { rows } = await db.pool.query(
+      "select payload_names::text as names, payload_columns from events.row_group",
+    );
+    const all = Buffer.concat(rows.flatMap((row) => [Buffer.from(row.names), row.payload_columns]));
+    return ["zeppelin", "ada@example.com", lowest].map((trace) => all.includes(trace));
+  };
+  expect(await traces()).toEqual([true, true, true]);
+  expect(await scannedFor(db, "", SUM)).toBe(0);
+  await erase({ db, store: createEventStore(db) }, [events[7]!], NOW);
+  expect(await traces()).toEqual([false, false, false]);
+  expect(await scannedFor(db, "", SUM)).toBe(0);
+});
+
+test("one tenant's many paths and long values cause scans, and only of the events that exceed a limit", async () => {
+  const { db } = await openRollupDatabase();
+  const many = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, n) => [`p${n}`, n]));
+  const noisy = new Map<number, object>([
+    [1, { k: "x".repeat(65), byId: many(300) }],
+    [50, many(5_000)],
+  ]);
+  await append(db, 100, (index) => ({
+    type: "paid",
+    extensions: new Map([["tenant", noisy.has(index) ? "other" : "acme"]]),
+    ...json(
+      noisy.get(index) ?? {
+        k: "c",
+        v: index,
+        ...(index % 10 === 9 && { [index < 50 ? "early" : "late"]: 1 }),
+      },
+    ),
+  }));
+  await groupAll(db);
+  expect(await scannedFor(db, "", SUM)).toBe(1);
+  expect(await scannedFor(db, "", SUM, ACME)).toBe(0);
+  expect(await scannedFor(db, "", { sum: "data.early" })).toBe(0);
+  expect(await scannedFor(db, "", { sum: "data.late" }, ACME)).toBe(5);
+  expect(await scannedFor(db, "", { sum: "data.byId.p299", max: "data.p4999" })).toBe(7);
+
+  const total = async (...question: Parameters<typeof queryOf>) => {
+    const found = await findInGroups(db, {
+      sets: [{ filter: queryOf(...question).filter, fields: [] }],
+      now: NOW,
+    });
+    return found && countMatches(found[0]!);
+  };
+  expect(await total("data.v >= 90", {})).toBe(10);
+  expect(await total("data.k = c", {}, ACME)).toBe(98);
+  expect([await total("data.k = x*", {}), await total("data.late = 1", {})]).toEqual([undefined, undefined]);
+});
+
+test("a group's distinct values are limited, and the paths that take the most lose theirs first", async () => {
+  const { db } = await openRollupDatabase();
+  const id = (index: number, length: number): string => String(index).padStart(length, "x");
+  await append(db, 400, (index) => json({ device: id(index, 36), trace: id(index, 64) }));
+  await groupAll(db);
+  expect(await scannedFor(db, "", { groupBy: ["data.device"] })).toBe(0);
+  expect(await scannedFor(db, "", { groupBy: ["data.trace"] })).toBe(400);
+});
+
+test("a payload that an early release stored as unreadable counts as it does in a scan", async () => {
+  const { db } = await openRollupDatabase();
+  await append(db, 10, plain);
+  await db.pool.query(`update events.event set data_form = null where "offset" = 5`);
+  await groupAll(db);
+  expect(await scannedFor(db, "", SUM)).toBe(1);
+});
+
+test("a step reads a limited amount of payloads, both for new events and for groups without columns", async () => {
+  const { db } = await openRollupDatabase();
+  const [count, bytes] = [20, 1_000_000];
+  const events = await append(db, count, (index) => json({ k: "c", v: index, padding: " ".repeat(bytes) }));
+  const largest = async () =>
+    (await select<number>(db, "select max(events) from events.row_group"))[0]! * bytes;
+  await groupAll(db);
+  expect(await largest()).toBeLessThanOrEqual(STEP_BYTES);
+  await dropColumns(db);
+  await backfillPayloads(db, []);
+  expect(
+    await select(db, "select sum(events)::int from events.row_group where payload_ends is null"),
+  ).toEqual([4]);
+  await backfillAll(db);
+  expect(await scannedFor(db, "", SUM)).toBe(0);
+  expect(await select(db, "select sum(events)::int from events.row_group")).toEqual([events.length]);
+});
+
+test("many days are read in steps, and an erasure between them neither loses nor repeats an event", async () => {
+  const { db } = await openRollupDatabase();
+  // Each event has a day, and so a group, of its own.
+  const events = await append(db, 2_100, (index) => ({ time: at(-(index + 1) * DAY_MS), ...plain(index) }));
+  await groupAll(db);
+  const query = queryOf("", { sum: "data.v" });
+  const run = async (between: (step: number) => Promise<unknown> | undefined) => {
+    const steps = aggregateGroups(db, query, undefined);
+    for (let step = 0; ; step += 1) {
+      const next = await steps.next();
+      if (next.done) return next.value && totalsOfAll(next.value);
+      await between(step);
+    }
+  };
+  const eraseAt = (index: number) => erase({ db, store: createEventStore(db) }, [events[index]!], NOW);
+  const sum = (2_099 * 2_100) / 8;
+  expect(await run((step) => (step === 0 ? eraseAt(1_000) : undefined))).toMatchObject({
+    count: 2_100,
+    erased: 1,
+    sum: String(sum - 250),
+  });
+  // A group that has left the cache too cannot be accounted for, so the store must start again with a scan.
+  const eraseAndEvict = async () => {
+    await eraseAt(1);
+    cacheOf(db).bytes = Infinity;
+  };
+  expect(await run((step) => (step === 0 ? eraseAndEvict() : undefined))).toBeUndefined();
+});
+
+test("a tenant's progress says nothing about where groups end", async () => {
+  const { db } = await openRollupDatabase();
+  await append(db, 600, (index) => ({
+    type: "paid",
+    extensions: new Map([["tenant", "acme"]]),
+    ...plain(index),
+  }));
+  await groupAll(db);
+  await dropColumns(db);
+  const steps = await Array.fromAsync(aggregateGroups(db, queryOf("", SUM, ACME), undefined));
+  expect(new Set(steps.map((step) => JSON.stringify(step)))).toEqual(new Set(['{"count":0}']));
+});
