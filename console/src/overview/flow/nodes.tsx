@@ -7,7 +7,7 @@ import { describeConsumers } from "../../consumers/live.tsx";
 import { typeHref } from "../../event-types/labels.tsx";
 import { formatCompact, formatCount, plural } from "../../lib/format.ts";
 import { href } from "../../lib/url-state.ts";
-import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
+import { pushAddressOf } from "../../subscriptions/destinations/address.ts";
 import { formatExact } from "../../subscriptions/destinations/values.ts";
 import { subscriptionLabel } from "../../subscriptions/names.ts";
 import {
@@ -82,7 +82,7 @@ type Summary = Required<Pick<CardProps, "icon" | "detail" | "counts">>;
 
 function summarizeDeliveries(subscription: Subscription): Summary {
   const { health } = subscription;
-  const { isPush, address } = destinationOf(subscription);
+  const address = pushAddressOf(subscription);
   const counts = [
     health?.failed ? `${formatFailed(subscription)} failed` : [],
     health?.scheduled ? `${formatScheduled(subscription)} scheduled` : [],
@@ -90,8 +90,8 @@ function summarizeDeliveries(subscription: Subscription): Summary {
     `Backlog ${formatBacklog(subscription)}`,
   ];
   return {
-    icon: isPush ? Webhook : Server,
-    detail: isPush ? address.replace(/^https?:\/\//, "") : describeConsumers(subscription),
+    icon: address === undefined ? Server : Webhook,
+    detail: address?.replace(/^https?:\/\//, "") ?? describeConsumers(subscription),
     counts: counts.flat().join(" · "),
   };
 }

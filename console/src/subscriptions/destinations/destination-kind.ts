@@ -14,8 +14,7 @@ export interface DestinationKind<Message = NonNullable<Subscription["destination
   /** Weir sends its deliveries, so it has a circuit and statuses to retry, and can be tested. */
   readonly isPush: boolean;
   readonly hasSigningKey: boolean;
-  /** Where its deliveries go. */
-  address(message: Message): string;
+  /** Where its deliveries go, as a tenant may see it. */
   addressInPortal(message: Message): string;
   missingCredentials(message: Message): readonly string[];
   details(message: Message): readonly (readonly [name: string, value: ReactNode])[];

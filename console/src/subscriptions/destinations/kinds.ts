@@ -1,5 +1,6 @@
 import { type Subscription, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { fieldLabel } from "../../api/errors.ts";
+import { pushAddressOf } from "./address.ts";
 import { type DestinationKind } from "./destination-kind.ts";
 import { PULL } from "./pull.tsx";
 import { SQS } from "./sqs.tsx";
@@ -16,7 +17,8 @@ export const KINDS: { readonly [Each in Destination as Each["case"]]: Destinatio
 };
 
 /** What to show of a subscription's destination. */
-export function destinationOf({ destination }: Subscription) {
+export function destinationOf(subscription: Subscription) {
+  const { destination } = subscription;
   // A page that is older than the server gets no value for a kind that it does not know.
   const kind: DestinationKind | undefined = destination.case && KINDS[destination.case];
   const message = destination.value!;
@@ -25,7 +27,7 @@ export function destinationOf({ destination }: Subscription) {
     receiver: kind?.receiver ?? "receiver",
     isPush: kind?.isPush ?? false,
     hasSigningKey: kind?.hasSigningKey ?? false,
-    address: kind?.address(message) ?? "",
+    address: pushAddressOf(subscription) ?? (kind ? "Pull" : ""),
     addressInPortal: kind?.addressInPortal(message) ?? "",
     /** The credentials that a change of origin erased, or "" if there are none. */
     missingCredentials: kind?.missingCredentials(message).map(fieldLabel).join(", ") ?? "",

@@ -10,7 +10,6 @@ export const PULL: DestinationKind<Pull> = {
   receiver: "consumer",
   isPush: false,
   hasSigningKey: false,
-  address: () => "Pull",
   addressInPortal: () => "Pulled by your own client",
   missingCredentials: () => [],
   details: ({ lease, coalesce, fairBy, ...limits }) => [

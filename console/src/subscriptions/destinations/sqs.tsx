@@ -10,7 +10,6 @@ export const SQS: DestinationKind<SqsQueue> = {
   receiver: "queue",
   isPush: true,
   hasSigningKey: false,
-  address: ({ queueUrl }) => queueUrl,
   addressInPortal: ({ queueUrl }) => queueUrl,
   missingCredentials: (queue) => queue.missingCredentials,
   details: (queue) => [

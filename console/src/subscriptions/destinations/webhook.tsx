@@ -21,7 +21,6 @@ export const WEBHOOK: DestinationKind<Webhook> = {
   receiver: "endpoint",
   isPush: true,
   hasSigningKey: true,
-  address: ({ url }) => url,
   addressInPortal: ({ url, secretUrl }) => (secretUrl ? `${url}/…` : url),
   missingCredentials: (webhook) => webhook.missingCredentials,
   details,
