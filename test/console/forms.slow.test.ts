@@ -17,7 +17,7 @@ const endpointsOf = async (tenant: string) =>
 const typeOf = async (type: string) =>
   (await operator().eventTypes.getEventType({ name: `eventTypes/${type}` })).eventType;
 
-/** Lets the next call of a method that is not a preview take effect, and loses its response and all later ones. */
+/** After `skipped` calls of a method, lets one more take effect, and loses its response and every later request. */
 async function loseResponse(page: Page, method: string, skipped = 0): Promise<() => Promise<void>> {
   let calls = 0;
   await page.route("**/weir.*/*", async (route) => {
@@ -85,6 +85,7 @@ describe("an event type", () => {
     const page = await suite.open("event-types");
     await button(page, "Describe a type").click();
     await page.getByLabel("Type", { exact: true }).fill("com.acme.planned");
+    await reviewBothWidths(page, "type-new");
     await page.keyboard.press("Enter");
     await page.getByLabel("Description").fill("Coming soon");
     await goTo(page, "Keys");
@@ -162,6 +163,7 @@ it("says that a key exists whose secret was lost with the response", async () =>
   await reconnect();
   await button(page, "Create key").click();
   await expectText(page.getByRole("alert"), /earlier attempt.*delete the key/);
+  await reviewBothWidths(page, "key-lost");
 });
 
 describe("a subscription", () => {
@@ -235,6 +237,7 @@ it("keeps someone else's change to a tenant", async () => {
   await operator().tenants.updateTenant({ tenant: { name, limits: { pulls: 7 } } });
   await button(page, "Save changes").click();
   await expect.poll(() => page.getByLabel("Concurrent pulls").inputValue()).toBe("7");
+  await reviewBothWidths(page, "tenant-conflict");
   await button(page, "Save changes").click();
   await expect
     .poll(async () => (await operator().tenants.getTenant({ name })).tenant)

@@ -217,12 +217,14 @@ describe("an SQS queue", () => {
     await page.getByLabel("Secret access key").fill("hunter2");
     await button(page, "Create subscription").click();
     await expectText(page.locator("form"), "The queue's URL names no region.");
-    await expectText(page.locator("form"), "only if the subscription delivers in order");
     await review(page, "sqs-form");
     await page.getByLabel("Region").fill("eu-west-1");
     await button(page, "Create subscription").click();
 
     await button(page, "Edit").click();
+    expect(await operator().subscriptions.getSubscription({ name: "subscriptions/queue" })).toMatchObject({
+      subscription: { ordered: true },
+    });
     await page.getByLabel("Requests per second").fill("7");
     await button(page, "Save changes").click();
     await button(page, "Send test").click();
