@@ -7,7 +7,7 @@ export interface Edit {
 
 /** A change that breaks the API or a documented program of the latest release on purpose. */
 export interface IntendedBreak {
-  /** The opening words of its upgrade step in the changelog. */
+  /** The opening words of its row on the next release's upgrade page. */
   readonly step: string;
   /** What `buf breaking` reports for it, without the positions. */
   readonly api?: readonly string[];
@@ -18,27 +18,27 @@ export interface IntendedBreak {
 /** The only exceptions to the comparisons with the latest release. Empty the list when you add a release to releases.ts. */
 export const INTENDED_BREAKS: readonly IntendedBreak[] = [
   {
-    step: "If your code names `CIRCUIT_STATE_HALF_OPEN`",
+    step: "`CIRCUIT_STATE_HALF_OPEN`",
     api: ['Previously present enum value "3" on enum "CircuitState" was deleted.'],
   },
   {
-    step: "If your code reads a dead letter's `expire_time`",
+    step: "A dead letter has no `expire_time`",
     api: ['Previously present field "22" with name "expire_time" on message "DeadLetter" was deleted.'],
   },
   {
-    step: "If you run `weir deliveries pull` with its output in a pipe",
+    step: "`weir deliveries pull` does not acknowledge into a pipe",
     edits: [
       { file: "docs/guides/fairness.md", from: "pull mails --limit 2", to: "pull mails --limit 2 --ack" },
     ],
   },
   {
-    step: "If a script runs `weir stats`",
+    step: "`weir stats` exits with 4",
     edits: [
       { file: "docs/guides/search.md", from: "--by data.currency", to: "--by data.currency || [ $? = 4 ]" },
     ],
   },
   {
-    step: "If you use Kafka or outboxes, and a script restores Weir's database",
+    step: "Weir does not run on a restored copy",
     edits: [
       {
         file: "docs/operating/restore.md",

@@ -16,7 +16,9 @@ test("dev/releases.ts lists every release in the changelog", () => {
   expect([named, named.slice(0, -1)]).toContainEqual(VERSIONS);
 });
 
-test("every intended break names an upgrade step from the latest release", () => {
-  const steps = changelog.split(`### Upgrading from ${LATEST_RELEASE}\n`)[1]?.split("\n## ")[0] ?? "";
-  expect(INTENDED_BREAKS.filter(({ step }) => !steps.includes(`**${step}`))).toEqual([]);
+test("every intended break names a row of the page that upgrades from the latest release", () => {
+  const section = changelog.split(`### Upgrading from ${LATEST_RELEASE}\n`)[1]?.split("\n## ")[0] ?? "";
+  const page = /docs\/operating\/upgrading-to-[\d.]+md/.exec(section)?.[0];
+  const table = page === undefined ? "" : readFileSync(join(CURRENT, page), "utf8");
+  expect(INTENDED_BREAKS.filter(({ step }) => !table.includes(`\n| ${step}`))).toEqual([]);
 });
