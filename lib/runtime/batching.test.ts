@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { createBatchDelay } from "./batching.ts";
 
-test("a batch waits for the rest of 8 ms, and only while the event loop is more than half busy", () => {
+test("a batch waits for the rest of 8 ms, and only if the event loop was recently more than half busy", () => {
   let loop = { idle: 0, active: 0 };
   const delayMs = createBatchDelay(() => loop);
   function delaysAfter(idle: number, active: number): number[] {
@@ -17,8 +17,10 @@ test("a batch waits for the rest of 8 ms, and only while the event loop is more 
   expect(delaysAfter(0, 0), "at the start").toEqual(none);
   expect(delaysAfter(3_600_000, 1_000), "in a quiet hour").toEqual(none);
   expect(delaysAfter(0, 50), "in a short burst").toEqual(none);
-  expect(delaysAfter(100, 100), "as soon as the load lasts").toEqual(paced);
-  expect(delaysAfter(50, 0), "in a short pause").toEqual(paced);
-  expect(delaysAfter(0, 3_600_000), "in a busy hour").toEqual(paced);
-  expect(delaysAfter(125, 125), "as soon as the load is down to a half").toEqual(none);
+  expect(delaysAfter(125, 75), "at half its time").toEqual(none);
+  expect(delaysAfter(120, 130), "at just over half").toEqual(paced);
+  expect(delaysAfter(400, 100), "soon after so little load").toEqual(none);
+  expect(delaysAfter(0, 250), "at full load").toEqual(paced);
+  expect(delaysAfter(2_000, 1_000), "while waiting keeps that load down").toEqual(paced);
+  expect(delaysAfter(1_000, 250), "a few seconds later").toEqual(none);
 });

@@ -10,6 +10,11 @@ export const BATCH_INTERVAL_MS = 8;
 const BUSY_SHARE = 0.5;
 /** The shortest sample. */
 const SAMPLE_MS = 250;
+/**
+ * Waiting lowers the load, so the next sample alone would end it too soon. A busy sample therefore counts for longer, in
+ * proportion to how far it was above BUSY_SHARE. This is the extra time for a loop that was never idle.
+ */
+const MAX_HOLD_MS = 4_000;
 
 /** Given how long ago the previous batch began, returns how long the next one waits. Both are in milliseconds. */
 export type BatchDelay = (elapsedMs: number) => number;
@@ -19,12 +24,17 @@ export function createBatchDelay(
   readLoop: () => { readonly idle: number; readonly active: number },
 ): BatchDelay {
   let sampled = readLoop();
-  let isBusy = false;
+  let busyUntil = -Infinity;
   return (elapsedMs) => {
     const loop = readLoop();
     const [idle, active] = [loop.idle - sampled.idle, loop.active - sampled.active];
-    if (idle + active >= SAMPLE_MS) [sampled, isBusy] = [loop, active > BUSY_SHARE * (idle + active)];
-    return isBusy ? Math.max(0, BATCH_INTERVAL_MS - elapsedMs) : 0;
+    const now = loop.idle + loop.active;
+    if (idle + active >= SAMPLE_MS) {
+      sampled = loop;
+      const excess = (active / (idle + active) - BUSY_SHARE) / (1 - BUSY_SHARE);
+      if (excess > 0) busyUntil = Math.max(busyUntil, now + SAMPLE_MS + excess * MAX_HOLD_MS);
+    }
+    return now < busyUntil ? Math.max(0, BATCH_INTERVAL_MS - elapsedMs) : 0;
   };
 }
 

@@ -24,6 +24,8 @@ const MAX_CALLS = 32;
 const MAX_CALL_MS = 60_000;
 /** Without `lingerMs`, a batch that is not full waits until this long after the previous one was sent. */
 const BATCH_INTERVAL_MS = 5;
+/** While a call is running, events are arriving faster than Weir answers, so even `lingerMs: 0` waits this long. */
+const MIN_BUSY_WAIT_MS = 1;
 /** The field number of BatchCreateEventsRequest.events. */
 const EVENTS_FIELD = 1;
 
@@ -108,7 +110,10 @@ export function createSender(options: SenderOptions): Sender {
     if (queued.events === 0 || linger !== undefined) return;
     // A test's fake clock can be behind `sentAt`.
     const elapsedMs = Math.abs(performance.now() - sentAt);
-    const waitMs = lingerMs ?? Math.max(0, BATCH_INTERVAL_MS - elapsedMs);
+    const waitMs = Math.max(
+      lingerMs ?? BATCH_INTERVAL_MS - elapsedMs,
+      tokensInFlight.length > 0 ? MIN_BUSY_WAIT_MS : 0,
+    );
     const timer = (linger = timers.set(waitMs, sendNow));
     node?.backUpTimer(waitMs, () => linger === timer && sendNow());
   };

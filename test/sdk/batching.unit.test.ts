@@ -25,13 +25,16 @@ function setUp(answered?: Promise<void>) {
   return { weir: createWeirClient({ transport, token: "t" }), sizes };
 }
 
-test("publish sends the events of one turn of the event loop at its end", async () => {
-  const { weir, sizes } = setUp();
-  for (const ids of [[1, 2, 3], [4]]) {
+test("publish sends at the end of the event loop's turn, or after 1 ms while a call is running", async () => {
+  const { weir, sizes } = setUp(new Promise(() => {}));
+  for (const ids of [[1, 2, 3], [4], [5]]) {
     for (const id of ids) void weir.publish(eventOf(id));
     await turn();
+    expect(sizes).toEqual([3]);
   }
-  expect(sizes).toEqual([3, 1]);
+  vi.advanceTimersByTime(1);
+  await turn();
+  expect(sizes).toEqual([3, 2]);
 });
 
 test("a quiet publisher sends at once, and its next batch waits until 5 ms later", async () => {
