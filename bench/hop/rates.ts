@@ -31,6 +31,8 @@ type LoadName = keyof typeof LOADS;
 /** Weir adapts its waits to the last second's load, and it has just been idle during the other version's turn. */
 const LEAD_IN_SECONDS = 1;
 const WARM_UP_RATE = 600;
+/** The cores that the rest of the machine used, including any Kafka. */
+const NOISE = "other cores";
 
 interface Contender {
   readonly weir: Installation;
@@ -94,7 +96,10 @@ async function measure(
   const leadIn = "callers" in load ? 0 : LEAD_IN_SECONDS;
   const sending = services.send({ ...load, count: meanRate * (leadIn + seconds) });
   await Promise.race([sending, sleep(leadIn * 1_000)]);
-  const { cpu } = await takeTurn(weir, () => sending);
+  const { cpu, seconds: elapsed } = await takeTurn(weir, async () => {
+    const result = await sending;
+    return { ...result, cpuSeconds: (result.cpuSeconds * seconds) / (leadIn + seconds) };
+  });
   const result = await sending;
   const latencies = result.latencies.slice(meanRate * leadIn);
   return {
@@ -102,6 +107,7 @@ async function measure(
       ? { "events/s": latencies.length / result.seconds }
       : { "p50, ms": percentile(latencies, 0.5), "p99, ms": percentile(latencies, 0.99) }),
     "CPU, ms an event": ((cpu.weir + cpu.postgres) * 1_000) / latencies.length,
+    [NOISE]: Math.max(0, cpu.other / elapsed),
   };
 }
 
@@ -109,7 +115,7 @@ async function measure(
 function printResults(load: LoadName, versions: readonly (readonly Record<string, number>[])[]): void {
   for (const what of Object.keys(versions[0]![0]!)) {
     const columns = versions.map((rounds) => rounds.map((figures) => figures[what]!));
-    const ratio = columns[1] && ratiosOf(columns[0]!, columns[1]);
+    const ratio = what !== NOISE && columns[1] && ratiosOf(columns[0]!, columns[1]);
     printLine(
       `  ${load.padEnd(6)}${what}`,
       columns.map((column) => spreadOf(column).median.toFixed(2)),
