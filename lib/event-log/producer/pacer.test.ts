@@ -35,6 +35,11 @@ test("500 records a second are mostly sent every 8 ms", () => {
   expect(RUN_MS / batches).toBeLessThanOrEqual(8);
 });
 
+test("fewer than two records in 8 ms never wait, although some share a batch", () => {
+  const arrivals = spaced(RUN_MS / 50, 50).flatMap((at) => [at, ...spaced(10, 5).map((gap) => at + gap)]);
+  expect(simulate(createPacer(whileBusy), arrivals)).toEqual(simulate(undefined, arrivals));
+});
+
 test("a few bursts a second never wait", () => {
   const bursts = spaced(600, 100).flatMap((at) => [at, at, at + 3, at + 6]);
   expect(simulate(createPacer(whileBusy), bursts)).toEqual(simulate(undefined, bursts));

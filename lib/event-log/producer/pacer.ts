@@ -12,8 +12,8 @@ export interface Pacer {
 const MEASURE_MS = 1_000;
 /** For how long that rate is trusted. */
 const PACE_MS = 10_000;
-/** Waiting pays from this many batches in an interval. */
-const MIN_BATCHES = 1.5;
+/** Waiting pays from this many batches and records in an interval. */
+const [MIN_BATCHES, MIN_RECORDS] = [1.5, 2];
 /** The share of the measured rate that must keep arriving, less two standard deviations of random arrivals. */
 const MIN_SHARE = 0.95;
 
@@ -43,8 +43,10 @@ export function createPacer(delayMs: BatchDelay): Pacer {
         if (elapsed >= PACE_MS || records < MIN_SHARE * expected - 2 * Math.sqrt(expected))
           begin(now, undefined);
       } else if (elapsed >= MEASURE_MS) {
+        const intervals = elapsed / BATCH_INTERVAL_MS;
         // A lone publisher's records never share a batch.
-        const canGain = records > batches && batches >= (MIN_BATCHES * elapsed) / BATCH_INTERVAL_MS;
+        const canGain =
+          records > batches && batches >= MIN_BATCHES * intervals && records >= MIN_RECORDS * intervals;
         begin(now, canGain ? records / elapsed : undefined);
       }
       const waitMs = delayMs(now - sentAt);
