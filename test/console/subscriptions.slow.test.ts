@@ -421,6 +421,8 @@ it("leads from an order's id to the retry of its failed mail with one search and
   await expectText(chain, "Unattached");
   await review(page, "event-chain");
   await button(chain, "Retry now").click();
+  // Other tests' subscriptions wait for this event too, so only this shows that the retry is done.
+  await chain.getByText("Stopped at invoice.created, to mail").waitFor({ state: "detached" });
   await expectText(chain, "Waiting at invoice.created");
   await clients.deliveries.releaseDeliveries({ subscription, ackIds: await pull(), delay: { seconds: 60n } });
   const { name } = (await clients.deliveries.listDeliveries({ parent: subscription })).deliveries[0]!;
