@@ -283,7 +283,7 @@ export const FIXED_SETTINGS: readonly Setting[] = [
     "pull.coalesce",
     flag(
       "--coalesce",
-      "if several waiting events have the same source and subject, give only the latest event to a pull consumer",
+      "skip a waiting event once a newer one with the same source and subject has arrived after it",
     ),
   ),
 ];

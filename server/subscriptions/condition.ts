@@ -50,7 +50,7 @@ export function describeCondition(view: SubscriptionView): string {
       `Fair queuing groups the deliveries by ${sharing.fairBy}, so a large fairness group can be late while the others are on time.`,
     // A lease does not show whether its handler has begun, so only the reader can tell these two apart.
     mayHang &&
-      "If its consumer waits that long for a batch to fill, nothing is stuck: set late_after above the batch's maximum wait. " +
+      "If its consumer waits that long for a batch to fill, nothing is stuck: make the subscription count as late only after the batch's maximum wait. " +
         "Otherwise look for a handler that hangs, and restart its consumer.",
     Boolean(lateness?.places.givenBack) &&
       "A consumer pulls deliveries that it cannot begin, as when its database is down or an earlier call hangs. Its log says why.",

@@ -182,7 +182,9 @@ test("a batch that waits for longer than late_after is advised to allow more tim
   const condition = async () => (await weir.subscriptions.getSubscription({ name })).subscription!.condition;
   expect(await condition()).toMatchObject({
     code: "LATE",
-    detail: expect.stringMatching(/for a batch to fill, nothing is stuck: set late_after/),
+    detail: expect.stringMatching(
+      /for a batch to fill, nothing is stuck: make the subscription count as late only after/,
+    ),
   });
   await weir.subscriptions.updateSubscription({
     subscription: { name, lateAfter: millis(2 * HOUR_MS) },
