@@ -258,9 +258,9 @@ export async function regroup({ url }: SearchStore): Promise<void> {
   await updateRollups(url);
 }
 
-/** Brings the rollups and row groups up to date, as the maintain role does. */
+/** Brings the rollups and row groups up to date, as the maintain role does once storing has paused. */
 async function updateRollups(url: string): Promise<void> {
   await using db = open(url, {});
   while (((await rollUp(db))?.lag ?? 0) > 0);
-  while (((await groupRows(db, { extensions: FACET_EXTENSIONS }))?.lag ?? 0) > 0);
+  while (((await groupRows(db, { extensions: FACET_EXTENSIONS, minOffsets: 1 }))?.lag ?? 0) > 0);
 }

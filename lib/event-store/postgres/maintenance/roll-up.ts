@@ -79,6 +79,9 @@ export function createRollUp(options: RollUpOptions): Job {
       let groupedAt = -Infinity;
       let rowsSinceRollup = 0;
       let isIdle = false;
+      // Once storing pauses, the rest gets a group too, or every query would scan it. That happens at most once for each
+      // usual group, so a light load does not make many small ones.
+      let isInBurst = false;
       let isBackfilling = false;
       const backOff = { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS };
       const loop = { name: "Rolling up events", stuckAfterMs: BULK_STEP_MS, intervalMs, signal, backOff };
@@ -94,7 +97,10 @@ export function createRollUp(options: RollUpOptions): Job {
           rowsSinceRollup = 0;
           rolledUpAt = startedAt;
         }
-        const grouped = await attempt("grouping events", () => groupRows(db, { extensions }));
+        const hasBurstEnded = isIdle && isInBurst;
+        const grouping = { extensions, ...(hasBurstEnded && { minOffsets: FEW_EVENTS }) };
+        const grouped = await attempt("grouping events", () => groupRows(db, grouping));
+        if (grouped !== undefined) isInBurst = !hasBurstEnded && (isInBurst || grouped.rows > 0);
         if (grouped !== undefined && grouped.rows > 0) {
           rowsSinceRollup += grouped.rows;
           groupedAt = startedAt;

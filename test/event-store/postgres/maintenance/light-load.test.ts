@@ -73,6 +73,16 @@ test("a few events are rolled up within five rounds although no more follow, and
   expect(rolledUp).toEqual([0, 0, 0, 0, 10, 10, 10, 10, 10, 30, 330]);
 });
 
+test("the events that a burst has left over are grouped once storing pauses, but those of a light load are not", async () => {
+  const countGrouped = async (db: Database): Promise<number> =>
+    (await db.pool.query("select coalesce(sum(events), 0)::int as count from events.row_group")).rows[0]
+      .count;
+  const pause = Array<number>(7).fill(0);
+  const counts = [2_100, 300, ...pause, 300, ...pause];
+  const grouped = await runRounds(createRollUp, "segments.pending.grouped_offset", counts, countGrouped);
+  expect([grouped[1], grouped[8], grouped.at(-1)]).toEqual([2_100, 2_400, 2_400]);
+});
+
 test("grouping does not pause while it is far behind", async () => {
   const { db } = await openRollupDatabase();
   const events = [0, 10_000, 20_000].flatMap((offset) => sketches(offset, offset + 1));
