@@ -161,9 +161,9 @@ test("columns give the same groups and latest events as whole events", () => {
   columns.addRows({
     rows,
     keyIds: [
-      rows.map((row) => subjects!.idOfValue(events[row]!.event.subject)),
-      rows.map((row) => hours!.idOfTime(day + times[row]!)),
-      rows.map((row) => types!.idOfValue(events[row]!.event.type)),
+      Int32Array.from(rows, (row) => subjects!.idOfValue(events[row]!.event.subject)),
+      Int32Array.from(rows, (row) => hours!.idOfTime(day + times[row]!)),
+      Int32Array.from(rows, (row) => types!.idOfValue(events[row]!.event.type)),
     ],
     values: [{ units: [125, -300, NaN, Infinity, NaN, 700, 200], places: 2, valueAt: (row) => values[row] }],
     erased: [0, 0, 0, 0, 0, 1, 0],

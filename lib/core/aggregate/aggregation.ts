@@ -12,7 +12,7 @@ export interface Rows {
   /** The rows to add. */
   readonly rows: ArrayLike<number>;
   /** For each grouping, the id that {@link Keys} gave to the key of `rows[i]`, at index i. */
-  readonly keyIds: readonly ArrayLike<number>[];
+  readonly keyIds: readonly Int32Array[];
   /** For each field of the plan. */
   readonly values: readonly ValueColumn[];
   /** Not 0 for an erased event. Undefined if there is none. */
@@ -41,7 +41,17 @@ export interface Positions {
 }
 
 const MICROS_PER_DAY = 86_400_000_000n;
-const [MISSING, NOT_NUMBER] = [1, 2];
+const MISSING = 1;
+const NOT_NUMBER = 2;
+
+/** For each row that is being added: its group's index, and its gaps so far. `order` is the order to add them in. */
+const createScratch = (rows: number) => ({
+  indexes: new Int32Array(rows),
+  gaps: new Uint8Array(rows),
+  order: new Int32Array(rows),
+});
+/** All aggregations share it, because adding never pauses. */
+let scratch = createScratch(0);
 
 /**
  * The groups of one query. It takes whole events and columns in any order, and gives the same result for both. Adding
@@ -71,7 +81,8 @@ export class Aggregation {
     const { fields, latest } = this.plan;
     const event = examine(stored);
     const keyIds = this.keys.map((keys) => [keys.idOfEvent(event)]);
-    const group = this.#groupOf(keyIds, 0);
+    const at = this.#indexOf(keyIds, 0);
+    const group = this.#byIndex[at] ?? this.#addGroup(at, keyIds, 0);
     this.count += 1;
     group.count += 1;
     if (latest) {
@@ -89,45 +100,66 @@ export class Aggregation {
   }
 
   /** Allocates nothing for a row whose group exists and whose numbers are scaled. */
-  addRows({ rows, keyIds, values, erased, positions }: Rows): void {
-    const day = Number(positions?.day);
-    this.count += rows.length;
-    for (let at = 0; at < rows.length; at += 1) {
-      const row = rows[at]!;
-      const group = this.#groupOf(keyIds, at);
-      group.count += 1;
-      if (positions !== undefined)
-        group.offerLatest(day, positions.times[row]!, positions.partitions[row]!, positions.offsets[row]!);
-      if (erased !== undefined && erased[row] !== 0) {
-        group.erased += 1;
-        continue;
+  addRows(added: Rows): void {
+    const { rows, keyIds, values, erased, positions } = added;
+    const { length } = rows;
+    if (scratch.gaps.length < length) scratch = createScratch(length);
+    const { indexes, gaps } = scratch;
+    const groups = this.#byIndex;
+    this.count += length;
+    if (keyIds.length === 1) indexes.set(keyIds[0]!.subarray(0, length));
+    else for (let at = 0; at < length; at += 1) indexes[at] = this.#indexOf(keyIds, at);
+    for (let at = 0; at < length; at += 1)
+      (groups[indexes[at]!] ?? this.#addGroup(indexes[at]!, keyIds, at)).count += 1;
+    if (erased !== undefined)
+      for (let at = 0; at < length; at += 1) if (erased[rows[at]!] !== 0) groups[indexes[at]!]!.erased += 1;
+    if (positions !== undefined) {
+      const [day, { times, partitions, offsets }] = [Number(positions.day), positions];
+      for (let at = 0; at < length; at += 1) {
+        const row = rows[at]!;
+        groups[indexes[at]!]!.offerLatest(day, times[row]!, partitions[row]!, offsets[row]!);
       }
-      let gaps = 0;
-      for (let index = 0; index < values.length; index += 1) {
-        const column = values[index]!;
-        const units = column.units === undefined ? NaN : column.units[row]!;
-        if (units < Infinity) group.numbers[index]!.addScaled(units, column.places!);
-        else {
-          const value = column.valueAt(row);
-          if (value === undefined) gaps |= MISSING;
-          else if (!group.numbers[index]!.add(value)) gaps |= NOT_NUMBER;
-        }
-      }
-      if (gaps !== 0) countGaps(group, gaps);
+    }
+    gaps.fill(0, 0, length);
+    for (const [field, column] of values.entries()) this.#addColumn(added, field, column);
+  }
+
+  #addColumn({ rows, erased }: Rows, field: number, column: ValueColumn): void {
+    const { indexes, gaps, order } = scratch;
+    const [groups, { units, places = 0 }, { length }] = [this.#byIndex, column, rows];
+    // The scaled numbers go first and the others last, without a branch, because nothing predicts which events lack a field.
+    let scaled = 0;
+    for (let at = 0; at < length; at += 1) {
+      order[scaled] = order[length - 1 - at + scaled] = at;
+      if (units !== undefined && (erased === undefined || erased[rows[at]!] === 0))
+        scaled += +(units[rows[at]!]! < Infinity);
+    }
+    for (let next = 0; next < scaled; next += 1) {
+      const at = order[next]!;
+      groups[indexes[at]!]!.numbers[field]!.addScaled(units![rows[at]!]!, places);
+    }
+    for (let next = scaled; next < length; next += 1) {
+      const at = order[next]!;
+      if (erased !== undefined && erased[rows[at]!] !== 0) continue;
+      const group = groups[indexes[at]!]!;
+      const value = column.valueAt(rows[at]!);
+      const gap = value === undefined ? MISSING : group.numbers[field]!.add(value) ? 0 : NOT_NUMBER;
+      countGaps(group, gap & ~gaps[at]!);
+      gaps[at]! |= gap;
     }
   }
 
-  #groupOf(keyIds: Rows["keyIds"], at: number): Group {
+  #indexOf(keyIds: readonly ArrayLike<number>[], at: number): number {
     let index = keyIds.length === 0 ? 0 : keyIds[0]![at]!;
     for (let level = 1; level < keyIds.length; level += 1) {
       const known = this.#combinations[level - 1]!;
       const combination = index * MAX_GROUPS + keyIds[level]![at]!;
       index = known.get(combination) ?? known.set(combination, known.size).size - 1;
     }
-    return this.#byIndex[index] ?? this.#addGroup(index, keyIds, at);
+    return index;
   }
 
-  #addGroup(index: number, keyIds: Rows["keyIds"], at: number): Group {
+  #addGroup(index: number, keyIds: readonly ArrayLike<number>[], at: number): Group {
     if (this.groups.length === MAX_GROUPS) throw new AggregateLimitError("TOO_MANY_GROUPS");
     const ids = keyIds.map((each) => each[at]!);
     for (const [level, id] of ids.entries()) this.#keyCharacters += this.keys[level]!.textOf(id)?.length ?? 0;

@@ -19,6 +19,9 @@ import { PAGE_INDEX_PREDICATE } from "./planner/page-index.ts";
 import { aggregateGroups, areGroupsFaster } from "./row-groups/aggregate/aggregate.ts";
 import { exportEvents } from "./search.ts";
 
+/** An attempt fails if an erasure replaces a group at the wrong moment, and another is much quicker than a scan. */
+const GROUP_ATTEMPTS = 2;
+
 /** Implements `EventSearch.aggregate`, for a query that has its visibility in its filter. */
 export async function* aggregateEvents(
   db: Database,
@@ -27,7 +30,7 @@ export async function* aggregateEvents(
   signal?: AbortSignal,
 ): AsyncGenerator<AggregateStep> {
   const { filter, now, plan } = query;
-  if (await areGroupsFaster(db, query)) {
+  for (let left = (await areGroupsFaster(db, query)) ? GROUP_ATTEMPTS : 0; left > 0; left -= 1) {
     const aggregation = yield* aggregateGroups(db, query, budget, signal);
     if (aggregation !== undefined) return yield { aggregation };
   }

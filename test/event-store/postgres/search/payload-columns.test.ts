@@ -419,7 +419,7 @@ test("many days are read in steps, and an erasure between them neither loses nor
     erased: 1,
     sum: String(sum - 250),
   });
-  // A group that has left the cache too cannot be accounted for, so the store must start again with a scan.
+  // A group that has left the cache too cannot be accounted for, so the store must start again.
   const eraseAndEvict = async () => {
     await eraseAt(1);
     cacheOf(db).bytes = Infinity;

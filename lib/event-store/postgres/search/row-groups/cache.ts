@@ -6,7 +6,15 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 import { type RowIndexes } from "./row-indexes.ts";
 import { toFloat64s, toUint16s } from "./columns.ts";
 import { Dictionary } from "./dictionary.ts";
-import { type Column, type ColumnName, hasPart, type Part, partsOf, type RowGroup } from "./filter.ts";
+import {
+  type Column,
+  type ColumnName,
+  hasPart,
+  hasTimes,
+  type Part,
+  partsOf,
+  type RowGroup,
+} from "./filter.ts";
 import { PayloadColumn } from "./payloads/column.ts";
 import { isPayloadName, OTHER_PATHS, type PayloadName } from "./payloads/names.ts";
 
@@ -22,6 +30,7 @@ export interface GroupCache {
 }
 
 interface CachedGroup extends RowGroup {
+  times: Float64Array;
   readonly columns: Map<ColumnName, Column | undefined>;
   readonly terms: Map<number, RowIndexes | undefined>;
   readonly payloads: Map<PayloadName, PayloadColumn | undefined>;
@@ -61,33 +70,38 @@ export async function loadGroups(
 ): Promise<readonly RowGroup[] | undefined> {
   const { groups } = cache;
   const isComplete = (id: string): boolean =>
-    groups.has(id) && parts.every((part) => hasPart(groups.get(id)!, part));
+    hasTimes(groups.get(id)) && parts.every((part) => hasPart(groups.get(id)!, part));
   const incomplete = ids.filter((id) => !isComplete(id));
   for (let at = 0; at < incomplete.length; at += BATCH_SIZE) {
     const batch = incomplete.slice(at, at + BATCH_SIZE);
-    await loadBatch(db, cache, { ids: batch, parts }, signal);
+    await loadBatch(db, cache, { ids: batch, timed: batch, parts }, signal);
     if (!batch.every(isComplete)) return undefined;
   }
   return ids.map((id) => groups.get(id)!);
+}
+
+/** Groups and the parts to load. Their times take more than most parts, so only those in `timed` get them. */
+interface Wanted extends Readonly<Record<"ids" | "timed", readonly string[]>> {
+  readonly parts: readonly Part[];
 }
 
 /** Caches what some groups have of the given parts, with at most one statement. It skips the groups that are gone. */
 export async function loadBatch(
   db: Database,
   cache: GroupCache,
-  { ids: all, parts }: { readonly ids: readonly string[]; readonly parts: readonly Part[] },
+  { ids: all, timed: allTimed, parts }: Wanted,
   signal: AbortSignal | undefined,
 ): Promise<void> {
   const { groups } = cache;
   const lacks = (id: string, part: Part): boolean =>
     !groups.has(id) || !partsOf(groups.get(id)!, part).has(part);
-  const ids = all.filter((id) => !groups.has(id) || parts.some((part) => lacks(id, part)));
+  const timed = allTimed.filter((id) => !hasTimes(groups.get(id)));
+  const ids = all.filter((id) => timed.includes(id) || parts.some((part) => lacks(id, part)));
   if (ids.length === 0) return;
-  const unknown = ids.filter((id) => !groups.has(id));
   const missing = parts.filter((part) => ids.some((id) => lacks(id, part)));
-  const rows = await readParts(db, { ids, unknown, parts: missing }, signal);
+  const rows = await readParts(db, { ids, timed, parts: missing }, signal);
   const steps = rows.flatMap((stored) => [
-    () => groups.has(stored.id) || addGroup(cache, stored),
+    () => addGroup(cache, stored),
     ...missing.map((part, index) => () => addPart(cache, stored.id, part, stored[`c${index}`] ?? undefined)),
   ]);
   // What has been read is kept even if the query is cancelled meanwhile.
@@ -127,18 +141,15 @@ function sizeOf(column: Column | undefined): number {
 }
 
 function addGroup(cache: GroupCache, { id, day, events, first, last, times }: StoredGroup): void {
-  const group: CachedGroup = {
-    events,
-    day: BigInt(day),
-    first,
-    last,
-    times: toFloat64s(times!),
-    columns: new Map(),
-    terms: new Map(),
-    payloads: new Map(),
-  };
-  cache.groups.set(id, group);
-  cache.bytes += 3 * PART_BYTES + times!.length;
+  if (!cache.groups.has(id)) {
+    const parts = { times: new Float64Array(0), columns: new Map(), terms: new Map(), payloads: new Map() };
+    cache.groups.set(id, { events, day: BigInt(day), first, last, ...parts });
+    cache.bytes += 4 * PART_BYTES;
+  }
+  const group = cache.groups.get(id)!;
+  if (times === null || hasTimes(group)) return;
+  group.times = toFloat64s(times);
+  cache.bytes += times.length;
 }
 
 const SEVERITIES = new Dictionary();
@@ -193,7 +204,7 @@ export function storedIn(name: ColumnName): string {
 interface StoredGroup extends Pick<RowGroup, "events" | "first" | "last"> {
   readonly id: string;
   readonly day: string;
-  /** Null for groups that are already cached. */
+  /** Null unless they were asked for. */
   readonly times: Buffer | null;
   /** The parts, in the requested order. */
   readonly [part: `c${number}`]: Buffer | null;
@@ -201,11 +212,7 @@ interface StoredGroup extends Pick<RowGroup, "events" | "first" | "last"> {
 
 function readParts(
   db: Database,
-  {
-    ids,
-    unknown,
-    parts,
-  }: Readonly<Record<"ids" | "unknown", readonly string[]>> & { readonly parts: readonly Part[] },
+  { ids, timed, parts }: Wanted,
   signal: AbortSignal | undefined,
 ): Promise<readonly StoredGroup[]> {
   const parameters = createParameters();
@@ -225,7 +232,7 @@ function readParts(
   const columns = values.map((value, index) => `, ${value} as c${index}`).join("");
   const text = `select id, (extract(epoch from day) * 1000000)::numeric(24, 0) as day, events,
       (extract(epoch from first_time - day) * 1000000)::float8 as first, (extract(epoch from last_time - day) * 1000000)::float8 as last,
-      case when id = any(${bind(unknown, "uuid[]")}) then times end as times${columns}
+      case when id = any(${bind(timed, "uuid[]")}) then times end as times${columns}
     from events.row_group where id = any(${bind(ids, "uuid[]")})`;
   return read<StoredGroup>(db, parameters.statement(text), signal);
 }

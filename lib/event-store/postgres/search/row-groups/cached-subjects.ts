@@ -4,6 +4,7 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { codeRanges } from "./dictionary.ts";
 import { cacheOf, loadInBackground } from "./cache.ts";
+import { hasPart, hasTimes } from "./filter.ts";
 import { MAX_BYTES, MAX_GROUPED } from "./read.ts";
 
 /** A row group, with the stored size of its subjects. */
@@ -30,7 +31,9 @@ export async function findInCache(
   const cache = cacheOf(db);
   const found = new Map<string, readonly number[]>();
   // Groups that are loaded from now on may have codes that are not examined below.
-  const cached = listed.filter(({ id }) => cache.groups.get(id)?.columns.get("subject") !== undefined);
+  const cached = listed.filter(
+    ({ id }) => hasTimes(cache.groups.get(id)) && hasPart(cache.groups.get(id)!, "subject"),
+  );
   const values = cache.dictionaries.get("subject");
   const events = cached.reduce((sum, group) => sum + group.events, 0);
   if (values === undefined || values.size > events * MAX_VALUES_PER_EVENT) return found;

@@ -38,6 +38,7 @@ export interface RowGroup {
   readonly events: number;
   /** The start of the day in microseconds since 1970. `times`, `first` and `last` are microseconds into that day. */
   readonly day: bigint;
+  /** Empty until they are loaded. */
   readonly times: Float64Array;
   readonly first: number;
   readonly last: number;
@@ -50,6 +51,11 @@ export interface RowGroup {
 /** The map of a group that a part is loaded into. */
 export function partsOf(group: RowGroup, part: Part): ReadonlyMap<Part, unknown> {
   return typeof part === "number" ? group.terms : isPayloadName(part) ? group.payloads : group.columns;
+}
+
+/** Whether a group and its times are loaded. */
+export function hasTimes(group: RowGroup | undefined): boolean {
+  return group !== undefined && group.times.length > 0;
 }
 
 /** Whether a part of a group is stored and loaded. */

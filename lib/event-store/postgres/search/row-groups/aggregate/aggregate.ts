@@ -1,6 +1,6 @@
 import { Aggregation } from "#core/aggregate/aggregation.ts";
 import { isRestricted } from "#core/filter/restrict.ts";
-import { type Filter } from "#core/filter/tree.ts";
+import { conditionsOf, type Filter } from "#core/filter/tree.ts";
 import { type AggregateQuery, type AggregateStep, type SearchQuery } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Budget } from "#runtime/budget.ts";
@@ -13,7 +13,15 @@ import { storeStatistics } from "../../planner/statistics.ts";
 import { timeRangeOf } from "../../planner/time-range.ts";
 import { exportEvents } from "../../search.ts";
 import { cacheOf, loadBatch } from "../cache.ts";
-import { createGroupFilter, createUnknownFinder, hasPart, type Part, type RowGroup } from "../filter.ts";
+import {
+  createGroupFilter,
+  createUnknownFinder,
+  hasPart,
+  hasTimes,
+  type Part,
+  type RowGroup,
+} from "../filter.ts";
+import { allRows, type RowIndexes } from "../row-indexes.ts";
 import { MAX_CONDITIONS } from "../search.ts";
 import { type Days, listDays, type ListedGroup } from "./list.ts";
 import { createRowAdder, partsOfPlan } from "./rows.ts";
@@ -39,13 +47,14 @@ interface Run extends SearchQuery {
   readonly db: Database;
   readonly aggregation: Aggregation;
   readonly parts: readonly Part[];
+  readonly needsTimes: boolean;
   readonly budget: Budget | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
 /**
  * Aggregates from the row groups, and scans only the events that they cannot answer for. Returns undefined if no group
- * could serve the query, or in the rare case that a group left both the cache and the database while it was being used.
+ * could serve the query, or in the rare case that a group was replaced, as by an erasure, before all that was needed of it was cached.
  *
  * @param query has its visibility in its filter.
  */
@@ -58,7 +67,13 @@ export async function* aggregateGroups(
   const [matched, wanted] = [createGroupFilter(filter, now)?.parts, partsOfPlan(plan)];
   if (matched === undefined || wanted === undefined || matched.length > MAX_CONDITIONS) return undefined;
   const aggregation = new Aggregation(plan);
-  const run = { db, filter, now, aggregation, parts: [...new Set([...matched, ...wanted])], budget, signal };
+  const needsTimes =
+    plan.latest ||
+    plan.groupings.some(({ kind }) => kind === "period") ||
+    (filter !== undefined &&
+      conditionsOf(filter).some((each) => "field" in each && each.field.kind === "time"));
+  const parts = [...new Set([...matched, ...wanted])];
+  const run = { db, filter, now, aggregation, parts, needsTimes, budget, signal };
   for (let left = timeRangeOf(filter, now); left.from < left.before;) {
     const listed = await listDays(db, run, left, signal);
     if (listed === undefined) {
@@ -75,21 +90,28 @@ export async function* aggregateGroups(
 async function* addDays(run: Run, days: Days): AsyncGenerator<AggregateStep, boolean> {
   const { filter, now, parts, signal } = run;
   const scanned = new ScannedTimes(days);
-  const unusable = new Set<ListedGroup>();
-  const isUsable = (group: RowGroup | undefined): group is RowGroup =>
+  const hasParts = (group: RowGroup | undefined): boolean =>
     group !== undefined && parts.every((part) => hasPart(group, part));
-  for await (const batch of load(run, days.groups)) {
+  const [usable, unknown] = [[] as ListedGroup[], new Map<ListedGroup, RowIndexes>()];
+  for await (const batch of load(run, days.groups, () => run.needsTimes)) {
     const findUnknown = createUnknownFinder(filter, now, parts);
     await forEachInTurns(batch, signal, ([listed, group]) => {
-      if (group === undefined) scanned.addRange(listed, listed.events);
-      else scanned.addRows(group, findUnknown(group));
-      if (!isUsable(group)) unusable.add(listed);
+      const rows = group === undefined ? allRows(listed.events) : findUnknown(group);
+      if (rows.length > 0) unknown.set(listed, rows);
+      if (hasParts(group) && rows.length < listed.events) usable.push(listed);
     });
     yield progressOf(run);
   }
-  const needed = days.groups.filter((listed) => !unusable.has(listed) && !scanned.covers(listed));
-  for await (const batch of load(run, needed)) {
-    if (!batch.every(([, group]) => isUsable(group))) return false;
+  for await (const batch of load(run, [...unknown.keys()], () => true)) {
+    await forEachInTurns(batch, signal, ([listed, group]) => {
+      if (group === undefined) scanned.addRange(listed, listed.events);
+      else scanned.addRows(group, unknown.get(listed)!);
+    });
+    yield progressOf(run);
+  }
+  const needed = usable.filter((listed) => !scanned.covers(listed));
+  for await (const batch of load(run, needed, (listed) => run.needsTimes || scanned.touches(listed))) {
+    if (!batch.every(([, group]) => hasParts(group))) return false;
     // They are made for each batch, because they remember the codes of its cache.
     const [matcher, addRows] = [createGroupFilter(filter, now)!, createRowAdder(run.aggregation)];
     await forEachInTurns(batch, signal, ([listed, group]) =>
@@ -101,17 +123,22 @@ async function* addDays(run: Run, days: Days): AsyncGenerator<AggregateStep, boo
   return true;
 }
 
-/** Yields groups in batches, with those of the parts that they have. A group that is gone is undefined. */
+/** Yields groups in batches, with those of the parts that they have. A group that is gone may be undefined. */
 async function* load(
   { db, parts, signal }: Run,
   groups: readonly ListedGroup[],
+  needsTimes: (group: ListedGroup) => boolean,
 ): AsyncGenerator<readonly (readonly [ListedGroup, RowGroup | undefined])[]> {
   for (let start = 0, end = 0; start < groups.length; start = end) {
     for (let values = 0; end < groups.length && end - start < BATCH.groups && values < BATCH.values; end += 1)
       values += groups[end]!.events * (parts.length + 1);
     const [batch, cache] = [groups.slice(start, end), cacheOf(db)];
-    await loadBatch(db, cache, { ids: batch.map(({ id }) => id), parts }, signal);
-    yield batch.map((listed) => [listed, cache.groups.get(listed.id)]);
+    const [ids, timed] = [batch.map(({ id }) => id), batch.filter(needsTimes).map(({ id }) => id)];
+    await loadBatch(db, cache, { ids, timed, parts }, signal);
+    yield batch.map((listed) => {
+      const group = cache.groups.get(listed.id);
+      return [listed, needsTimes(listed) && !hasTimes(group) ? undefined : group];
+    });
   }
 }
 

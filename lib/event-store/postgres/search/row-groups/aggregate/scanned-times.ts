@@ -32,9 +32,9 @@ export class ScannedTimes {
     for (const times of Map.groupBy(days.ungrouped, dayNumberOf).values()) this.#addTimes(times);
   }
 
-  /** Adds the times of some rows of a group. */
+  /** Adds the times of one or more rows of a group. */
   addRows(group: RowGroup, rows: RowIndexes): void {
-    if (rows.length > 0) this.#addTimes(Array.from(rows, millisIn(group)));
+    this.#addTimes(Array.from(rows, millisIn(group)));
   }
 
   /** Adds a range that has about `events` that are needed. Nothing may be added once the times have been used. */
@@ -90,10 +90,16 @@ export class ScannedTimes {
     return range !== undefined && range.from <= from && range.before >= before;
   }
 
+  /** Whether some of a range is scanned. */
+  touches(span: TimeRange): boolean {
+    const range = this.#rangeAfter(span.from);
+    return range !== undefined && overlaps(range, span);
+  }
+
   /** The rows of a group that are not scanned. `span` is the range of its times. */
   otherRows(group: RowGroup, span: TimeRange): RowIndexes {
-    const [all, range] = [allRows(group.events), this.#rangeAfter(span.from)];
-    if (range === undefined || !overlaps(range, span)) return all;
+    const all = allRows(group.events);
+    if (!this.touches(span)) return all;
     const millisOf = millisIn(group);
     return filterRows(all, (row) => (this.#rangeAfter(millisOf(row))?.from ?? Infinity) > millisOf(row));
   }

@@ -26,7 +26,7 @@ const MAX_MEMBERS = 256;
 /** The limit on the characters of a string, and on the digits of a number. */
 const MAX_LENGTH = 64;
 /** A group's distinct values may take this many bytes in any case, for each event, and for each byte of payload. */
-const TEXT_BYTES = { least: 4_096, perEvent: 48, perByte: 1 / 16 };
+const TEXT_BYTES = { least: 4_096, perEvent: 40, perByte: 1 / 32 };
 
 class Path implements Cells {
   readonly rows: number[] = [];
