@@ -109,7 +109,8 @@ it("fits the flow on a tablet and a phone, and shows every page's link and each 
   for (const link of await page.locator("nav a").all()) await expectOnScreen(link);
   await review(page, "phone-menu");
   await goTo(page, "Subscriptions");
-  await expectOnScreen(page.getByRole("cell", { name: /^29 (.+ ago|just now)$/ }));
+  for (const name of [/^29$/, /ago$|^just now$/])
+    await expectOnScreen(rows(page, "Subscriptions").first().getByRole("cell", { name }).first());
   await page.getByRole("link", { name: "billing" }).click();
   await expectOnScreen(page.locator(".stat").getByText("29", { exact: true }));
 });

@@ -19,14 +19,6 @@ const isWhole = (element: Locator): Promise<boolean> =>
     PHONE.width,
   );
 
-/** The second lines that a phone shows in a row's cells. */
-const secondLines = (row: Locator): Promise<string> =>
-  row.evaluate((each) =>
-    [...each.children]
-      .map((cell) => cell.ownerDocument.defaultView.getComputedStyle(cell, "::after").content)
-      .join(" "),
-  );
-
 let clients: Clients;
 /** The page of each order's failed mail. */
 const paths = new Map<string, string>();
@@ -96,11 +88,11 @@ it("shows the age of each backlog, and sorts the subscriptions", async () => {
   await button(page, "Backlog").click();
   await page.reload();
   await order().toEqual(["mail", "warehouse", "billing"]);
-  expect(await secondLines(rows(page, "Subscriptions").last())).toMatch(/ago|just now/);
+  expect(await rows(page, "Subscriptions").last().innerText()).toMatch(/ago|just now/);
   await screenshot(page, "subscriptions-sorted-phone");
 });
 
-it("shows each event's type and subject on a phone, unless other columns are chosen", async () => {
+it("shows each event's type and subject on a phone, or the columns that are chosen", async () => {
   const page = await suite.open("events");
   const table = page.getByRole("table", { name: "Events" });
   await expectText(table, "Source");
@@ -137,7 +129,7 @@ it("gives a finding's whole advice, with links in place of commands, and leads f
   const failed = rows(page, "Deliveries").first();
   await expect.poll(async () => (await failed.boundingBox())!.y).toBeLessThan(PHONE.height - 40);
   expect(await isWhole(failed)).toBe(true);
-  expect(await secondLines(failed)).toMatch(/order-\d.*No such mailbox/);
+  expect(await failed.innerText()).toMatch(/order-\d.*No such mailbox/s);
   await screenshot(page, "failed-deliveries-phone");
 });
 

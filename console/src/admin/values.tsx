@@ -28,7 +28,7 @@ export function toIso(time: Instant): string {
 
 /** Stands in for a value that is absent. */
 export function Dash() {
-  return <span className="muted">—</span>;
+  return <span className="muted dash">—</span>;
 }
 
 /** A count. Zero is muted, any other count has the tone, and an unknown count is a dash. */
@@ -55,6 +55,22 @@ export function Text({ children, className }: { readonly children: string; reado
   );
 }
 
+/** A name, such as a type or an id. Similar names differ at the end, so one that does not fit loses its start. */
+export function Name({
+  children,
+  className = "",
+}: {
+  readonly children: string;
+  readonly className?: string;
+}) {
+  if (children === "") return <Dash />;
+  return (
+    <span className={`name ${className}`} title={children}>
+      <bdi>{children}</bdi>
+    </span>
+  );
+}
+
 /** The position of a record in the log. */
 export function Position({ value }: { readonly value: LogPosition | undefined }) {
   if (value === undefined) return <Dash />;
@@ -71,8 +87,8 @@ export function Position({ value }: { readonly value: LogPosition | undefined })
 export function EventName({ name }: { readonly name: string }) {
   const [source = "", id = ""] = name.slice("events/".length).split(":").map(decode);
   return (
-    <span className="mono" title={`${id} ${source}`}>
-      {id} <span className="muted">{source}</span>
+    <span className="mono event-name">
+      <Name>{id}</Name> <Name className="muted">{source}</Name>
     </span>
   );
 }

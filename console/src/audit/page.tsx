@@ -6,7 +6,7 @@ import { type AuditEntry, AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { CURRENT } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, useHrefWith, usePageToken } from "../admin/navigation.tsx";
-import { humanize, idOf, Text } from "../admin/values.tsx";
+import { humanize, idOf, Name } from "../admin/values.tsx";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { CodeBlock, Details } from "../ui/details.tsx";
 import { Dialog } from "../ui/dialog.tsx";
@@ -29,7 +29,7 @@ const PAGES = new Map([
 
 const COLUMNS: readonly Column<AuditEntry>[] = [
   { header: "Time", width: 184, cell: ({ time }) => <Time value={time} /> },
-  { header: "User", width: 150, cell: ({ principal }) => <Text>{principal}</Text> },
+  { header: "User", width: 150, cell: ({ principal }) => <Name>{principal}</Name> },
   {
     header: "Action",
     width: 250,
@@ -143,7 +143,7 @@ function EntryDialog({
 
 function Resource({ name }: { readonly name: string }) {
   const path = PAGES.get(name.replace(/^tenants\/[^/]+\/(?=subscriptions\/)/, "").split("/")[0] ?? "");
-  const text = <Text className="mono">{name}</Text>;
+  const text = <Name className="mono">{name}</Name>;
   return path === undefined ? text : <Link href={href(path, { name })}>{text}</Link>;
 }
 

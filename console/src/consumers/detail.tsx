@@ -12,7 +12,7 @@ import {
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
-import { Count, idOf, labelOf, Text } from "../admin/values.tsx";
+import { Count, idOf, labelOf, Name, Text } from "../admin/values.tsx";
 import { formatCount } from "../lib/format.ts";
 import { Stat } from "../ui/details.tsx";
 import { Badge, EmptyState, Notice, Progress } from "../ui/feedback.tsx";
@@ -24,7 +24,7 @@ import { SEEK_COLUMNS } from "./restart-dialog.tsx";
 import { formatOldestAge, isBehind, StatusBadge, toneOf } from "./status.tsx";
 
 const MEMBER_COLUMNS: readonly Column<ConsumerMember>[] = [
-  { header: "Worker", cell: ({ worker }) => <Text className="mono">{worker}</Text> },
+  { header: "Worker", cell: ({ worker }) => <Name className="mono">{worker}</Name> },
   {
     header: "State",
     width: 110,
@@ -188,7 +188,7 @@ function Partitions({ consumer: { partitions } }: { readonly consumer: Consumer 
             ),
           },
           { header: "Log end", width: 110, align: "right", cell: ({ logEnd }) => <Count value={logEnd} /> },
-          { header: "Worker", align: "right", cell: ({ worker }) => <Text className="mono">{worker}</Text> },
+          { header: "Worker", align: "right", cell: ({ worker }) => <Name className="mono">{worker}</Name> },
         ]}
       />
     </Panel>

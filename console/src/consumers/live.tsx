@@ -1,5 +1,5 @@
 import { type LiveConsumer, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { Dash, Text } from "../admin/values.tsx";
+import { Dash, Name, Text } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
@@ -20,21 +20,19 @@ export const CONSUMER_COLUMNS: readonly Column<ConsumerRow>[] = [
     header: "Consumer",
     cell: ({ consumer }) =>
       consumer?.name ? (
-        <Text>{consumer.name}</Text>
+        <Name>{consumer.name}</Name>
       ) : (
         <Text className="muted">{consumer ? UNNAMED : NONE}</Text>
       ),
   },
   {
     header: "Client",
-    wideOnly: true,
     cell: ({ consumer }) =>
       consumer?.client ? <Text className="mono muted">{consumer.client}</Text> : <Dash />,
   },
   {
     header: "Last seen",
     width: 130,
-    wideOnly: true,
     cell: ({ consumer }) => <Time value={consumer?.lastSeenTime} relative />,
   },
 ];

@@ -24,7 +24,6 @@ const OWN_COLUMNS: readonly Column<ConsumerRow>[] = [
   {
     header: "Status",
     width: 140,
-    wideOnly: true,
     cell: ({ subscription }) => <ConditionBadge subscription={subscription} />,
   },
   { header: "Backlog", width: 90, align: "right", cell: ({ subscription }) => formatBacklog(subscription) },
@@ -35,13 +34,12 @@ const GROUP_COLUMNS: readonly Column<Consumer>[] = [
   { header: "State", width: 130, cell: (consumer) => <StatusBadge consumer={consumer} /> },
   {
     header: "Live workers",
-    wideOnly: true,
     width: 120,
     align: "right",
     cell: ({ members }) => <Count value={members.filter(({ gone }) => !gone).length} />,
   },
   { header: "Not stored yet", width: 120, align: "right", cell: ({ lag }) => <Count value={lag} /> },
-  { header: "Oldest waiting", wideOnly: true, width: 150, align: "right", cell: formatOldestAge },
+  { header: "Oldest waiting", width: 150, align: "right", cell: formatOldestAge },
 ];
 
 /** The user's consumers and Weir's own groups, or the group that the URL names. */

@@ -7,7 +7,7 @@ import { CURRENT } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { useSelection } from "../admin/selection.tsx";
-import { EventName, humanize, Text } from "../admin/values.tsx";
+import { EventName, humanize, Name, Text } from "../admin/values.tsx";
 import { formatCount, plural } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
@@ -35,31 +35,27 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
     header: "Time",
     width: 176,
     cell: ({ time }) => <Time value={time} />,
-    phoneLine: ({ detail }) => detail,
   },
   { header: "Status", width: 130, cell: (letter) => <StateBadge letter={letter} /> },
   {
     header: "Reason",
-    wideOnly: true,
     width: 140,
     cell: ({ reason }) => humanize(reason || "FOREIGN_RECORD"),
   },
   {
     header: "Event",
-    cell: ({ event, source }) => (event === "" ? <Text>{source}</Text> : <EventName name={event} />),
+    cell: ({ event, source }) => (event === "" ? <Name>{source}</Name> : <EventName name={event} />),
   },
-  { header: "Subject", wideOnly: true, cell: ({ subject }) => <Text className="mono">{subject}</Text> },
-  { header: "Problem", wideOnly: true, cell: ({ detail }) => <Text className="muted">{detail}</Text> },
+  { header: "Subject", cell: ({ subject }) => <Name className="mono">{subject}</Name> },
+  { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
   {
     header: "Partition",
-    wideOnly: true,
     width: 76,
     align: "right",
     cell: ({ origin }) => origin.value?.position?.partition,
   },
   {
     header: "Offset",
-    wideOnly: true,
     width: 96,
     align: "right",
     cell: ({ origin }) => origin.value?.position?.offset,

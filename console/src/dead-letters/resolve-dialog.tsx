@@ -3,7 +3,7 @@ import { useState } from "react";
 import { type ResolveDeadLettersResponse } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { api } from "../admin/clients.ts";
 import { PlanTable } from "../admin/plan.tsx";
-import { Dash, humanize, Text } from "../admin/values.tsx";
+import { Dash, humanize, Name, Text } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
@@ -82,7 +82,7 @@ function Plan({ plan: { resolved, sample, nextPageToken } }: { readonly plan: Re
           {
             header: "Source",
             width: 150,
-            cell: ({ source }) => (source === "" ? <Dash /> : <Text>{source}</Text>),
+            cell: ({ source }) => (source === "" ? <Dash /> : <Name>{source}</Name>),
           },
           { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
         ]}

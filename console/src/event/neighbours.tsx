@@ -50,7 +50,9 @@ export function Neighbours({ event, subject }: { readonly event: Event; readonly
               <li key={link}>
                 <Link href={link} aria-current={link === own ? "page" : undefined}>
                   <SeverityLabel severity={each.severity} />
-                  <span className="truncate">{each.cloudEvent?.type}</span>
+                  <span className="name">
+                    <bdi>{each.cloudEvent?.type}</bdi>
+                  </span>
                   <span className="muted">
                     {link === own
                       ? "This event"

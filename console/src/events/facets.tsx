@@ -80,7 +80,9 @@ function FacetValues({
             onClick={() => toggle(condition, isIncluded, withoutPrevious)}
           >
             <span className="facet-bar" style={{ width: `${(100 * Number(count)) / largest}%` }} />
-            <span className="truncate grow">{value}</span>
+            <span className="name grow">
+              <bdi>{value}</bdi>
+            </span>
             <span className="muted">{count < 10_000 ? formatCount(count) : formatCompact(count)}</span>
           </button>
           <button

@@ -1,6 +1,14 @@
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { ArrowDown, ArrowUp } from "lucide-react";
-import { memo, type MouseEvent, type RefObject, useEffect, useState, useSyncExternalStore } from "react";
+import {
+  memo,
+  type MouseEvent,
+  type RefObject,
+  useEffect,
+  useMemo,
+  useState,
+  useSyncExternalStore,
+} from "react";
 import { Link, useLocation } from "wouter";
 
 import { formatBytes } from "../lib/format.ts";
@@ -8,15 +16,13 @@ import { useKeys } from "../lib/keys.ts";
 import { SeverityLabel } from "../ui/severity.tsx";
 import { Time } from "../ui/time.tsx";
 import { cellText, eventHref, type EventRow, isLoaded, type Row, timeOf } from "./rows.ts";
-import { DEFAULT_COLUMNS } from "./view.ts";
 
 const TIME_WIDTH = 200;
 
 const PHONE = matchMedia("(width < 800px)");
 
-/** On a phone, these replace the default columns, and share two lines with the time. */
-const PHONE_COLUMNS = ["type", "severity", "subject"];
-const PHONE_ROW_HEIGHT = 48;
+/** On a phone, the time and the severity share a line, and each other column has its own. */
+const PHONE_LINE_HEIGHT = 20;
 
 function watchPhone(onChange: () => void): () => void {
   PHONE.addEventListener("change", onChange);
@@ -69,18 +75,19 @@ export function EventTable({
   const [usualHeight] = useState(() =>
     parseInt(getComputedStyle(document.body).getPropertyValue("--event-row")),
   );
-  const hasTwoLines =
-    useSyncExternalStore(watchPhone, () => PHONE.matches) && chosen.join() === DEFAULT_COLUMNS.join();
-  const [columns, rowHeight] = hasTwoLines ? [PHONE_COLUMNS, PHONE_ROW_HEIGHT] : [chosen, usualHeight];
+  const isPhone = useSyncExternalStore(watchPhone, () => PHONE.matches);
+  const columns = useMemo(() => chosen.filter((each) => !isPhone || each !== "payload"), [chosen, isPhone]);
+  const lines = 1 + columns.filter((each) => each !== "severity").length;
+  const rowHeight = isPhone ? (lines + 0.5) * PHONE_LINE_HEIGHT : usualHeight;
   const selectedIndex = selected === undefined ? -1 : rows.findIndex(({ key }) => key === selected);
   const virtualizer = useVirtualizer({
     count: rows.length,
     getScrollElement: () => scroller.current,
     estimateSize: () => rowHeight,
-    // The sticky header is as high as a row.
-    scrollMargin: rowHeight,
-    scrollPaddingStart: rowHeight,
-    initialOffset: () => Math.max(0, selectedIndex - 8) * rowHeight,
+    // The sticky header is as high as a row of one line.
+    scrollMargin: usualHeight,
+    scrollPaddingStart: usualHeight,
+    initialOffset: () => Math.max(0, selectedIndex * rowHeight - 8 * usualHeight),
     overscan: 6,
     useFlushSync: false,
   });
@@ -115,14 +122,11 @@ export function EventTable({
     return width === undefined ? `minmax(0, ${SHARES.get(column) ?? 1}fr)` : `${width}px`;
   });
   const minWidth = columns.reduce((sum, column) => sum + (FIXED_WIDTHS.get(column) ?? 130), TIME_WIDTH);
-  const style = hasTwoLines
-    ? { "--event-row": `${rowHeight}px`, minWidth: 0 }
-    : { minWidth, "--tracks": tracks.join(" ") };
+  const style = isPhone ? { "--phone-row": `${rowHeight}px` } : { minWidth, "--tracks": tracks.join(" ") };
   return (
     <div
       ref={scroller}
       className="event-table"
-      data-two-lines={hasTwoLines || undefined}
       role="table"
       aria-label="Events"
       aria-rowcount={rows.length + 1}
@@ -199,10 +203,15 @@ const Cells = memo(function Cells({
       {columns.map((column) => {
         const text = cellText(row, column);
         return (
-          <div role="cell" key={column} data-column={column} title={text}>
+          <div role="cell" key={column} data-column={column} data-label={columnLabel(column)} title={text}>
             {column === "severity" && <SeverityLabel severity={row.event.severity} />}
             {column === "receive_time" && <Time value={row.event.receiveTime} precise />}
-            {column !== "severity" && column !== "receive_time" && text}
+            {column === "payload" && text}
+            {!["severity", "receive_time", "payload"].includes(column) && (
+              <span className="name">
+                <bdi>{text}</bdi>
+              </span>
+            )}
             {!isLoaded(row, column) && <span className="muted">Not loaded</span>}
             {column === "payload" && row.event.eraseTime && <span className="muted">Erased</span>}
             {column === "payload" &&

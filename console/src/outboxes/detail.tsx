@@ -10,7 +10,7 @@ import {
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage, Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { useSelection } from "../admin/selection.tsx";
-import { EventName, idOf, Text } from "../admin/values.tsx";
+import { EventName, idOf, Name, Text } from "../admin/values.tsx";
 import { formatCount, formatDuration, toMs } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
@@ -47,7 +47,7 @@ const TABS = [
 const COLUMNS: readonly Column<OutboxEntry>[] = [
   { header: "Entry", width: 90, cell: ({ name }) => idOf(name) },
   { header: "Recorded", width: 176, cell: ({ recordTime }) => <Time value={recordTime} /> },
-  { header: "Type", width: 200, cell: ({ type }) => <Text>{type}</Text> },
+  { header: "Type", width: 200, cell: ({ type }) => <Name>{type}</Name> },
   { header: "Event", width: 220, cell: ({ event }) => <EventName name={event} /> },
 ];
 const LAST_ERROR: Column<OutboxEntry> = {

@@ -1,13 +1,13 @@
 import { type WatchedTable } from "#gen/weir/admin/v1/outbox_pb.ts";
-import { Text } from "../admin/values.tsx";
+import { Name, Text } from "../admin/values.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 
 const COLUMNS: readonly Column<WatchedTable>[] = [
   { header: "Table", cell: ({ table }) => <Text>{table}</Text> },
-  { header: "Source", cell: ({ source }) => <Text>{source}</Text> },
-  { header: "Type prefix", cell: ({ typePrefix }) => <Text>{typePrefix}</Text> },
+  { header: "Source", cell: ({ source }) => <Name>{source}</Name> },
+  { header: "Type prefix", cell: ({ typePrefix }) => <Name>{typePrefix}</Name> },
   { header: "Columns", cell: (watch) => <Text>{columnsOf(watch)}</Text> },
   { header: "Partition key", cell: ({ keyColumn }) => <Text>{keyColumn || "Primary key"}</Text> },
 ];

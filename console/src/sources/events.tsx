@@ -4,7 +4,7 @@ import { Link } from "wouter";
 
 import { attributeOf, type Event, SearchService, Summary } from "#sdk/index.ts";
 import { LIVE } from "../admin/clients.ts";
-import { Text } from "../admin/values.tsx";
+import { Name, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { eventHref } from "../events/rows.ts";
 import { and, equals } from "../filter/conditions.ts";
@@ -18,10 +18,10 @@ const TITLE = "Latest events";
 
 const COLUMNS: readonly Column<Event>[] = [
   { header: "Type", cell: ({ cloudEvent }) => <Text>{cloudEvent?.type ?? ""}</Text> },
-  { header: "ID", cell: ({ cloudEvent }) => <Text className="mono">{cloudEvent?.id ?? ""}</Text> },
+  { header: "ID", cell: ({ cloudEvent }) => <Name className="mono">{cloudEvent?.id ?? ""}</Name> },
   {
     header: "Subject",
-    cell: ({ cloudEvent }) => <Text className="muted">{attributeOf(cloudEvent, "subject") ?? ""}</Text>,
+    cell: ({ cloudEvent }) => <Name className="muted">{attributeOf(cloudEvent, "subject") ?? ""}</Name>,
   },
   {
     header: "Received",

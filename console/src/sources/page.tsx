@@ -7,7 +7,7 @@ import { useState } from "react";
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
 import { urlForProvider } from "#frontend/sources/retries.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
-import { Count, idOf } from "../admin/values.tsx";
+import { Count, idOf, Name } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { href, useParams } from "../lib/url-state.ts";
 import { Button, CopyButton } from "../ui/button.tsx";
@@ -25,7 +25,7 @@ const COLUMNS: readonly Column<Source>[] = [
     header: "Inbound webhook",
     cell: ({ name, description }) => (
       <span title={description}>
-        {idOf(name)} <small className="muted">{description}</small>
+        {idOf(name)} <small className="muted truncate">{description}</small>
       </span>
     ),
   },
@@ -36,9 +36,7 @@ const COLUMNS: readonly Column<Source>[] = [
     width: 280,
     cell: (source) => (
       <span className="row">
-        <span className="source-url mono muted truncate" title={urlForProvider(source)}>
-          <bdi>{urlForProvider(source)}</bdi>
-        </span>
+        <Name className="mono muted">{urlForProvider(source)}</Name>
         <CopyButton text={urlForProvider(source)} label="Copy URL" />
       </span>
     ),

@@ -5,7 +5,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { type Rejection, SourceService } from "#gen/weir/v1/source_pb.ts";
 import { LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
-import { Count, humanize, Text } from "../admin/values.tsx";
+import { Count, humanize, Name } from "../admin/values.tsx";
 import { Badge } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
@@ -20,7 +20,7 @@ const COLUMNS: readonly Column<Rejection>[] = [
     cell: ({ verified }) =>
       verified ? <Badge tone="warning">Verified</Badge> : <span className="muted">Not verified</span>,
   },
-  { header: "Delivery ID", width: 310, cell: ({ deliveryId }) => <Text className="mono">{deliveryId}</Text> },
+  { header: "Delivery ID", width: 310, cell: ({ deliveryId }) => <Name className="mono">{deliveryId}</Name> },
   { header: "Likely cause", cell: ({ likelyCause }) => <span className="source-cause">{likelyCause}</span> },
 ];
 

@@ -12,7 +12,7 @@ import { followUpStateOf } from "#frontend/deliveries/expectations.ts";
 import { CURRENT, LIVE } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
-import { Count, EventName, humanize, labelOf, Text } from "../admin/values.tsx";
+import { Count, EventName, humanize, labelOf, Name, Text } from "../admin/values.tsx";
 import { useUrlState } from "../lib/url-state.ts";
 import { Badge, EmptyState, type Tone } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
@@ -42,30 +42,25 @@ const COLUMNS: readonly Column<Delivery>[] = [
     header: "Created",
     width: 184,
     cell: ({ createTime }) => <Time value={createTime} />,
-    phoneLine: ({ eventSubject, eventType }) => eventSubject || eventType,
   },
   {
     header: "State",
     width: 110,
     cell: (delivery) => <DeliveryBadge delivery={delivery} />,
-    phoneLine: lastResultOf,
   },
-  { header: "Event", wideOnly: true, cell: ({ event }) => <EventName name={event} /> },
+  { header: "Event", cell: ({ event }) => <EventName name={event} /> },
   {
     header: "Type",
-    wideOnly: true,
-    cell: ({ eventType }) => <Text className="mono muted">{eventType}</Text>,
+    cell: ({ eventType }) => <Name className="mono muted">{eventType}</Name>,
   },
   {
     header: "Subject",
-    wideOnly: true,
-    cell: ({ eventSubject }) => <Text className="mono">{eventSubject}</Text>,
+    cell: ({ eventSubject }) => <Name className="mono">{eventSubject}</Name>,
   },
-  { header: "Last result", wideOnly: true, cell: (delivery) => <Text>{lastResultOf(delivery)}</Text> },
-  { header: "Detail", wideOnly: true, width: 170, cell: (delivery) => <Detail delivery={delivery} /> },
+  { header: "Last result", cell: (delivery) => <Text>{lastResultOf(delivery)}</Text> },
+  { header: "Detail", width: 170, cell: (delivery) => <Detail delivery={delivery} /> },
   {
     header: "Attempts",
-    wideOnly: true,
     width: 90,
     align: "right",
     cell: ({ attemptCount }) => <Count value={attemptCount} />,

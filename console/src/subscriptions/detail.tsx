@@ -1,6 +1,6 @@
 import { Code } from "@connectrpc/connect";
 import { useQuery } from "@connectrpc/connect-query";
-import { useIsFetching } from "@tanstack/react-query";
+import { type QueryFilters, useIsFetching, useQueryClient } from "@tanstack/react-query";
 import { type RefObject, useEffect, useRef } from "react";
 import { Link } from "wouter";
 
@@ -84,19 +84,23 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
   );
 }
 
+const FIRST_LOADS: QueryFilters = { predicate: (query) => query.state.status === "pending" };
+
 /** A link to the deliveries in one state leads to a list far down the page. Returns a ref for the element above that list. */
 function useScrollToState(): RefObject<HTMLDivElement | null> {
   const [state] = useUrlState("state");
   const element = useRef<HTMLDivElement>(null);
   const shown = useRef("");
   // The list moves down until the panels above it have loaded.
-  const isLoading = useIsFetching({ predicate: (query) => query.state.status === "pending" }) > 0;
+  const loading = useIsFetching(FIRST_LOADS);
+  const client = useQueryClient();
   useEffect(() => {
-    if (isLoading || state === shown.current) return;
+    // A panel that has just appeared began to load after this component was rendered.
+    if (client.isFetching(FIRST_LOADS) > 0 || state === shown.current) return;
     shown.current = state;
     const top = element.current?.getBoundingClientRect().top ?? 0;
     if (state !== "" && top > innerHeight / 2) element.current?.scrollIntoView();
-  }, [state, isLoading]);
+  }, [state, loading, client]);
   return element;
 }
 

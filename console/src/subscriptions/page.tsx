@@ -12,7 +12,7 @@ import { isExpectation } from "#frontend/deliveries/expectations.ts";
 import { formatTenantName } from "#sdk/index.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, usePageToken } from "../admin/navigation.tsx";
-import { Dash, Text } from "../admin/values.tsx";
+import { Dash, Name, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { toMs } from "../lib/format.ts";
 import { href, setParams, useParams, useUrlState } from "../lib/url-state.ts";
@@ -23,7 +23,7 @@ import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
-import { formatAge, Time } from "../ui/time.tsx";
+import { Time } from "../ui/time.tsx";
 import { DeliveryDetail } from "./delivery.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { SubscriptionDetail } from "./detail.tsx";
@@ -43,7 +43,6 @@ const SubscriptionForm = lazy(() => import("./form/form.tsx"));
 
 const LATE: Column<Subscription> = {
   header: "Late",
-  wideOnly: true,
   width: 80,
   align: "right",
   cell: formatLate,
@@ -55,10 +54,7 @@ const NAME: Column<Subscription> = {
   sortBy: ({ name }) => subscriptionLabel(name),
   cell: ({ name, description }) => (
     <span title={description}>
-      {subscriptionLabel(name)}{" "}
-      <small className="muted" data-wide-only>
-        {description}
-      </small>
+      {subscriptionLabel(name)} <small className="muted truncate">{description}</small>
     </span>
   ),
 };
@@ -78,12 +74,10 @@ const COLUMNS: readonly Column<Subscription>[] = [
   STATUS,
   {
     header: "Destination",
-    wideOnly: true,
-    cell: (subscription) => <Text className="mono muted">{destinationOf(subscription).address}</Text>,
+    cell: (subscription) => <Name className="mono muted">{destinationOf(subscription).address}</Name>,
   },
   {
     header: "Filter",
-    wideOnly: true,
     cell: ({ filter }) => (
       <Text className={filter === "" ? "muted" : "mono muted"}>{filter || "Every event"}</Text>
     ),
@@ -93,12 +87,10 @@ const COLUMNS: readonly Column<Subscription>[] = [
     width: 90,
     align: "right",
     cell: formatBacklog,
-    phoneLine: ({ health }) => health?.oldestPendingTime && formatAge(toMs(health.oldestPendingTime)),
     sortBy: ({ health }) => Number(health?.backlog ?? 0),
   },
   {
     header: "Oldest waiting",
-    wideOnly: true,
     width: 120,
     align: "right",
     cell: ({ health }) => <Time value={health?.oldestPendingTime} relative />,
@@ -107,7 +99,6 @@ const COLUMNS: readonly Column<Subscription>[] = [
   LATE,
   {
     header: "Scheduled",
-    wideOnly: true,
     width: 96,
     align: "right",
     cell: formatScheduled,
@@ -115,7 +106,6 @@ const COLUMNS: readonly Column<Subscription>[] = [
   },
   {
     header: "Failed",
-    wideOnly: true,
     width: 80,
     align: "right",
     cell: formatFailed,
@@ -123,7 +113,6 @@ const COLUMNS: readonly Column<Subscription>[] = [
   },
   {
     header: "Last success",
-    wideOnly: true,
     width: 124,
     align: "right",
     cell: ({ health }) => <Time value={health?.lastSuccessTime} relative />,
@@ -136,7 +125,6 @@ const EXPECTATION_COLUMNS: readonly Column<Subscription>[] = [
   STATUS,
   {
     header: "Expectation",
-    wideOnly: true,
     width: 560,
     cell: (each) => <ExpectationText subscription={each} />,
   },
@@ -149,7 +137,6 @@ const EXPECTATION_COLUMNS: readonly Column<Subscription>[] = [
   },
   {
     header: "Last match",
-    wideOnly: true,
     width: 124,
     align: "right",
     cell: ({ health }) => <Time value={health?.lastMatchTime} relative />,

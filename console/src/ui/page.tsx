@@ -30,7 +30,7 @@ export function Page({ title, description, parent, status, actions, fill = false
               <ChevronRight />
             </>
           )}
-          <h1 className="truncate">{title}</h1>
+          <h1>{title}</h1>
           {status}
           {description !== undefined && <p className="truncate">{description}</p>}
         </div>

@@ -13,14 +13,10 @@ export interface Column<Row> {
   readonly width?: number;
   /** Use "right" for numbers and actions. */
   readonly align?: "right";
-  /** Leaves the column out on a phone, so that the others fit without scrolling. */
-  readonly wideOnly?: true;
   /** Shows the header only to screen readers. */
   readonly hideHeader?: boolean;
   /** Shown instead of the header's text. A column with a control never holds the row's link. */
   readonly control?: ReactNode;
-  /** A second line that only a phone shows, with what matters most in the hidden columns. */
-  readonly phoneLine?: (row: Row) => string | undefined;
   /** Lets a click on the header sort the rows: text from A to Z, and numbers from the largest. A second click reverses that. */
   readonly sortBy?: (row: Row) => string | number;
 }
@@ -38,7 +34,7 @@ interface TableProps<Row> {
 
 const MIN_COLUMN_WIDTH = 120;
 
-/** A table with one line per row. Long cells are truncated. */
+/** A table whose first column wraps, and whose other cells have one line. On a phone, each row is a card that shows all its text. */
 export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: TableProps<Row>) {
   const [, navigate] = useLocation();
   const [sort, setSort] = useUrlState("sort");
@@ -83,7 +79,6 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
                 scope="col"
                 style={{ width: column.width }}
                 data-align={column.align}
-                data-wide-only={column.wideOnly}
                 aria-sort={column === sorted ? (isDescending ? "descending" : "ascending") : undefined}
               >
                 {column.control ?? heading(column)}
@@ -94,12 +89,12 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
         <tbody ref={body}>
           {inOrder(rows, sorted?.sortBy, isDescending).map((row) => (
             <tr key={rowKey(row)} data-link={rowHref && true} onClick={(event) => open(event, row)}>
-              {columns.map(({ header, cell, align, wideOnly, phoneLine }, index) => (
+              {columns.map(({ header, cell, align, hideHeader }, index) => (
                 <td
                   key={header}
                   data-align={align}
-                  data-wide-only={wideOnly}
-                  data-phone-line={phoneLine?.(row)}
+                  data-main={index === linkColumn || undefined}
+                  data-label={index > linkColumn && !hideHeader ? header : undefined}
                 >
                   {index === linkColumn && rowHref ? (
                     <Link className="row-link" href={rowHref(row)}>

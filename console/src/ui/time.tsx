@@ -15,7 +15,7 @@ interface TimeProps {
 /** A time in the chosen zone, or a dash if there is none. */
 export function Time({ value, relative = false, precise = false }: TimeProps) {
   const chosen = useStore(zone);
-  if (value === undefined) return <span className="muted">—</span>;
+  if (value === undefined) return <span className="muted dash">—</span>;
   const iso = new Date(toMs(value)).toISOString();
   return (
     <time dateTime={iso} title={relative ? formatTime(value, chosen) : iso}>

@@ -48,7 +48,7 @@ export function countNodes(
     content: (
       <span className="row">
         {field === "type" && <Swatch color={colors.get(name) ?? "--chart-type-other"} />}
-        <strong className="truncate grow flow-name" title={name}>
+        <strong className="name grow" title={name}>
           <bdi>{name === OTHERS ? `Other ${field}s` : name}</bdi>
         </strong>
         <small className="muted" title={plural(count, "event")}>
@@ -164,8 +164,8 @@ function Card({ icon: Icon, title, detail, counts, children }: CardProps) {
     <>
       <span className="row">
         <Icon className="muted" />
-        <strong className="truncate grow" title={title}>
-          {title}
+        <strong className="name grow" title={title}>
+          <bdi>{title}</bdi>
         </strong>
         {children}
       </span>

@@ -2,7 +2,7 @@ import { use } from "react";
 
 import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { setListParams } from "../../admin/navigation.tsx";
-import { EventName, Text } from "../../admin/values.tsx";
+import { EventName, Name, Text } from "../../admin/values.tsx";
 import { plural } from "../../lib/format.ts";
 import { href, useUrlState } from "../../lib/url-state.ts";
 import { Deliveries, DeliveryBadge, DeliveryFilters, lastResultOf } from "../../subscriptions/deliveries.tsx";
@@ -125,7 +125,7 @@ export function DeliveryList({ endpoint }: { readonly endpoint: string }) {
 function EndpointOf({ delivery }: { readonly delivery: string }) {
   const { data } = useEndpoints();
   const endpoint = data?.find(({ name }) => name === subscriptionOf(delivery));
-  return data && <Text>{endpoint ? endpointLabel(endpoint) : "Deleted endpoint"}</Text>;
+  return data && <Name>{endpoint ? endpointLabel(endpoint) : "Deleted endpoint"}</Name>;
 }
 
 function responseOf(delivery: Delivery): string {

@@ -5,7 +5,7 @@ import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/deli
 import { ActionButton } from "../../admin/action-button.tsx";
 import { api, LIVE } from "../../admin/clients.ts";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../../admin/navigation.tsx";
-import { EventName, Text } from "../../admin/values.tsx";
+import { EventName, Name } from "../../admin/values.tsx";
 import { useUrlState } from "../../lib/url-state.ts";
 import { EmptyState } from "../../ui/feedback.tsx";
 import { Segmented } from "../../ui/fields.tsx";
@@ -25,20 +25,17 @@ const COLUMNS: readonly Column<Delivery>[] = [
   { header: "Event", cell: ({ event }) => <EventName name={event} /> },
   {
     header: "Type",
-    wideOnly: true,
-    cell: ({ eventType }) => <Text className="mono muted">{eventType}</Text>,
+    cell: ({ eventType }) => <Name className="mono muted">{eventType}</Name>,
   },
   { header: "State", width: 180, cell: (delivery) => <DeliveryBadge delivery={delivery} /> },
   {
     header: "Deadline",
-    wideOnly: true,
     width: 184,
     cell: ({ deadlineTime }) => <Time value={deadlineTime} />,
   },
   {
     header: "Actions",
     hideHeader: true,
-    wideOnly: true,
     width: 110,
     align: "right",
     cell: (delivery) => delivery.overdue && <DismissButton delivery={delivery} size="small" />,

@@ -3,7 +3,7 @@ import { keepPreviousData } from "@tanstack/react-query";
 import { Lock, SearchX } from "lucide-react";
 
 import { SearchService, Summary, type Total } from "#sdk/index.ts";
-import { Text } from "../../admin/values.tsx";
+import { Name, Text } from "../../admin/values.tsx";
 import { useMissingScope } from "../../auth/session.ts";
 import { timeOf } from "../../events/rows.ts";
 import { and, problemsOf } from "../../filter/conditions.ts";
@@ -55,7 +55,7 @@ export function Preview({ draft, tenant }: { readonly draft: Draft; readonly ten
                   {
                     header: "Source",
                     width: 110,
-                    cell: ({ cloudEvent }) => <Text className="muted">{cloudEvent?.source ?? ""}</Text>,
+                    cell: ({ cloudEvent }) => <Name className="muted">{cloudEvent?.source ?? ""}</Name>,
                   },
                   {
                     header: "Time",
