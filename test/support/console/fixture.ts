@@ -31,6 +31,8 @@ export interface ConsoleSuite {
 interface PageOptions {
   /** Makes the page poll every second, for a test that would otherwise wait up to 15 s for each refresh. */
   readonly pollsOften?: boolean;
+  /** How many pixels of a screenshot make one CSS pixel. */
+  readonly pixelRatio?: number;
 }
 
 interface OpenOptions extends PageOptions {
@@ -85,10 +87,11 @@ export async function openPage(
   browser: Browser,
   url: string,
   origins: readonly (string | undefined)[],
-  { pollsOften = false }: PageOptions = {},
+  { pollsOften = false, pixelRatio = 1 }: PageOptions = {},
 ): Promise<Page> {
   const context = await browser.newContext({
     viewport: { width: 1440, height: 900 },
+    deviceScaleFactor: pixelRatio,
     reducedMotion: "reduce",
     locale: "en-US",
     timezoneId: "Europe/Berlin",
