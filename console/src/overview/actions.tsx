@@ -1,6 +1,7 @@
 import { Link } from "wouter";
 
 import { type FindingAction, FindingActionKind as Kind } from "#gen/weir/admin/v1/status_pb.ts";
+import { idOf } from "../admin/values.tsx";
 import { href, type Params } from "../lib/url-state.ts";
 
 /** By a collection's name: its page, what to call it, and what to call one of its resources. */
@@ -10,7 +11,7 @@ const PAGES: Readonly<Record<string, readonly [page: string, all: string, one?: 
   deadLetters: ["/dead-letters", "the dead letters"],
   deliveries: ["/subscriptions", "the deliveries", "the delivery"],
   outboxes: ["/outboxes", "the outboxes", "the outbox"],
-  sources: ["/sources", "the inbound webhooks", "the inbound webhook"],
+  sources: ["/sources", "the inbound webhooks", "{id}"],
   subscriptions: ["/subscriptions", "the subscriptions", "the subscription"],
   "tenants/-/subscriptions": ["/subscriptions?tenant=-&show=failing", "their list"],
 };
@@ -34,7 +35,7 @@ export function pageOf(name: string, params: Params = {}) {
   if (!(collection in PAGES)) return undefined;
   const [page, all, one] = PAGES[collection]!;
   if (name === collection || one === undefined) return { page, href: page, label: all };
-  return { page, href: href(page, { name, ...params }), label: one };
+  return { page, href: href(page, { name, ...params }), label: one.replace("{id}", idOf(name)) };
 }
 
 /** A sentence with a link to where the console takes a step, or with the command if it cannot. */
