@@ -41,7 +41,7 @@ afterAll(() => stack.disposeAsync());
 beforeAll(async () => {
   if (suite.weir === undefined) return;
   const { weir } = suite;
-  const history = Array.from({ length: 23 }, (_, hour) =>
+  const history = Array.from({ length: 24 }, (_, hour) =>
     TRAFFIC.flatMap(([source, type, peak]) =>
       Array.from({ length: Math.ceil(peak * (0.6 + 0.4 * Math.cos((hour - 4) / 3.8))) }, (__, n) => ({
         source,
@@ -143,7 +143,7 @@ it("shows the flow, with a subscription that needs attention", async () => {
   await expectText(page, "1 thing needs attention");
   await expectText(page.getByRole("region", { name: "Needs attention" }), "Subscription mail");
   await expectText(page.getByRole("region", { name: "Volume" }), SHIPPED);
-  await save(page, "flow", 1360, 1060);
+  await save(page, "flow", 1360, 1052);
 });
 
 it("shows the chain of an order, which stopped at a failed mail", async () => {
@@ -156,5 +156,5 @@ it("shows an endpoint in the portal", async () => {
   const { portalUrl } = await operator().tenants.createTenantToken({ parent: "tenants/globex" });
   const page = await suite.visit(portalUrl.replace("/#", `/endpoint?name=${endpoint}#`), SITE, SHARP);
   await expectText(page.getByRole("table"), "HTTP 200");
-  await save(page, "portal", 1280, 800);
+  await save(page, "portal", 1520, 950);
 });
