@@ -136,7 +136,11 @@ const SHORT_NAME = /name=event(s|Types)%2F(?!.*(europe-event|fulfilment))/;
 function kindOf(address: string): string {
   const { pathname, searchParams } = new URL(address, "http://weir");
   // Of an id, only the kind of subscription matters.
-  const name = searchParams.get("name")?.split("/").filter((_, index) => index % 2 === 0).join("/");
+  const name = searchParams
+    .get("name")
+    ?.split("/")
+    .filter((_, index) => index % 2 === 0)
+    .join("/");
   const kind = /-(webhook|pull|expecting)-/.exec(address)?.[1];
   const view = ["edit", "new", "tab"].filter((key) => searchParams.has(key));
   return [pathname, name, name?.startsWith("subscriptions") && kind, ...view].filter(Boolean).join(" ");
@@ -205,15 +209,40 @@ it("shows every page of the console at 390 px without clipped text or sideways s
       "/console/subscriptions?new=1",
       `/console/subscriptions?name=subscriptions/${long("webhook", 1)}&edit=1`,
     ),
-  ).toEqual(expect.arrayContaining([
- "", "api", "audit auditEntries", "consumers consumers", "dead-letters deadLetters", "dead-letters redrives tab", "erasures erasures",
- "event events", "event-types eventTypes", "events", "keys", "outboxes outboxes/entries", "sources sources",
- ...["webhook", "pull", "expecting"].map((kind) => `subscriptions subscriptions/deliveries ${kind}`), "tenants tenants",
- ].map((kind) => `/console/${kind}`)));
+  ).toEqual(
+    expect.arrayContaining(
+      [
+        "",
+        "api",
+        "audit auditEntries",
+        "consumers consumers",
+        "dead-letters deadLetters",
+        "dead-letters redrives tab",
+        "erasures erasures",
+        "event events",
+        "event-types eventTypes",
+        "events",
+        "keys",
+        "outboxes outboxes/entries",
+        "sources sources",
+        ...["webhook", "pull", "expecting"].map((kind) => `subscriptions subscriptions/deliveries ${kind}`),
+        "tenants tenants",
+      ].map((kind) => `/console/${kind}`),
+    ),
+  );
 });
 
 it("shows every page of the portal at 390 px without clipped text or sideways scrolling", async () => {
-  expect(await crawl(await openPortal(TENANT), "/portal/edit")).toEqual(expect.arrayContaining([
- "deliveries", "delivery tenants/subscriptions/deliveries", "edit tenants/subscriptions", "endpoint tenants/subscriptions", "event events", "reference",
- ].map((kind) => `/portal/${kind}`)));
+  expect(await crawl(await openPortal(TENANT), "/portal/edit")).toEqual(
+    expect.arrayContaining(
+      [
+        "deliveries",
+        "delivery tenants/subscriptions/deliveries",
+        "edit tenants/subscriptions",
+        "endpoint tenants/subscriptions",
+        "event events",
+        "reference",
+      ].map((kind) => `/portal/${kind}`),
+    ),
+  );
 });

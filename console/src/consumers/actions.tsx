@@ -112,7 +112,7 @@ function ClearDialog({ name, onClose }: { readonly name: string; readonly onClos
           rows={cleared}
           rowKey={({ topic, partition }) => `${topic}:${partition}`}
           columns={[
-            { header: "Partition", cell: ({ partition }) => partition },
+            { header: "Partition", width: 90, cell: ({ partition }) => partition },
             { header: "Checkpoint", align: "right", cell: ({ stored }) => <Count value={stored} /> },
             {
               header: "Resumes at",

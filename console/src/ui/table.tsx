@@ -89,12 +89,12 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
         <tbody ref={body}>
           {inOrder(rows, sorted?.sortBy, isDescending).map((row) => (
             <tr key={rowKey(row)} data-link={rowHref && true} onClick={(event) => open(event, row)}>
-              {columns.map(({ header, cell, align, hideHeader }, index) => (
+              {columns.map(({ header, cell, align }, index) => (
                 <td
                   key={header}
                   data-align={align}
                   data-main={index === linkColumn || undefined}
-                  data-label={index > linkColumn && !hideHeader ? header : undefined}
+                  data-label={hasLabel(columns[index]!, index - linkColumn) ? header : undefined}
                 >
                   {index === linkColumn && rowHref ? (
                     <Link className="row-link" href={rowHref(row)}>
@@ -111,6 +111,11 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
       </table>
     </div>
   );
+}
+
+/** Whether a card names a cell. Its heading needs no name, unless the column is so narrow that it holds only a number. */
+function hasLabel<Row>({ hideHeader, width = Infinity }: Column<Row>, afterHeading: number): boolean {
+  return !hideHeader && (afterHeading > 0 || (afterHeading === 0 && width < 100));
 }
 
 function inOrder<Row>(
