@@ -4,7 +4,7 @@ import { performance } from "node:perf_hooks";
 // costs latency, so it pays only in a process that is short of CPU time. Each of them runs one batch at a time, so batches
 // also form without a wait if it is the database that is slow.
 
-/** The time from the start of one batch to the start of the next, in a busy process. */
+/** The usual time from the start of one batch to the start of the next, in a busy process. */
 export const BATCH_INTERVAL_MS = 8;
 /** A process is busy if its event loop worked for more than this share of the last sample. */
 const BUSY_SHARE = 0.5;
@@ -16,8 +16,8 @@ const SAMPLE_MS = 250;
  */
 const MAX_HOLD_MS = 4_000;
 
-/** Given how long ago the previous batch began, returns how long the next one waits. Both are in milliseconds. */
-export type BatchDelay = (elapsedMs: number) => number;
+/** Given how long ago the previous batch began, returns how long the next one waits. Times are in milliseconds. */
+export type BatchDelay = (elapsedMs: number, intervalMs?: number) => number;
 
 /** Applies the rule to an event loop. `readLoop` returns for how many milliseconds it has been idle and active in all. */
 export function createBatchDelay(
@@ -25,7 +25,7 @@ export function createBatchDelay(
 ): BatchDelay {
   let sampled = readLoop();
   let busyUntil = -Infinity;
-  return (elapsedMs) => {
+  return (elapsedMs, intervalMs = BATCH_INTERVAL_MS) => {
     const loop = readLoop();
     const [idle, active] = [loop.idle - sampled.idle, loop.active - sampled.active];
     const now = loop.idle + loop.active;
@@ -34,7 +34,7 @@ export function createBatchDelay(
       const excess = (active / (idle + active) - BUSY_SHARE) / (1 - BUSY_SHARE);
       if (excess > 0) busyUntil = Math.max(busyUntil, now + SAMPLE_MS + excess * MAX_HOLD_MS);
     }
-    return now < busyUntil ? Math.max(0, BATCH_INTERVAL_MS - elapsedMs) : 0;
+    return now < busyUntil ? Math.max(0, intervalMs - elapsedMs) : 0;
   };
 }
 

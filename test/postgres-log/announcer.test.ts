@@ -106,13 +106,14 @@ test("a fetch that a local append overtakes repeats nothing and misses nothing",
   expect(own.received).toEqual(["0 a", "1 b"]);
 });
 
-test("a busy process fetches appends in quick succession together", async () => {
+test("a busy process fetches appends together once they keep coming in quick succession", async () => {
   await using own = await openOneProcess(suite.url);
   using _busy = makeProcessBusy();
-  for (const value of ["a", "b", "c"]) await own.publish(value, { afterMs: 1 });
-  expect(own.received).toEqual(["0 a"]);
+  const all = Array.from({ length: 16 }, (_, offset) => `${offset} a`);
+  for (const _ of all) await own.publish("a", { afterMs: 1 });
+  expect(own.received).toEqual(all.slice(0, 13));
   await own.fetch();
-  expect(own.received).toEqual(["0 a", "1 b", "2 c"]);
+  expect(own.received).toEqual(all);
 });
 
 test("others are notified once a second, and at once of a partition that the process does not read or has just lost", async () => {

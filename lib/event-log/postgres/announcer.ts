@@ -32,6 +32,10 @@ export interface Announcement {
  * receives none takes Weir for idle and polls less often, so it would be late to report a backlog.
  */
 const NOTIFY_ANYWAY_MS = 1_000;
+/** The gap between appends is a moving average, because at any rate some are close together by chance. */
+const AVERAGED_GAPS = 8;
+/** A longer gap counts as this, so that a pause is soon forgotten. */
+const MAX_GAP_MS = 2 * BATCH_INTERVAL_MS;
 
 /**
  * Returns the function that a sender calls as it begins an append. A partition that is read in this process then needs
@@ -43,6 +47,7 @@ export function createAnnouncer(
   notifier: Notifier,
 ): (partitions: readonly number[]) => Announcement {
   let beganAt = -Infinity;
+  let meanGapMs = MAX_GAP_MS;
   let notifiedAt = -Infinity;
   const payloadOf = (partition: number): string => `${topic} ${partition}`;
   const readersOf = (partition: number): readonly LocalReader[] =>
@@ -50,9 +55,10 @@ export function createAnnouncer(
 
   return (partitions) => {
     const now = performance.now();
-    // If the producer has skipped most of its wait, a local reader is only woken, and can fetch several appends at once.
+    meanGapMs += (Math.min(now - beganAt, MAX_GAP_MS) - meanGapMs) / AVERAGED_GAPS;
+    // If the producer keeps skipping most of its wait, a local reader is only woken, and can fetch several appends at once.
     // Storing each in a transaction of its own would slow the publishers.
-    const isTooSoon = batchDelayMs(now - beganAt) > BATCH_INTERVAL_MS / 2;
+    const isTooSoon = batchDelayMs(meanGapMs) > BATCH_INTERVAL_MS / 2;
     beganAt = now;
     const notified = partitions.filter(
       (partition) => now - notifiedAt >= NOTIFY_ANYWAY_MS || readersOf(partition).length === 0,

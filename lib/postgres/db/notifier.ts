@@ -16,6 +16,9 @@ export interface Notifier {
   notifyingOthers(payloads: readonly string[]): pg.QueryConfig;
 }
 
+/** Longer than that of other batches, because a notification also costs every process that listens. */
+const BUSY_INTERVAL_MS = 25;
+
 // NOTIFY holds a server-wide lock until its transaction commits, so it runs on its own and does not wait for the disk.
 const NOTIFY = `
 select set_config('synchronous_commit', 'off', true), count(pg_notify(channel, payload))
@@ -45,7 +48,7 @@ export function createNotifier(
       waiting.clear();
       const startedAt = performance.now();
       await pool.query(statement).catch((error: unknown) => onError?.(error));
-      const restMs = batchDelayMs(performance.now() - startedAt);
+      const restMs = batchDelayMs(performance.now() - startedAt, BUSY_INTERVAL_MS);
       if (restMs > 0) await sleep(restMs, undefined, { ref: false });
     }
     isSending = false;
