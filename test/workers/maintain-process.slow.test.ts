@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { ensureMonthlyPartition, ensurePartitions } from "#event-store/postgres/partitions/partitions.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { detailOf } from "#runtime/finding.ts";
 
 import { checkCapacity } from "../../server/accounting/capacity.ts";
 import { sketchEvent } from "../support/postgres/fixture.ts";
@@ -38,7 +39,7 @@ test("a worker process applies WEIR_RETENTION, reports its capacity, and restore
   expect(await count("pg_inherits where inhparent = 'events.event'::regclass")).toBe(9 + added.length);
   expect(await worker.metric("weir_database_capacity")).toBe(2_000_000);
   expect(await worker.metric("weir_database_size")).toBeGreaterThan(2_000_000);
-  expect((await checkCapacity(fixture.db, undefined)).map(({ message }) => message)).toEqual([
+  expect((await checkCapacity(fixture.db, undefined)).map(detailOf)).toEqual([
     expect.stringMatching(/ of 1\.9 MiB .* shorten WEIR_RETENTION/),
     expect.stringMatching(/^Retention will free [1-9][\d.]+ KiB on \d{4}-\d\d-01\.$/),
   ]);
