@@ -196,7 +196,16 @@ test("rejects more groups, or longer values, than it can keep", () => {
 });
 
 test.each([
-  [{ sum: "amount" }, "write data.amount."],
+  [
+    { sum: "amount" },
+    '"amount". Write data.amount for a member of the payload, or ext.amount for an extension.',
+  ],
+  [{ sum: "taxCents" }, '"taxCents". Write data.taxCents for a member of the payload.'],
+  [{ max: "tip" }, '"tip". Write data.tip'],
+  [{ groupBy: ["tenant"] }, "or ext.tenant for an extension"],
+  [{ groupBy: ["week"] }, "group by minute, hour, day or month"],
+  [{ groupBy: ["hours"] }, "Did you mean hour?"],
+  [{ groupBy: ["partition"] }, "A position in the event log"],
   [{ sum: "" }, 'Cannot sum "".'],
   [{ avg: "subject" }, "Use data.PATH or ext.NAME."],
   [{ groupBy: ["type,source"] }, "Name one field"],

@@ -1,6 +1,7 @@
-import { takeField } from "../filter/field.ts";
+import { isFieldName, takeField } from "../filter/field.ts";
 import { printedField } from "../filter/print.ts";
 import { createScanner } from "../filter/scanner.ts";
+import { nearest } from "../filter/suggest.ts";
 import {
   type DataField,
   type ExtensionField,
@@ -48,6 +49,7 @@ export interface AggregatePlan {
 }
 
 const MAX_GROUPINGS = 3;
+const USUAL_GROUPINGS = [...TIME_UNITS, "type", "source", "subject", "severity"];
 const VERBS = { sum: "sum", avg: "average", min: "find the minimum of", max: "find the maximum of" };
 
 /**
@@ -78,7 +80,7 @@ export function planAggregation(
   for (const measure of MEASURES) {
     const name = request[measure];
     if (name === undefined) continue;
-    const field = fieldOf(name, allowedFields);
+    const field = adviceOnPrefix(name) ?? fieldOf(name, allowedFields);
     if (typeof field === "string" || (field.kind !== "data" && field.kind !== "extension")) {
       const problem = typeof field === "string" ? field : "Use data.PATH or ext.NAME.";
       report(measure, `Cannot ${VERBS[measure]} ${quote(name)}. ${problem}`);
@@ -98,13 +100,28 @@ export function planAggregation(
 function groupingOf(name: string, allowedFields: readonly string[] | undefined): Grouping | string {
   const unit = TIME_UNITS.find((each) => each === name);
   if (unit !== undefined) return { kind: "period", unit };
+  const advice = adviceOnPrefix(name);
+  if (advice !== undefined) {
+    const meant = nearest(name, USUAL_GROUPINGS);
+    return meant === undefined
+      ? `${advice} You can also group by minute, hour, day or month, or by an attribute such as type.`
+      : `Did you mean ${meant}? ${advice}`;
+  }
   const field = fieldOf(name, allowedFields);
   if (typeof field === "string") return field;
   if (field.kind === "tags" || (field.kind === "data" && field.path.includes(ANY_ELEMENT)))
     return "An event can have several values there. Use a field with one value.";
-  if (field.kind === "time" || field.kind === "position")
-    return "To group by time, use day, month, hour or minute.";
+  if (field.kind === "time") return "To group by time, use day, month, hour or minute.";
+  if (field.kind === "position") return "A position in the event log can be used only in the filter.";
   return field;
+}
+
+/** Says how to write a word that is no field's name, which usually lacks its prefix. Undefined for any other text. */
+function adviceOnPrefix(name: string): string | undefined {
+  if (!/^[\p{L}\d_]{1,60}$/u.test(name) || isFieldName(name) || name === "data" || name === "ext")
+    return undefined;
+  const extension = /^[a-z0-9]+$/.test(name) ? `, or ext.${name} for an extension` : "";
+  return `Write data.${name} for a member of the payload${extension}.`;
 }
 
 /** Returns a string that says what is wrong, if the name is no field. */
@@ -113,8 +130,7 @@ function fieldOf(name: string, allowedFields: readonly string[] | undefined): Fi
   const field = takeField(scanner);
   const result = scanner.result(() => undefined);
   if (result.ok && field !== undefined && scanner.at === name.length) return field;
-  const problem = result.ok
+  return result.ok
     ? 'Name one field at a time, and quote a part that has special characters, as in data."card type".'
     : result.violations[0].description.replace(/^At \d+: /, "");
-  return /^\w{1,60}$/.test(name) ? `${problem} For a member of the payload, write data.${name}.` : problem;
 }
