@@ -162,7 +162,9 @@ function unsupportedRequest(handler: UniversalHandler, request: ServerRequest, s
       const given = request.headers["content-type"] ?? "";
       const message = /^application\/grpc-web-text/i.test(given)
         ? "grpc-web-text is not supported. Use binary gRPC-Web (application/grpc-web) or Connect."
-        : `The content-type "${given.slice(0, 64)}" is not one of ${CONTENT_TYPES.join(", ")}.`;
+        : `This method does not take the content-type "${given.slice(0, 64)}". ${
+            handler.method.methodKind === "unary" ? UNARY_ADVICE : STREAM_ADVICE
+          }`;
       return toConnectError({ code: Code.InvalidArgument, reason: "UNSUPPORTED_MEDIA_TYPE", message });
     }
     case 505:
@@ -180,11 +182,7 @@ function unsupportedRequest(handler: UniversalHandler, request: ServerRequest, s
   }
 }
 
-const CONTENT_TYPES = [
-  "application/json",
-  "application/proto",
-  "application/connect+json",
-  "application/connect+proto",
-  "application/grpc",
-  "application/grpc-web",
-];
+const UNARY_ADVICE = "Use application/json, application/proto, application/grpc or application/grpc-web.";
+const STREAM_ADVICE =
+  "It streams, so each message needs a five-byte prefix. Call it with an SDK or buf curl, " +
+  "or use application/connect+json, application/connect+proto, application/grpc or application/grpc-web.";

@@ -130,6 +130,21 @@ describe("the wire protocol", () => {
   });
 
   it.each([
+    ["AggregateEvents", "application/json", "Call it with an SDK or buf curl"],
+    ["SearchEvents", "application/connect+json", "Use application/json"],
+  ])("tells a caller of %s what to send instead of %s", async (method, contentType, advice) => {
+    const { url } = await start({ routes: (router) => void router.service(SearchService, {}) });
+    const { headers } = await authorization();
+    const response = await fetch(`${url}/weir.v1.SearchService/${method}`, {
+      method: "POST",
+      headers: { ...headers, "content-type": contentType },
+      body: "{}",
+    });
+    expect(response.status).toBe(415);
+    expect(await response.json()).toMatchObject({ message: expect.stringContaining(advice) });
+  });
+
+  it.each([
     ["/weir.v1.IngestService/ValidateEvent", "\x00\x00\x00\x00\x01\xff", "3"],
     ["/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "\x00\x00\x00\x00\x01\xff", "3"],
     ["/weir.v1.IngestService/ValidateEvent", "\x01\x00\x00\x00\x01\xff", "13"],
