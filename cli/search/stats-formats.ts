@@ -96,7 +96,8 @@ function toCsv(stats: Stats, query: StatsQuery): string {
   ];
   // A measure is not users' text, so a negative one stays a number.
   const rowOf = (group: StatsGroup) => [
-    ...group.key.map(cellOf),
+    // As in PostgreSQL's CSV, quotes tell an empty string from a missing value.
+    ...group.key.map((value) => (value === "" ? '""' : cellOf(value))),
     group.count,
     ...measures.map((measure) => group[measure] ?? ""),
     ...(measures.length === 0 ? [] : [group.missing, group.notNumbers]),

@@ -7,6 +7,7 @@ import {
   describeAbsentFields,
   describeGaps,
   filterErrors,
+  isGroupingName,
   isTimeZone,
 } from "../../lib/frontend/search/stats.ts";
 import {
@@ -17,11 +18,11 @@ import {
   type StatsQuery,
 } from "../../sdk/index.ts";
 import { localTimeZone } from "../../sdk/stats/time-zone.ts";
-import { filterArgument, repeated, timestamp } from "../command/arguments.ts";
+import { filterArgument, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { stopOnSignals } from "../command/stop.ts";
-import { formatTimestamp, type Timestamp } from "../command/time.ts";
+import { formatTimestamp, parseTimestamp, type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { withoutControls } from "../output/control-characters.ts";
@@ -80,7 +81,13 @@ export function define(command: WeirCommand): void {
 
 /** Parses a time, or a date, which stands for the start of that day in the time zone of `--by day`. */
 function timeOrDate(text: string): Timestamp {
-  if (!/^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])$/.test(text)) return timestamp(text);
+  if (!/^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])$/.test(text)) {
+    const time = parseTimestamp(text);
+    if (time !== undefined) return time;
+    throw new InvalidArgumentError(
+      "Use a date such as 2026-11-01, an RFC 3339 time such as 2026-11-01T09:30:00Z, or a relative time such as now-7d.",
+    );
+  }
   const zone = localTimeZone().id;
   if (!isTimeZone(zone))
     throw new InvalidArgumentError(
@@ -122,8 +129,10 @@ async function printStats(options: Options, filter = ""): Promise<number> {
   await output.write(STATS_FORMATS[format](stats, query));
   // The table has these itself.
   const gaps = format === "table" ? [] : describeGaps(stats, query);
-  for (const warning of [...gaps, ...describeAbsentFields(stats, by)])
-    process.stderr.write(`Warning: ${withoutControls(warning)}\n`);
+  const warnings = [...gaps, ...describeAbsentFields(stats, by)];
+  if (isGroupingName(filter))
+    warnings.push(`The filter searches for the text "${filter}". To group by it, write --by ${filter}.`);
+  for (const warning of warnings) process.stderr.write(`Warning: ${withoutControls(warning)}\n`);
   if (stats.count === 0) await warnOfUnknownTypes(options, filter);
   return output.end(stop.signal.aborted ? 3 : stats.complete ? 0 : 4);
 }

@@ -1,4 +1,6 @@
+import { TIME_UNITS } from "#core/aggregate/calendar.ts";
 import { type Measure, MEASURES } from "#core/aggregate/query.ts";
+import { isFieldName } from "#core/filter/field.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type PlainEvent, type Stats, type StatsQuery } from "#sdk/index.ts";
 import { type StatsTotals } from "#sdk/stats/types.ts";
@@ -105,6 +107,16 @@ export function describeAbsentFields({ groups }: Stats, by: readonly string[]): 
   return by
     .filter((_, index) => groups.length > 0 && groups.every(({ key }) => key[index] === null))
     .map((name) => `No matching event has a value in ${name}. Check its spelling.`);
+}
+
+/** Whether a filter is only the unquoted name of a field or a period, which it would search for as text. */
+export function isGroupingName(filter: string): boolean {
+  const parsed = parseFilter(filter);
+  return (
+    parsed.ok &&
+    parsed.value?.kind === "text" &&
+    (isFieldName(filter) || TIME_UNITS.some((unit) => unit === filter))
+  );
 }
 
 /** The errors in a filter. Check it before adding conditions, which could change its errors or even make it valid. */

@@ -56,6 +56,8 @@ const EVENTS = [
   event("/refunds", JSON.stringify({ amount: -3, currency: HOSTILE })),
   event("/refunds", '{"amount": "n/a"}', { type: "other" }),
 
+  ...['{"note": ""}', '{"note": ""}', "{}"].map((data) => event("/notes", data)),
+
   event("/sensors", '{"celsius": 20}', { subject: "a", time: "2026-11-22T10:00:30Z" }),
   event("/sensors", '{"celsius": 1,\n "id": 12345678901234567891}', {
     subject: "a",
@@ -183,6 +185,18 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
     test("the command warns of a field to group by that no event has", async () => {
       const { stderr } = await run("source = /refunds", "--since", SINCE, "--by", "data.curency");
       expect(stderr).toContain("No matching event has a value in data.curency.");
+    });
+
+    test("the command warns of a field's name that it took as the filter", async () => {
+      expect((await run("--by", "type", "source")).stderr).toContain("write --by source.");
+      expect((await run("--latest", "day")).stderr).toContain("write --by day.");
+      for (const filter of ['"source"', "refund", "source = /refunds", "data.amount > 1"])
+        expect((await run(filter)).stderr).toBe("");
+    });
+
+    test("the command's CSV tells an empty key from a missing one", async () => {
+      const { stdout } = await run("source = /notes", "--by", "data.note", "--format", "csv");
+      expect(stdout.split("\r\n").slice(1)).toEqual(['"",2,0,true', ",1,0,true", ""]);
     });
 
     test("is complete from any start, while retention has removed nothing", async () => {
@@ -333,6 +347,7 @@ export function describeStats(weirOf: () => Weir, untilFree: () => Promise<void>
       [['subject = "a', "--since", "now-1d"], "The filter is invalid."],
       [["--since", "now", "--until", "now-1d"], "--since must be before --until."],
       [["--since", "2026-02-30"], "That date does not exist."],
+      [["--since", "yesterday"], "Use a date"],
       [["--by", "tags"], "several values"],
       [["--json", "--format", "csv"], "Use either"],
     ])("the command rejects %j", async (args, message) => {
