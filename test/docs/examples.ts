@@ -32,6 +32,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/reference/api.md": [
     { has: "-o openapi.json", after: "head -c 100 openapi.json", prints: /"openapi":"3\.1/ },
     { has: "SearchEvents", prints: /"events":.*events\/%2Fshop:order-1/ },
+    { has: "AggregateEvents", prints: /"groups":[^]*"timeZone":\s*"Europe\/Berlin"/ },
   ],
   "docs/getting-started/cli.md": [
     { has: "weir publish", prints: /^events\/%2Fshop:[^]*order-1/ },
