@@ -17,7 +17,7 @@ export async function* scanInto(
     for (let batch = await source.next(); !batch.done;) {
       const { events, next } = batch.value;
       const adding = (): Promise<void> =>
-        forEachInTurns(events, signal, (event) => aggregation.addEvent(event));
+        forEachInTurns(events, signal, (event) => aggregation.addEvent(event), { givesWay: true });
       [batch] = await Promise.all([source.next(), adding()]);
       if (!batch.done) yield { count: aggregation.count, searchedTo: next?.after.occurredAt };
     }

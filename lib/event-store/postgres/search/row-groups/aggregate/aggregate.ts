@@ -114,8 +114,11 @@ async function* addDays(run: Run, days: Days): AsyncGenerator<AggregateStep, boo
     if (!batch.every(([, group]) => hasParts(group))) return false;
     // They are made for each batch, because they remember the codes of its cache.
     const [matcher, addRows] = [createGroupFilter(filter, now)!, createRowAdder(run.aggregation)];
-    await forEachInTurns(batch, signal, ([listed, group]) =>
-      addRows(group!, matcher.match(group!, scanned.otherRows(group!, listed))),
+    await forEachInTurns(
+      batch,
+      signal,
+      ([listed, group]) => addRows(group!, matcher.match(group!, scanned.otherRows(group!, listed))),
+      { givesWay: true },
     );
     yield progressOf(run);
   }
