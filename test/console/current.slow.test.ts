@@ -4,7 +4,14 @@ import { describe, expect, test } from "vitest";
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
 import { createWeirClient } from "../../sdk/index.ts";
-import { button, expectNeedsScope, expectText, goTo, review, rows } from "../support/console/admin.ts";
+import {
+  button,
+  expectNeedsScope,
+  expectText,
+  goTo,
+  reviewBothWidths,
+  rows,
+} from "../support/console/admin.ts";
 import { screenshot } from "../support/console/fixture.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { erase } from "../support/erasures/fixture.ts";
@@ -16,13 +23,6 @@ import { CAPTURED, PLACED, usePortal } from "./portal.ts";
 // What is on the screen is what is applied, it is current, and it is there for every token that may read it.
 
 const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
-
-async function reviewBothWidths(page: Page, name: string): Promise<void> {
-  await review(page, name);
-  await page.setViewportSize({ width: 390, height: 844 });
-  await screenshot(page, `${name}-phone`);
-  await page.setViewportSize({ width: 1440, height: 900 });
-}
 
 const openEvents = (params: Record<string, string>, scope?: string) =>
   suite.open(`events?${String(new URLSearchParams(params))}`, scope === undefined ? {} : { scope });
@@ -65,6 +65,11 @@ describe("the Events page", () => {
     for (const name of ["Send these to…", "Export"])
       expect(await button(page, name).getAttribute("aria-description")).toContain('Unknown field "idd"');
     expect(await page.getByRole("dialog").count()).toBe(0);
+    await expectText(page, "Correct the search to see events");
+    expect([await eventRows(page).count(), await page.getByRole("alert").count()]).toEqual([0, 0]);
+    await type('id = "a"');
+    await box.press("Enter");
+    await untilTotal(page, 1);
   });
 
   test("keeps a tail's rows and position while an event is open, and when a column is added", async () => {
@@ -152,7 +157,11 @@ describe("tenants", () => {
   test("their subscriptions can be reached without tenants.read", async () => {
     await using receiver = await startReceiver();
     await addEndpoint("hooli", "Production", receiver.url);
-    const page = await suite.open("subscriptions", { scope: "subscriptions.read" });
+    const page = await suite.open("", { scope: "subscriptions.read" });
+    await expectText(page, "does not have the events.read scope");
+    const links = page.locator("main").getByRole("link");
+    expect(await links.allTextContents()).toEqual(["Go to Subscriptions"]);
+    await links.click();
     await expectText(page, "You have no subscriptions of your own");
     await reviewBothWidths(page, "subscriptions-of-tenants");
     await button(page, "Show those of all tenants").click();
@@ -277,6 +286,10 @@ test("dead letters show their events, and a replayed conflict links to its new e
   const row = rows(page, "Dead letters").filter({ hasText: "of-order-2" });
   await expectText(row, /^order-2 \/twice$/);
   await reviewBothWidths(page, "conflicts");
+  await row.getByRole("checkbox").check();
+  await button(page, "Replay 1 selected…").click();
+  await expectText(rows(page, "Plan"), /^order-2 \/twice$/);
+  await page.keyboard.press("Escape");
   const { deadLetters } = await operator().deadLetters.listDeadLetters({ filter: 'id = "order-2"' });
   await operator().deadLetters.replayDeadLetters({ names: [deadLetters[0]!.name], dryRun: false });
   await page.getByLabel("State").selectOption("all");

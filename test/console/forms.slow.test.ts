@@ -2,8 +2,7 @@ import { type Page } from "playwright-core";
 import { Webhook } from "standardwebhooks";
 import { describe, expect, it } from "vitest";
 
-import { button, confirm, expectText, goTo, review, rows } from "../support/console/admin.ts";
-import { screenshot } from "../support/console/fixture.ts";
+import { button, confirm, expectText, goTo, reviewBothWidths, rows } from "../support/console/admin.ts";
 import { startReceiver } from "../support/deliveries/receiver.ts";
 import { reviewPortal, usePortal } from "./portal.ts";
 
@@ -27,13 +26,6 @@ async function loseResponse(page: Page, method: string, skipped = 0): Promise<()
     return route.abort();
   });
   return () => page.unrouteAll();
-}
-
-async function reviewBothWidths(page: Page, name: string): Promise<void> {
-  await review(page, name);
-  await page.setViewportSize({ width: 390, height: 800 });
-  await screenshot(page, `${name}-phone`);
-  await page.setViewportSize({ width: 1440, height: 900 });
 }
 
 describe("an event type", () => {
@@ -166,6 +158,18 @@ it("says that a key exists whose secret was lost with the response", async () =>
   await reviewBothWidths(page, "key-lost");
 });
 
+it("says that a test event whose response was lost may have been sent", async () => {
+  const page = await suite.open("events");
+  await button(page, "Send a test event").first().click();
+  await page.getByRole("dialog").waitFor();
+  const reconnect = await loseResponse(page, "CreateEvent");
+  await button(page, "Send").click();
+  await expectText(page.getByRole("dialog"), "may have been done");
+  await reconnect();
+  await button(page, "Send").click();
+  await page.getByRole("heading", { name: "Journey" }).waitFor();
+});
+
 describe("a subscription", () => {
   it("is saved although it was paused meanwhile, and keeps someone else's edit", async () => {
     const name = await addEndpoint("paused", "Shop", "http://127.0.0.1:1/");
@@ -211,6 +215,7 @@ describe("a subscription", () => {
     await page.getByRole("menuitem", { name: "Delete…" }).click();
     await page.getByLabel("Type shop to confirm").fill("delete");
     await expectText(page.getByRole("dialog"), "This is not “shop”.");
+    await page.getByRole("dialog", { name: "Delete typed/shop" }).waitFor();
     await expectText(page.getByRole("dialog"), "belongs to the tenant typed");
     await reviewBothWidths(page, "confirm-mistyped");
     await page.getByLabel("Type shop to confirm").fill("Shop ");
@@ -225,6 +230,9 @@ describe("a subscription", () => {
     await expectText(page.getByRole("alert"), "URL: ");
     expect(await page.getByRole("alert").textContent()).not.toMatch(INTERNALS);
     await reviewBothWidths(page, "subscription-empty");
+    await page.getByLabel("Endpoint URL").fill("http://a:b@127.0.0.1:1/");
+    await button(page, "Create subscription").click();
+    await expectText(page.getByRole("alert"), /^The URL must not contain credentials/);
   });
 });
 

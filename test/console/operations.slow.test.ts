@@ -383,7 +383,7 @@ describe("every page", () => {
   it.each([
     ["consumers", "name=consumers/nobody", "CONSUMER_NOT_FOUND"],
     ["outboxes", "name=outboxes/nowhere", "OUTBOX_NOT_FOUND"],
-    ["audit", "page=bogus", "Page token: "],
+    ["audit", "page=bogus", /^The page token /],
   ])("shows the server's error on %s?%s", async (path, query, reason) => {
     const page = await suite.open(`${path}?${query}`);
     await expectText(page.getByRole("alert"), reason);

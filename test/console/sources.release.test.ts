@@ -152,7 +152,7 @@ test("a source is created without a secret and with lists of what to keep, and w
   await button(page, "Set the secret…").click();
   await page.getByLabel("New secret", { exact: true }).fill("whsec_c2hvcnQ=");
   await expectText(page, "24 to 128 bytes");
-  await button(page, "Rotate secret").click();
+  await button(page, "Set secret").click();
   await expectText(page, /^Waiting$/);
 });
 

@@ -59,8 +59,8 @@ test("a new user sees why a request was rejected, corrects the secret, and watch
   await page.getByLabel("New secret", { exact: true }).fill("right");
   expect(await page.getByLabel("Keep accepting the old secret for").inputValue()).toBe("0");
   await review(page, "source-rotate");
-  await button(page, "Rotate secret").click();
-  await expectText(page, "Secret rotated.");
+  await button(page, "Set secret").click();
+  await expectText(page, "Secret set.");
   await expect.poll(() => postFromGitHub(url, "right", "delivery-1"), soon).toBe(200);
   expect(await postFromGitHub(url, "mistyped", "delivery-2")).toBe(401);
   const event = rows(page, "Latest events").filter({ hasText: "delivery-1" });

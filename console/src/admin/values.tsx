@@ -1,19 +1,13 @@
 import { Link } from "wouter";
 
 import { type LogPosition } from "#sdk/index.ts";
-import { formatCount, type Instant, toMs } from "../lib/format.ts";
+import { formatCount, humanize, type Instant, toMs } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { type Tone } from "../ui/feedback.tsx";
 
 /** The last segment of a resource name. */
 export function idOf(name: string): string {
   return name.slice(name.lastIndexOf("/") + 1);
-}
-
-/** Turns "NOT_FOUND" or "PauseConsumer" into "Not found" or "Pause consumer". */
-export function humanize(code = "UNKNOWN"): string {
-  const words = code.replaceAll(/(?<=[a-z])(?=[A-Z])|_/g, " ").toLowerCase();
-  return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
 /** The readable name of a value of a protobuf enum. */

@@ -1,6 +1,7 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 
 import { type Reason, weirErrorOf } from "#sdk/index.ts";
+import { humanize } from "../lib/format.ts";
 import { APP_NAME, IS_PORTAL } from "./environment.ts";
 
 const SUBSCRIPTION = IS_PORTAL ? "endpoint" : "subscription";
@@ -28,21 +29,18 @@ export function fieldLabel(path: string): string {
     .replaceAll(/\[.*?\]/g, "")
     .split(".")
     .at(-1)!;
-  if (IS_PORTAL && name === "description") return "Name";
-  const words = name
-    .replaceAll(/(?<=[a-z])(?=[A-Z])|_/g, " ")
-    .toLowerCase()
-    .replaceAll(/\b(?:id|url|api|tls|ca|ttl)\b/g, (word) => word.toUpperCase());
-  return words.charAt(0).toUpperCase() + words.slice(1);
+  return IS_PORTAL && name === "description" ? "Name" : humanize(name);
 }
 
-/** What is wrong with a field, after its label. */
+/** What is wrong with a field, after its label unless the text begins by naming it. */
 export function describeViolation(violation: {
   readonly field: string;
   readonly description: string;
 }): string {
   const { field, description } = violation;
-  return field === "" ? description : `${fieldLabel(field)}: ${description}`;
+  const label = fieldLabel(field);
+  const isNamed = description.toLowerCase().startsWith(`the ${label.toLowerCase()} `);
+  return label === "" || isNamed ? description : `${label}: ${description}`;
 }
 
 /** Says in words why a call failed, with a line for each invalid field. Any other error keeps its message. */

@@ -6,7 +6,8 @@ import { type AuditEntry, AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { CURRENT } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, useHrefWith, usePageToken } from "../admin/navigation.tsx";
-import { humanize, idOf, Name } from "../admin/values.tsx";
+import { idOf, Name } from "../admin/values.tsx";
+import { humanize } from "../lib/format.ts";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { CodeBlock, Details } from "../ui/details.tsx";
 import { Dialog } from "../ui/dialog.tsx";
@@ -29,7 +30,7 @@ const PAGES = new Map([
 
 const COLUMNS: readonly Column<AuditEntry>[] = [
   { header: "Time", width: 184, cell: ({ time }) => <Time value={time} /> },
-  { header: "User", width: 150, cell: ({ principal }) => <Name>{principal}</Name> },
+  { header: "User", width: 220, cell: ({ principal }) => <Name>{principal}</Name> },
   {
     header: "Action",
     width: 250,

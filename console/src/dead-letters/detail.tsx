@@ -10,8 +10,8 @@ import {
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { BytesBlock, DownloadButton, InlineBytes } from "../admin/bytes.tsx";
 import { DetailPage, useHrefWith } from "../admin/navigation.tsx";
-import { EventLink, humanize, Position } from "../admin/values.tsx";
-import { formatBytes } from "../lib/format.ts";
+import { EventLink, Position } from "../admin/values.tsx";
+import { formatBytes, humanize } from "../lib/format.ts";
 import { Button, CopyButton } from "../ui/button.tsx";
 import { Details } from "../ui/details.tsx";
 import { Panel } from "../ui/panel.tsx";
@@ -82,7 +82,7 @@ export function DeadLetterDetail({ name }: { readonly name: string }) {
           <Origin letter={letter} />
         </div>
       )}
-      {isReplaying && <ReplayDialog names={[name]} onClose={() => setReplaying(false)} />}
+      {isReplaying && letter && <ReplayDialog letters={[letter]} onClose={() => setReplaying(false)} />}
       {isResolving && <ResolveDialog selection={{ names: [name] }} onClose={() => setResolving(false)} />}
     </DetailPage>
   );

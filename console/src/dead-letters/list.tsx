@@ -7,8 +7,8 @@ import { CURRENT } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { useSelection } from "../admin/selection.tsx";
-import { EventName, humanize, Name, Text } from "../admin/values.tsx";
-import { formatCount, plural } from "../lib/format.ts";
+import { EventName, Name, Text } from "../admin/values.tsx";
+import { formatCount, humanize, plural } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
@@ -46,7 +46,7 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
     header: "Event",
     cell: ({ event, source }) => (event === "" ? <Name>{source}</Name> : <EventName name={event} />),
   },
-  { header: "Subject", cell: ({ subject }) => <Name className="mono">{subject}</Name> },
+  { header: "Subject", width: 130, cell: ({ subject }) => <Name className="mono">{subject}</Name> },
   { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
   {
     header: "Partition",
@@ -75,7 +75,7 @@ export function DeadLetterList() {
     CURRENT,
   );
   const selection = useSelection(query.data?.deadLetters.filter(({ origin }) => origin.case === "log") ?? []);
-  const [replaying, setReplaying] = useState<readonly string[]>();
+  const [replaying, setReplaying] = useState<readonly DeadLetter[]>();
   const [resolving, setResolving] = useState<ResolveSelection>();
   const count = selection.names.length;
   return (
@@ -112,7 +112,9 @@ export function DeadLetterList() {
           icon={RotateCcw}
           scope="admin.write"
           disabledReason={count === 0 ? "Select the dead letters to replay." : undefined}
-          onClick={() => setReplaying(selection.names)}
+          onClick={() =>
+            setReplaying(query.data?.deadLetters.filter(({ name }) => selection.names.includes(name)))
+          }
         >
           Replay {count > 0 && formatCount(count)} selected…
         </Button>
@@ -158,7 +160,7 @@ export function DeadLetterList() {
       )}
       {replaying && (
         <ReplayDialog
-          names={replaying}
+          letters={replaying}
           onReplayed={selection.clear}
           onClose={() => setReplaying(undefined)}
         />

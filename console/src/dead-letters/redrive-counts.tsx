@@ -1,6 +1,5 @@
 import { type Redrive, type RedriveCounts } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { humanize } from "../admin/values.tsx";
-import { formatCount } from "../lib/format.ts";
+import { formatCount, humanize } from "../lib/format.ts";
 import { Details } from "../ui/details.tsx";
 
 const SKIPPED = [

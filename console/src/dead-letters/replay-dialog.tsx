@@ -1,6 +1,7 @@
 import { useState } from "react";
 
 import {
+  type DeadLetter,
   ReplayAction,
   type ReplayDeadLettersResponse,
   ReplayOutcome,
@@ -8,7 +9,7 @@ import {
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { api } from "../admin/clients.ts";
 import { PlanTable } from "../admin/plan.tsx";
-import { labelOf, Text } from "../admin/values.tsx";
+import { Dash, EventName, labelOf, Text } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
@@ -16,25 +17,26 @@ import { Dialog } from "../ui/dialog.tsx";
 import { Badge, Notice } from "../ui/feedback.tsx";
 
 interface ReplayDialogProps {
-  readonly names: readonly string[];
+  readonly letters: readonly DeadLetter[];
   readonly onReplayed?: () => void;
   readonly onClose: () => void;
 }
 
 /** Shows the plan for replaying dead letters, then the outcome for each. */
-export function ReplayDialog({ names, onReplayed, onClose }: ReplayDialogProps) {
+export function ReplayDialog({ letters, onReplayed, onClose }: ReplayDialogProps) {
   const [result, setResult] = useState<ReplayDeadLettersResponse>();
-  if (result !== undefined) return <ResultDialog result={result} onClose={onClose} />;
+  const names = letters.map(({ name }) => name);
+  if (result !== undefined) return <ResultDialog letters={letters} result={result} onClose={onClose} />;
   return (
     <ConfirmDialog
       wide
       title={`Replay ${plural(names.length, "dead letter")}`}
       description="The original records are published again. Each event is still stored only once. A conflict gets a new id, and is delivered as a new event."
-      plan={() => api.deadLetters.replayDeadLetters({ names: [...names], dryRun: true })}
+      plan={() => api.deadLetters.replayDeadLetters({ names, dryRun: true })}
       blocked={({ skipped }) => (skipped > 0 ? "Some of these dead letters cannot be replayed." : undefined)}
       phrase="replay"
       action="Replay"
-      run={() => api.deadLetters.replayDeadLetters({ names: [...names], dryRun: false })}
+      run={() => api.deadLetters.replayDeadLetters({ names, dryRun: false })}
       onSuccess={(response) => {
         setResult(response);
         onReplayed?.();
@@ -48,7 +50,7 @@ export function ReplayDialog({ names, onReplayed, onClose }: ReplayDialogProps) 
               {plural(skipped, "dead letter")} cannot be replayed. Select only the others.
             </Notice>
           )}
-          <Steps label="Plan" steps={plan} />
+          <Steps label="Plan" steps={plan} letters={letters} />
         </>
       )}
     </ConfirmDialog>
@@ -56,12 +58,10 @@ export function ReplayDialog({ names, onReplayed, onClose }: ReplayDialogProps) 
 }
 
 function ResultDialog({
+  letters,
   result,
   onClose,
-}: {
-  readonly result: ReplayDeadLettersResponse;
-  readonly onClose: () => void;
-}) {
+}: ReplayDialogProps & { readonly result: ReplayDeadLettersResponse }) {
   const { plan, published, stopReason } = result;
   return (
     <Dialog
@@ -80,21 +80,29 @@ function ResultDialog({
           ? "A record that fails again becomes a new dead letter."
           : `The replay stopped early (${stopReason}). It is safe to replay the rest.`}
       </Notice>
-      <Steps label="Outcome" steps={plan} />
+      <Steps label="Outcome" steps={plan} letters={letters} />
     </Dialog>
   );
 }
 
-function Steps({ label, steps }: { readonly label: string; readonly steps: readonly ReplayStep[] }) {
+interface StepsProps {
+  readonly label: string;
+  readonly steps: readonly ReplayStep[];
+  readonly letters: readonly DeadLetter[];
+}
+
+function Steps({ label, steps, letters }: StepsProps) {
+  const events = new Map(letters.map(({ name, event }) => [name, event && <EventName name={event} />]));
   return (
     <PlanTable
       label={label}
       rows={steps}
       rowKey={({ name }) => name}
       columns={[
+        { header: "Event", cell: ({ name }) => events.get(name) || <Dash /> },
         { header: "Partition", width: 90, cell: ({ name }) => name.split(":").at(-2) },
-        { header: "Offset", width: 110, cell: ({ name }) => name.split(":").at(-1) },
-        { header: label, width: 150, cell: (step) => <StepBadge step={step} /> },
+        { header: "Offset", width: 96, cell: ({ name }) => name.split(":").at(-1) },
+        { header: label, width: 130, cell: (step) => <StepBadge step={step} /> },
         { header: "Detail", cell: (step) => <Text className="muted">{detailOf(step)}</Text> },
       ]}
     />
@@ -115,5 +123,5 @@ function StepBadge({ step: { action, outcome } }: { readonly step: ReplayStep })
 
 function detailOf({ why, position, attempt }: ReplayStep): string {
   if (position !== undefined) return `Now at partition ${position.partition}, offset ${position.offset}`;
-  return why || `Replay number ${attempt} of this record`;
+  return why || `Replay number ${attempt}`;
 }

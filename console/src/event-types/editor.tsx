@@ -1,8 +1,8 @@
 import { create } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
-import { useMutation, useQuery } from "@tanstack/react-query";
+import { useMutation } from "@tanstack/react-query";
 import { ListChecks, WandSparkles } from "lucide-react";
-import { useId, useState } from "react";
+import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
@@ -23,6 +23,7 @@ import { Loaded, Panel } from "../ui/panel.tsx";
 import { toast } from "../ui/toast.tsx";
 import { UnsavedGuard } from "../ui/unsaved-guard.tsx";
 import { useEdit } from "../ui/use-edit.tsx";
+import { useReadOnce } from "../ui/use-read-once.ts";
 import { useSubmit } from "../ui/use-submit.ts";
 import { typeHref } from "./labels.tsx";
 import { findTenantReceivers, VisibilityChange } from "./receivers.tsx";
@@ -44,8 +45,7 @@ function draftOf({ description, schema, example, public: isPublic, deprecated }:
 
 /** Edits the description of a type. */
 export function TypeEditor({ name }: { readonly name: string }) {
-  const queryKey = ["original", name, useId()];
-  const query = useQuery({ queryKey, queryFn: () => read(name), staleTime: "static", gcTime: 0 });
+  const query = useReadOnce(() => read(name), { key: name });
   if (query.data !== undefined) return <Form original={query.data} />;
   return (
     <Page title="Edit" parent={{ label: "Event types", href: "/event-types" }}>

@@ -1,15 +1,12 @@
 import { createClient } from "@connectrpc/connect";
-import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
-import { type CloudEvent, cloudEvent, IngestService, Stage } from "#sdk/index.ts";
+import { cloudEvent, IngestService, Stage } from "#sdk/index.ts";
 import { transport } from "../api/client.ts";
 import { href } from "../lib/url-state.ts";
-import { Button } from "../ui/button.tsx";
-import { Dialog } from "../ui/dialog.tsx";
 import { Select, TextArea, TextField } from "../ui/fields.tsx";
-import { FormError } from "../ui/form-error.tsx";
+import { FormDialog } from "../ui/form-dialog.tsx";
 
 const SEVERITIES = ["", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"].map((value) => ({
   value,
@@ -32,27 +29,8 @@ export default function SendDialog({ onClose }: { readonly onClose: () => void }
     id: `test-${crypto.getRandomValues(new Uint32Array(2)).join("")}`,
     time: new Date(),
   }));
-  const { mutate, isPending, error } = useMutation({
-    mutationFn: (event: CloudEvent) =>
-      createClient(IngestService, transport).createEvent(
-        { event, waitFor: Stage.STORED },
-        { timeoutMs: WAIT_MS },
-      ),
-    onSuccess({ receipt }) {
-      const { topic, partition, offset } = receipt?.position ?? {};
-      onClose();
-      navigate(
-        href("/event", {
-          name: receipt?.name,
-          topic,
-          partition: partition?.toString(),
-          offset: offset?.toString(),
-        }),
-      );
-    },
-  });
   const dataError = jsonError(data);
-  const send = (): void => {
+  async function send() {
     const event = cloudEvent({
       ...identity,
       type: type.trim(),
@@ -61,23 +39,24 @@ export default function SendDialog({ onClose }: { readonly onClose: () => void }
       extensions: severity === "" ? {} : { severitytext: severity },
       ...(data.trim() !== "" && { datacontenttype: "application/json", data }),
     });
-    mutate(event);
-  };
-  const footer = (
-    <>
-      <Button onClick={onClose}>Cancel</Button>
-      <Button type="submit" variant="primary" busy={isPending} disabledReason={dataError}>
-        Send
-      </Button>
-    </>
-  );
+    const ingest = createClient(IngestService, transport);
+    return ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: WAIT_MS });
+  }
   return (
-    <Dialog
+    <FormDialog
       title="Send a test event"
       description="Weir stores and delivers it like any other event."
+      action="Send"
+      values={[type, source, subject, severity, data]}
+      problem={dataError}
+      run={send}
+      onSuccess={({ receipt }) => {
+        const { topic, partition, offset } = receipt?.position ?? {};
+        const position = { topic, partition: partition?.toString(), offset: offset?.toString() };
+        onClose();
+        navigate(href("/event", { name: receipt?.name, ...position }));
+      }}
       onClose={onClose}
-      onSubmit={send}
-      footer={footer}
     >
       <div className="field-row">
         <TextField label="Type" required mono value={type} onChange={setType} />
@@ -86,8 +65,7 @@ export default function SendDialog({ onClose }: { readonly onClose: () => void }
         <Select label="Severity" options={SEVERITIES} value={severity} onChange={setSeverity} />
       </div>
       <TextArea label="Payload (JSON)" rows={7} mono value={data} onChange={setData} error={dataError} />
-      <FormError error={error} values={[type, source, subject, severity, data]} />
-    </Dialog>
+    </FormDialog>
   );
 }
 

@@ -1,6 +1,6 @@
 import "./events.css";
 
-import { Download, Forward, Radio, RotateCw, Sigma } from "lucide-react";
+import { Download, Forward, Radio, RotateCw, SearchX, Sigma } from "lucide-react";
 import { lazy, Suspense, useEffect, useMemo, useState } from "react";
 
 import { type SearchEventsResponse, Summary } from "#sdk/index.ts";
@@ -115,31 +115,37 @@ export default function EventsPage() {
       {readableTypes && (
         <Notice tone="neutral">Your token can read only these types: {readableTypes.join(", ")}</Notice>
       )}
-      <div className="events-layout">
-        <VolumePanel query={volume} />
-        {view.isLive ? (
-          <LiveResults view={view} title="Live tail" controls={columnPicker} />
-        ) : (
-          <Results
-            key={JSON.stringify(requestOf(view))}
-            view={view}
-            controls={columnPicker}
-            beforeFirstEvent={
-              readableTypes ? <EmptyState title="No events of these types" /> : <FirstEventGuide />
-            }
-            total={
-              volume.isPlaceholderData || countedSince(volume.data, Summary.TOTAL)
-                ? undefined
-                : volume.data?.total
-            }
-          />
-        )}
-        <Panel title="Fields" className="events-facets" flush query={facets} hideAge>
-          {(data) => (
-            <Facets facets={data.facets} since={countedSince(data, Summary.FACETS)} filter={view.filter} />
+      {problem !== undefined ? (
+        <EmptyState icon={SearchX} title="Correct the search to see events">
+          {problem}
+        </EmptyState>
+      ) : (
+        <div className="events-layout">
+          <VolumePanel query={volume} />
+          {view.isLive ? (
+            <LiveResults view={view} title="Live tail" controls={columnPicker} />
+          ) : (
+            <Results
+              key={JSON.stringify(requestOf(view))}
+              view={view}
+              controls={columnPicker}
+              beforeFirstEvent={
+                readableTypes ? <EmptyState title="No events of these types" /> : <FirstEventGuide />
+              }
+              total={
+                volume.isPlaceholderData || countedSince(volume.data, Summary.TOTAL)
+                  ? undefined
+                  : volume.data?.total
+              }
+            />
           )}
-        </Panel>
-      </div>
+          <Panel title="Fields" className="events-facets" flush query={facets} hideAge>
+            {(data) => (
+              <Facets facets={data.facets} since={countedSince(data, Summary.FACETS)} filter={view.filter} />
+            )}
+          </Panel>
+        </div>
+      )}
       <Suspense>
         {isExporting && <ExportDialog view={view} onClose={() => setExporting(false)} />}
         {params.has("stats") && <StatsDialog view={view} expected={expected} />}

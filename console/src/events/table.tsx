@@ -39,7 +39,8 @@ const FIXED_WIDTHS = new Map([
 /** Relative widths of the other columns, where they are not 1. */
 const SHARES = new Map([
   ["type", 2],
-  ["payload", 2],
+  ["source", 1.3],
+  ["payload", 1.7],
 ]);
 
 /** The heading of a column. Payload paths and extensions are shown as they are written. */

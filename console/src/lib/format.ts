@@ -30,6 +30,15 @@ export function formatDuration(ms: number): string {
   return `${Number(amount.toFixed(Math.abs(amount) < 10 ? 1 : 0))} ${unit}`;
 }
 
+/** Turns "NOT_FOUND" or "CreateApiKey" into "Not found" or "Create API key". */
+export function humanize(code = "UNKNOWN"): string {
+  const words = code
+    .replaceAll(/(?<=[a-z])(?=[A-Z])|_/g, " ")
+    .toLowerCase()
+    .replaceAll(/\b(?:id|url|api|tls|ca|ttl)\b/g, (word) => word.toUpperCase());
+  return words.charAt(0).toUpperCase() + words.slice(1);
+}
+
 /** A protobuf timestamp, or milliseconds since 1970. */
 export type Instant = Timestamp | number;
 

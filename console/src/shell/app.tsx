@@ -47,7 +47,13 @@ function RoutedPage({
   if (missing !== undefined) {
     return (
       <Page title={link?.label ?? "No access"}>
-        <EmptyState icon={Lock} title="You cannot view this page">
+        <EmptyState
+          icon={Lock}
+          title="You cannot view this page"
+          action={ROUTES.map((route) => (
+            <LinkIfAllowed key={route.path} route={route} />
+          ))}
+        >
           {missing} Sign in with a token that does.
         </EmptyState>
       </Page>
@@ -62,6 +68,11 @@ function RoutedPage({
       </Suspense>
     </ErrorBoundary>
   );
+}
+
+function LinkIfAllowed({ route: { path, scope, orNarrow = false, link } }: { readonly route: PageRoute }) {
+  const isAllowed = useMissingScope(scope, { orNarrow }) === undefined;
+  return scope && link && isAllowed && <Link href={path}>Go to {link.label}</Link>;
 }
 
 function NotFound() {

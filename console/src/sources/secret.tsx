@@ -71,11 +71,16 @@ export function RotateDialog({ source, isCorrection = false, onClose }: RotateDi
   const { name, scheme } = source;
   const [secret, setSecret] = useState("");
   const [hours, setHours] = useState(isCorrection ? "0" : "24");
+  const verb = isCorrection ? "Set" : "Rotate";
   return (
     <FormDialog
-      title={`Rotate the secret of ${idOf(name)}`}
-      description="During the overlap, a request may be signed with either the old or the new secret."
-      action="Rotate secret"
+      title={`${verb} the secret of ${idOf(name)}`}
+      description={
+        isCorrection
+          ? "Weir checks each request against this secret."
+          : "During the overlap, a request may be signed with either the old or the new secret."
+      }
+      action={`${verb} secret`}
       values={[secret, hours]}
       problem={secret.trim() === "" ? "Enter the new secret." : undefined}
       run={() =>
@@ -86,7 +91,7 @@ export function RotateDialog({ source, isCorrection = false, onClose }: RotateDi
         })
       }
       onSuccess={() => {
-        toast("Secret rotated.");
+        toast(isCorrection ? "Secret set." : "Secret rotated.");
         onClose();
       }}
       onClose={onClose}

@@ -19,6 +19,7 @@ import { toast } from "../ui/toast.tsx";
 import { CancelDialog } from "./cancel-dialog.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { ExpectationText } from "./expectations/summary.tsx";
+import { subscriptionLabel } from "./names.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
@@ -86,7 +87,7 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
       {dialog === "rotate" && (
         <RotateDialog
           name={name}
-          title={`Rotate the signing key of ${idOf(name)}`}
+          title={`Rotate the signing key of ${subscriptionLabel(name)}`}
           phrase={idOf(name)}
           onClose={close}
         />
@@ -100,7 +101,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
   const [, navigate] = useLocation();
   return (
     <ConfirmDialog
-      title={`Delete ${idOf(name)}`}
+      title={`Delete ${subscriptionLabel(name)}`}
       description="It stops getting events, its unfinished deliveries are cancelled, and any signing keys are lost. This cannot be undone."
       plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
       phrase={idOf(name)}
@@ -115,7 +116,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       {({ subscription }) =>
         subscription && (
           <>
-            <TenantNotice name={name}>The endpoint disappears from its portal.</TenantNotice>
+            <TenantNotice name={name}>The endpoint will disappear from its portal.</TenantNotice>
             <Details
               items={[
                 isExpectation(subscription)

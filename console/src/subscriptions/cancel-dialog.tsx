@@ -12,10 +12,10 @@ import {
 import { api } from "../admin/clients.ts";
 import { setListParams } from "../admin/navigation.tsx";
 import { OptionsDialog } from "../admin/plan.tsx";
-import { idOf } from "../admin/values.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Checkbox } from "../ui/fields.tsx";
+import { subscriptionLabel } from "./names.ts";
 import { actionOf, cancelDeliveries, PlanSummary } from "./recovery.tsx";
 import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
 import { TenantNotice } from "./tenant-notice.tsx";
@@ -32,7 +32,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
   const [isReviewing, setReviewing] = useState(false);
   const [pauses, setPauses] = useState(false);
   const [stops, setStops] = useState(false);
-  const title = `Cancel deliveries of ${idOf(name)}`;
+  const title = `Cancel deliveries of ${subscriptionLabel(name)}`;
   if (!isReviewing) {
     return (
       <OptionsDialog
@@ -75,7 +75,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
     >
       {({ counted, running }) => (
         <>
-          <TenantNotice name={name}>It does not get these events.</TenantNotice>
+          <TenantNotice name={name}>Its endpoint will miss these events.</TenantNotice>
           <PlanSummary plan={counted} />
           {isActive && (running || !isEmpty(counted)) && (
             <Notice tone="neutral">

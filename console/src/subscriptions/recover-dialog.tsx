@@ -4,11 +4,11 @@ import { useLocation } from "wouter";
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { isEmpty, UNDO_SKIPS } from "#frontend/deliveries/backlog.ts";
 import { Choices, OptionsDialog } from "../admin/plan.tsx";
-import { idOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
+import { subscriptionLabel } from "./names.ts";
 import {
   AllowRepeats,
   needsRepeats,
@@ -74,7 +74,7 @@ export function RecoverDialog({ name, onClose }: { readonly name: string; readon
   }
   return (
     <OptionsDialog
-      title={`Recover deliveries of ${idOf(name)}`}
+      title={`Recover deliveries of ${subscriptionLabel(name)}`}
       description="Nothing is sent until you confirm the plan."
       problem={range.problem ?? problem}
       onReview={() => setReviewing(true)}
@@ -99,7 +99,7 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
   const name = request.subscription;
   return (
     <ConfirmDialog
-      title={`Recover deliveries of ${idOf(name)}`}
+      title={`Recover deliveries of ${subscriptionLabel(name)}`}
       description="A worker queues these deliveries. Once sent, they cannot be recalled."
       plan={() => recover(request, true)}
       blocked={(plan) => {
@@ -117,7 +117,7 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
     >
       {(plan) => (
         <>
-          <TenantNotice name={name}>It gets these events, however old they are.</TenantNotice>
+          <TenantNotice name={name}>Its endpoint will get these events, however old they are.</TenantNotice>
           <PlanSummary plan={plan} />
           {request.mode === RecoveryMode.UNDO_CANCEL && <Notice tone="neutral">{UNDO_SKIPS}</Notice>}
           {Boolean(plan.recovery?.counts?.replayed) && (

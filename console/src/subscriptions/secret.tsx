@@ -87,7 +87,7 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
     >
       {({ subscription }) => (
         <>
-          <TenantNotice name={name}>You must give it the new key yourself.</TenantNotice>
+          <TenantNotice name={name}>You must pass on the new key yourself.</TenantNotice>
           <Details
             items={[["Endpoint", subscription && <code>{destinationOf(subscription).address}</code>]]}
           />

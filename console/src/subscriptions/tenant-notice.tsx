@@ -8,7 +8,8 @@ export function TenantNotice({ name, children }: { readonly name: string; readon
   if (tenant === undefined || IS_PORTAL) return null;
   return (
     <Notice tone="warning">
-      This subscription belongs to the tenant <strong>{tenant}</strong>, who is not told. {children}
+      This subscription belongs to the tenant <strong>{tenant}</strong>. {children} Weir does not notify the
+      tenant.
     </Notice>
   );
 }

@@ -12,6 +12,7 @@ import { href } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
+import { Notice } from "../ui/feedback.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { toast } from "../ui/toast.tsx";
 import { EditDialog, LIMITS } from "./edit-dialog.tsx";
@@ -80,8 +81,8 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
   const [, navigate] = useLocation();
   return (
     <ConfirmDialog
-      title={`Delete ${tenantLabel(name)}`}
-      description="Its subscriptions stop getting events, their signing keys are lost, and their unfinished deliveries are cancelled. Its tokens and portal links stop working. The tenant is not told. Its events stay. This cannot be undone."
+      title={`Delete the tenant ${tenantLabel(name)}`}
+      description="This cannot be undone. The tenant's events stay."
       plan={() => api.tenants.deleteTenant({ name, dryRun: true })}
       phrase={tenantLabel(name)}
       action="Delete tenant"
@@ -93,12 +94,19 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       onClose={onClose}
     >
       {({ subscriptionCount, tokenCount }) => (
-        <Details
-          items={[
-            ["Subscriptions to delete", formatCount(subscriptionCount)],
-            ["Tokens to delete", formatCount(tokenCount)],
-          ]}
-        />
+        <>
+          <Notice tone="warning">
+            Its subscriptions stop getting events, their signing keys are lost, and their unfinished
+            deliveries are cancelled. Its tokens and portal links stop working. Weir does not notify the
+            tenant.
+          </Notice>
+          <Details
+            items={[
+              ["Subscriptions to delete", formatCount(subscriptionCount)],
+              ["Tokens to delete", formatCount(tokenCount)],
+            ]}
+          />
+        </>
       )}
     </ConfirmDialog>
   );

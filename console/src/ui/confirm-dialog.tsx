@@ -1,11 +1,11 @@
-import { useQuery } from "@tanstack/react-query";
-import { type ReactNode, useId, useState } from "react";
+import { type ReactNode, useState } from "react";
 
 import { Button } from "./button.tsx";
 import { Dialog } from "./dialog.tsx";
 import { ErrorNotice } from "./feedback.tsx";
 import { TextField } from "./fields.tsx";
 import { Loaded } from "./panel.tsx";
+import { useReadOnce } from "./use-read-once.ts";
 import { useSubmit } from "./use-submit.ts";
 
 interface ConfirmDialogProps<Plan, Result> {
@@ -35,13 +35,7 @@ interface ConfirmDialogProps<Plan, Result> {
 export function ConfirmDialog<Plan, Result>(props: ConfirmDialogProps<Plan, Result>) {
   const { title, description, phrase, action, dismiss = "Cancel", onClose, wide = false } = props;
   const [typed, setTyped] = useState("");
-  // The plan must not change between reading and confirming.
-  const query = useQuery({
-    queryKey: ["plan", useId()],
-    queryFn: async () => ({ plan: await props.plan() }),
-    staleTime: "static",
-    gcTime: 0,
-  });
+  const query = useReadOnce(async () => ({ plan: await props.plan() }));
   const mutation = useSubmit({ run: props.run, onSuccess: props.onSuccess ?? onClose });
   const { data } = query;
   const blocked = data === undefined ? "The plan has not loaded." : props.blocked?.(data.plan);

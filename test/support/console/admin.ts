@@ -28,6 +28,14 @@ export async function review(page: Page, name: string): Promise<void> {
   await expectAccessible(page);
 }
 
+/** Reviews a view, and also takes its screenshots at a phone's width. */
+export async function reviewBothWidths(page: Page, name: string): Promise<void> {
+  await review(page, name);
+  await page.setViewportSize({ width: 390, height: 844 });
+  await screenshot(page, `${name}-phone`);
+  await page.setViewportSize({ width: 1440, height: 900 });
+}
+
 /** Confirms the open dialog, after checking that its action is disabled until the phrase is typed. */
 export async function confirm(page: Page, phrase: string, action: string): Promise<void> {
   const dialog = page.getByRole("dialog");

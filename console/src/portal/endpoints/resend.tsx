@@ -1,6 +1,5 @@
-import { useQuery } from "@tanstack/react-query";
 import { History } from "lucide-react";
-import { useId, useState } from "react";
+import { useState } from "react";
 
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { countOf } from "#frontend/deliveries/backlog.ts";
@@ -19,6 +18,7 @@ import { Notice } from "../../ui/feedback.tsx";
 import { FormDialog } from "../../ui/form-dialog.tsx";
 import { Loaded } from "../../ui/panel.tsx";
 import { toast } from "../../ui/toast.tsx";
+import { useReadOnce } from "../../ui/use-read-once.ts";
 import { type Scope, ScopeSummary, useBusyReason, useScope } from "./backlog.tsx";
 
 const TITLE = "Send what the endpoint missed";
@@ -158,12 +158,7 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
   const isNarrowed = filter !== "" || until !== undefined;
   const includeWaiting = mode === "FAILED" && isNarrowed && until === undefined;
   const request = { subscription: name, ...startingAt(mode, since), until, filter, includeWaiting };
-  const plan = useQuery({
-    queryKey: ["plan", useId()],
-    queryFn: () => recover(request, true),
-    staleTime: "static",
-    gcTime: 0,
-  });
+  const plan = useReadOnce(() => recover(request, true));
   const [allowRepeats, setAllowRepeats] = useState(false);
   const count = countOf(plan.data?.recovery);
   const hasWork = count > 0n || plan.data?.truncated === true;

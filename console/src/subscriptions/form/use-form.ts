@@ -1,5 +1,4 @@
-import { useQuery } from "@tanstack/react-query";
-import { type SyntheticEvent, useId, useState } from "react";
+import { type SyntheticEvent, useState } from "react";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { tenantIdIn, weirErrorOf } from "#sdk/index.ts";
@@ -9,6 +8,7 @@ import { describeViolation } from "../../api/errors.ts";
 import { useIsUnedited } from "../../ui/form-error.tsx";
 import { toast } from "../../ui/toast.tsx";
 import { useEdit } from "../../ui/use-edit.tsx";
+import { useReadOnce } from "../../ui/use-read-once.ts";
 import { useSubmit } from "../../ui/use-submit.ts";
 import { type Draft, type FieldsProps } from "../destinations/draft.ts";
 import { KINDS, webhookOf } from "../destinations/kinds.ts";
@@ -54,14 +54,7 @@ async function read(name: string): Promise<Subscription> {
 
 /** Reads the subscription to edit, if there is a name. It is read once, so that its form outlives its deletion. */
 export function useOriginal(name: string) {
-  const queryKey = ["original", name, useId()];
-  return useQuery({
-    queryKey,
-    queryFn: () => read(name),
-    enabled: name !== "",
-    staleTime: "static",
-    gcTime: 0,
-  });
+  return useReadOnce(() => read(name), { key: name, enabled: name !== "" });
 }
 
 /** Checks and saves a subscription, for the console's form and the portal's. */
