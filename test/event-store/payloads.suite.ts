@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { beforeAll, expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
@@ -7,8 +8,7 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { sketchEvent } from "../support/postgres/fixture.ts";
-import { keyOf, type StoreUnderTest, write } from "../support/event-store/fixture.ts";
+import { commit, keyOf, type StoreUnderTest } from "../support/event-store/fixture.ts";
 import { FILTERS, PAYLOADS } from "../support/event-store/payload-cases.ts";
 
 /** Tests that a store reads payloads of every kind as subscriptions do. */
@@ -17,10 +17,16 @@ export function testPayloads(subject: StoreUnderTest): void {
   beforeAll(async () => {
     await subject.clear();
     const time = new Date().toISOString();
-    events = Object.entries(PAYLOADS).map(([id, [datacontenttype, data]], offset) =>
-      sketchEvent({ id, time, offset: BigInt(offset), datacontenttype, data }),
-    );
-    await write(subject, events);
+    const topic = `events-${randomUUID()}`;
+    const sketches = Object.entries(PAYLOADS).map(([id, [datacontenttype, data]], offset) => ({
+      id,
+      time,
+      topic,
+      offset: BigInt(offset),
+      datacontenttype,
+      data,
+    }));
+    events = await commit(subject, sketches);
     await subject.optimize();
   });
 

@@ -162,6 +162,7 @@ describe("a reflection stream", () => {
     expect(second).toEqual([
       "weir/v1/search.proto",
       "google/protobuf/duration.proto",
+      "google/protobuf/struct.proto",
       "weir/v1/delivery.proto",
     ]);
     expect(third).toEqual(["weir/v1/search.proto"]);

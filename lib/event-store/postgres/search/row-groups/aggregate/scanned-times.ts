@@ -43,7 +43,7 @@ export class ScannedTimes {
     this.#needed += events;
   }
 
-  /** Bisects the times' range until they are dense in a part, because a few late events can stretch it over hours. */
+  /** Bisects the times' range until they are dense in a part, because a few late events can widen it to hours. */
   #addTimes(times: readonly number[], among: readonly ListedGroup[] = this.#days.groups): void {
     const from = times.reduce((a, b) => Math.min(a, b));
     const before = times.reduce((a, b) => Math.max(a, b)) + 1;
