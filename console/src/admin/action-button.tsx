@@ -4,7 +4,7 @@ import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
 import { toast } from "../ui/toast.tsx";
-import { useSubmit } from "../ui/use-submit.ts";
+import { useSubmit } from "../ui/forms/use-submit.ts";
 
 interface ActionButtonProps<Result> extends Omit<
   ComponentProps<typeof Button>,

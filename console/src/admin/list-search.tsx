@@ -2,7 +2,7 @@ import { useRef, useState } from "react";
 
 import { useKeys } from "../lib/keys.ts";
 import { useUrlState } from "../lib/url-state.ts";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { setListParams } from "./navigation.tsx";
 
 interface ListSearchProps {

@@ -8,7 +8,7 @@ import { zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { Table } from "../ui/table.tsx";
 
 interface OptionsDialogProps {

@@ -1,6 +1,6 @@
 import { useState } from "react";
 
-import { Checkbox } from "../ui/fields.tsx";
+import { Checkbox } from "../ui/forms/fields.tsx";
 import { type Column } from "../ui/table.tsx";
 import { idOf } from "./values.tsx";
 

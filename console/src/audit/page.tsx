@@ -12,7 +12,7 @@ import { href, useUrlState } from "../lib/url-state.ts";
 import { CodeBlock, Details } from "../ui/details.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { Badge, EmptyState } from "../ui/feedback.tsx";
-import { Checkbox } from "../ui/fields.tsx";
+import { Checkbox } from "../ui/forms/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";

@@ -6,7 +6,7 @@ import logo from "../shell/logo.svg";
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Checkbox, TextField } from "../ui/fields.tsx";
+import { Checkbox, TextField } from "../ui/forms/fields.tsx";
 import { signInError } from "./session.ts";
 import { signOut } from "./sign-out.ts";
 import { signIn } from "./token.ts";

@@ -7,7 +7,7 @@ import { api } from "../admin/clients.ts";
 import { PlanTable } from "../admin/plan.tsx";
 import { Count, idOf } from "../admin/values.tsx";
 import { Button } from "../ui/button.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";
 import { RestartDialog } from "./restart-dialog.tsx";

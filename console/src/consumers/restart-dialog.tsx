@@ -6,9 +6,9 @@ import { api } from "../admin/clients.ts";
 import { Choices, fromTimeInput, OptionsDialog, PlanTable, TimeField, toTimeInput } from "../admin/plan.tsx";
 import { Count, idOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { type Column } from "../ui/table.tsx";
 import { toast } from "../ui/toast.tsx";
 

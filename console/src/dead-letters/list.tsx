@@ -12,7 +12,7 @@ import { formatCount, humanize, plural } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
-import { Select } from "../ui/fields.tsx";
+import { Select } from "../ui/forms/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";

@@ -8,7 +8,7 @@ import { formatCount, plural } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Stat } from "../ui/details.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Loaded } from "../ui/panel.tsx";
 import { DeadLetterDetail } from "./detail.tsx";

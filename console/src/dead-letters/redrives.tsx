@@ -11,7 +11,7 @@ import { Count, idOf, labelOf, Text } from "../admin/values.tsx";
 import { formatCount, plural } from "../lib/format.ts";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Badge, EmptyState, Notice, Progress, type Tone } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";

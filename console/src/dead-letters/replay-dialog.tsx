@@ -12,7 +12,7 @@ import { PlanTable } from "../admin/plan.tsx";
 import { Dash, EventName, labelOf, Text } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { Badge, Notice } from "../ui/feedback.tsx";
 

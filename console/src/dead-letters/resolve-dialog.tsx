@@ -5,9 +5,9 @@ import { api } from "../admin/clients.ts";
 import { PlanTable } from "../admin/plan.tsx";
 import { Dash, Name, Text } from "../admin/values.tsx";
 import { humanize, plural } from "../lib/format.ts";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 
 /** Dead letters by name, or all that match. */
 export type ResolveSelection =

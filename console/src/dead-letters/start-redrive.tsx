@@ -3,10 +3,10 @@ import { useState } from "react";
 import { api } from "../admin/clients.ts";
 import { OptionsDialog } from "../admin/plan.tsx";
 import { setParams, useUrlState } from "../lib/url-state.ts";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { RedriveSummary, scopeOf, skippedOf } from "./redrive-counts.tsx";
 
 const TITLE = "Start a redrive";

@@ -6,10 +6,10 @@ import { api } from "../admin/clients.ts";
 import { OptionsDialog, PlanTable } from "../admin/plan.tsx";
 import { EventName } from "../admin/values.tsx";
 import { setParams } from "../lib/url-state.ts";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { TextField } from "../ui/fields.tsx";
-import { FormError } from "../ui/form-error.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
+import { FormError } from "../ui/forms/form-error.tsx";
 import { DryRunDialog, useErasure } from "./progress.tsx";
 import { ErasureSummary } from "./summary.tsx";
 

@@ -3,8 +3,8 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { Button } from "../ui/button.tsx";
-import { TextField } from "../ui/fields.tsx";
-import { FormDialog } from "../ui/form-dialog.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
+import { FormDialog } from "../ui/forms/form-dialog.tsx";
 import { typeHref } from "./labels.tsx";
 
 /** Asks for a type, which need not have events, and opens its editor. */

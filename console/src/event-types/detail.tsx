@@ -14,7 +14,7 @@ import { Button } from "../ui/button.tsx";
 import { Chart } from "../ui/chart.tsx";
 import { CodeBlock } from "../ui/details.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { severityChartData } from "../ui/severity.tsx";
 import { FieldTable } from "./field-table.tsx";

@@ -10,7 +10,7 @@ import { Text } from "../admin/values.tsx";
 import { formatCount } from "../lib/format.ts";
 import { setParams, useParams } from "../lib/url-state.ts";
 import { EmptyState, Progress } from "../ui/feedback.tsx";
-import { Segmented, TextField } from "../ui/fields.tsx";
+import { Segmented, TextField } from "../ui/forms/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";

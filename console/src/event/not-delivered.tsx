@@ -15,7 +15,7 @@ import { href } from "../lib/url-state.ts";
 import { useDebounced } from "../lib/use-debounced.ts";
 import { subscriptionLabel, subscriptionOf } from "../subscriptions/names.ts";
 import { ErrorNotice } from "../ui/feedback.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { StepItem } from "./journey.tsx";
 import { deliveryStep } from "./steps.tsx";

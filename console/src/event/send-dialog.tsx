@@ -5,8 +5,8 @@ import { useLocation } from "wouter";
 import { cloudEvent, IngestService, Stage } from "#sdk/index.ts";
 import { transport } from "../api/client.ts";
 import { href } from "../lib/url-state.ts";
-import { Select, TextArea, TextField } from "../ui/fields.tsx";
-import { FormDialog } from "../ui/form-dialog.tsx";
+import { Select, TextArea, TextField } from "../ui/forms/fields.tsx";
+import { FormDialog } from "../ui/forms/form-dialog.tsx";
 
 const SEVERITIES = ["", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"].map((value) => ({
   value,

@@ -3,7 +3,7 @@ import { useState } from "react";
 
 import { setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
-import { Checkbox, TextField } from "../ui/fields.tsx";
+import { Checkbox, TextField } from "../ui/forms/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
 import { isCustomColumn } from "./rows.ts";
 import { columnLabel } from "./table.tsx";

@@ -5,7 +5,7 @@ import { Link } from "wouter";
 import { forRequest } from "#core/filter/text.ts";
 import { createPersistentStore, useStore } from "../lib/store.ts";
 import { Button } from "../ui/button.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
 
 type SavedSearch = readonly [name: string, queryString: string];

@@ -11,7 +11,7 @@ import { type Mode, MODES, RecoveryPlan } from "../subscriptions/recover-dialog.
 import { Range } from "../subscriptions/recovery.tsx";
 import { Details } from "../ui/details.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
-import { Select } from "../ui/fields.tsx";
+import { Select } from "../ui/forms/fields.tsx";
 import { selectionOf } from "./selection.ts";
 import { type View } from "./view.ts";
 

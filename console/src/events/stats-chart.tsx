@@ -3,7 +3,7 @@ import { useMemo, useState } from "react";
 import { MEASURE_TITLES, measuresOf, NO_VALUE, TIME_UNITS, type TimeUnit } from "#frontend/search/stats.ts";
 import { type Stats, type StatsGroup, type StatsQuery } from "#sdk/index.ts";
 import { Chart, type ChartData, Legend } from "../ui/chart.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 
 const DAY_MS = 86_400_000;
 const INTERVAL_MS = { minute: 60_000, hour: 3_600_000, day: DAY_MS, month: 30 * DAY_MS };

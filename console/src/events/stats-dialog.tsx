@@ -17,7 +17,7 @@ import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { ErrorNotice, Notice, Progress } from "../ui/feedback.tsx";
-import { Checkbox, TextField } from "../ui/fields.tsx";
+import { Checkbox, TextField } from "../ui/forms/fields.tsx";
 import { Time } from "../ui/time.tsx";
 import { search } from "./queries.ts";
 import { StatsResult } from "./stats-result.tsx";

@@ -7,7 +7,7 @@ import { useStore } from "../lib/store.ts";
 import { parseTypedTime } from "../lib/typed-time.ts";
 import { setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
 import { type View } from "./view.ts";
 

@@ -11,8 +11,8 @@ import { useStore } from "../lib/store.ts";
 import { CodeBlock } from "../ui/details.tsx";
 import { ShownOnceDialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Select, TextField } from "../ui/fields.tsx";
-import { FormDialog } from "../ui/form-dialog.tsx";
+import { Select, TextField } from "../ui/forms/fields.tsx";
+import { FormDialog } from "../ui/forms/form-dialog.tsx";
 import { NarrowFields, type NarrowTexts, scopesOf } from "./narrow-fields.tsx";
 import { ScopePicker } from "./scope-picker.tsx";
 

@@ -6,7 +6,7 @@ import {
   patternsOf,
   scopeProblem,
 } from "#core/scope-claims.ts";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 
 /** What the user has typed for each scope: patterns, separated by spaces. */
 export type NarrowTexts = Readonly<Partial<Record<NarrowableScope, string>>>;

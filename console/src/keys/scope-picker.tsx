@@ -3,7 +3,7 @@ import { useId } from "react";
 import { type NarrowScope, type Scope } from "#core/scope-claims.ts";
 import { explainScope, SCOPE_PRESETS } from "#frontend/scopes.ts";
 import { Badge } from "../ui/feedback.tsx";
-import { Checkbox, Segmented } from "../ui/fields.tsx";
+import { Checkbox, Segmented } from "../ui/forms/fields.tsx";
 
 interface ScopePickerProps {
   readonly offered: readonly (Scope | NarrowScope)[];

@@ -15,7 +15,7 @@ import { formatCount, formatDuration, toMs } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";

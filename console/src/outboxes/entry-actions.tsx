@@ -6,7 +6,7 @@ import { PlanTable } from "../admin/plan.tsx";
 import { EventName, idOf, Text } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { toast } from "../ui/toast.tsx";
 

@@ -9,7 +9,7 @@ import { plural } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Badge, Notice, type Tone } from "../ui/feedback.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Attention } from "./attention.tsx";

@@ -8,7 +8,7 @@ import { formatOf, type Scheme } from "#core/signatures/scheme.ts";
 import { Signature, type Webhook, WebhookFormatSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { extraSchemeOf } from "../subscriptions/destinations/webhook-sender.tsx";
 import { CodeBlock } from "../ui/details.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { AccountContext } from "./account.tsx";
 
 const SAMPLES = { "Node.js": nodeSample, Python: pythonSample, Go: goSample } as const;

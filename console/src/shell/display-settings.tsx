@@ -1,6 +1,6 @@
 import { theme, zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 
 const THEMES = [
   { value: "system", label: "System" },

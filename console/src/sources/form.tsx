@@ -17,10 +17,10 @@ import {
   schemeToSend,
 } from "../subscriptions/destinations/scheme-fields.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Checkbox, Select, TextField } from "../ui/fields.tsx";
-import { FormDialog } from "../ui/form-dialog.tsx";
+import { Checkbox, Select, TextField } from "../ui/forms/fields.tsx";
+import { FormDialog } from "../ui/forms/form-dialog.tsx";
 import { toast } from "../ui/toast.tsx";
-import { useEdit } from "../ui/use-edit.tsx";
+import { useEdit } from "../ui/forms/use-edit.tsx";
 import { SecretField } from "./secret.tsx";
 
 const PROVIDER_OPTIONS = [

@@ -9,8 +9,8 @@ import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { problemsOf } from "../filter/conditions.ts";
 import { href } from "../lib/url-state.ts";
-import { TextField } from "../ui/fields.tsx";
-import { FormDialog } from "../ui/form-dialog.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
+import { FormDialog } from "../ui/forms/form-dialog.tsx";
 import { toast } from "../ui/toast.tsx";
 
 const SECRET = {

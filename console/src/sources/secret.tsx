@@ -9,8 +9,8 @@ import { idOf } from "../admin/values.tsx";
 import { randomSecret } from "../lib/secret.ts";
 import { Button, CopyButton } from "../ui/button.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Select, TextField } from "../ui/fields.tsx";
-import { FormDialog } from "../ui/form-dialog.tsx";
+import { Select, TextField } from "../ui/forms/fields.tsx";
+import { FormDialog } from "../ui/forms/form-dialog.tsx";
 import { toast } from "../ui/toast.tsx";
 
 const OVERLAPS = [

@@ -12,7 +12,7 @@ import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { href } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";

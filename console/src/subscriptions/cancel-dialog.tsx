@@ -12,9 +12,9 @@ import {
 import { api } from "../admin/clients.ts";
 import { setListParams } from "../admin/navigation.tsx";
 import { OptionsDialog } from "../admin/plan.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Checkbox } from "../ui/fields.tsx";
+import { Checkbox } from "../ui/forms/fields.tsx";
 import { subscriptionLabel } from "./names.ts";
 import { actionOf, cancelDeliveries, PlanSummary } from "./recovery.tsx";
 import { useFilterField, useRangeFields } from "./recovery-fields.tsx";

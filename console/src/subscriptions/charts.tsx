@@ -9,7 +9,7 @@ import { api } from "../admin/clients.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Chart, type ChartData, Legend } from "../ui/chart.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
-import { Select } from "../ui/fields.tsx";
+import { Select } from "../ui/forms/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 

@@ -16,7 +16,7 @@ import { Count, EventName, labelOf, Name, Text } from "../admin/values.tsx";
 import { humanize } from "../lib/format.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Badge, EmptyState, type Tone } from "../ui/feedback.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";

@@ -14,7 +14,7 @@ import { DetailPage, useHrefWith } from "../admin/navigation.tsx";
 import { EventLink, EventName, idOf, labelOf } from "../admin/values.tsx";
 import { humanize, plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";

@@ -20,7 +20,7 @@ import { LiveConsumers } from "../consumers/live.tsx";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { SubscriptionActions } from "./actions.tsx";

@@ -19,7 +19,7 @@ import { href, setParams, useParams, useUrlState } from "../lib/url-state.ts";
 import { TenantPicker } from "../tenants/picker.tsx";
 import { Button } from "../ui/button.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
-import { Segmented } from "../ui/fields.tsx";
+import { Segmented } from "../ui/forms/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";

@@ -6,7 +6,7 @@ import { isEmpty, UNDO_SKIPS } from "#frontend/deliveries/backlog.ts";
 import { Choices, OptionsDialog } from "../admin/plan.tsx";
 import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { subscriptionLabel } from "./names.ts";
 import {

@@ -3,7 +3,7 @@ import { useState } from "react";
 import { tenantIdIn } from "#sdk/index.ts";
 import { fromTimeInput, TimeField, toTimeInput } from "../admin/plan.tsx";
 import { problemsOf } from "../filter/conditions.ts";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 
 const NO_LIMIT = "Leave empty for no limit.";
 

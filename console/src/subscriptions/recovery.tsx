@@ -14,7 +14,7 @@ import { zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Checkbox } from "../ui/fields.tsx";
+import { Checkbox } from "../ui/forms/fields.tsx";
 import { Time } from "../ui/time.tsx";
 import { useErrorName } from "./summary/error-name.ts";
 

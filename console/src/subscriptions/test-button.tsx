@@ -6,8 +6,8 @@ import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
-import { TextField } from "../ui/fields.tsx";
-import { FormError } from "../ui/form-error.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
+import { FormError } from "../ui/forms/form-error.tsx";
 import { AttemptView } from "./attempt.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 

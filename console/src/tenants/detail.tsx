@@ -10,7 +10,7 @@ import { equals } from "../filter/conditions.ts";
 import { formatCount } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
-import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";

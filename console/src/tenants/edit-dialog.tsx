@@ -2,9 +2,9 @@ import { useState } from "react";
 
 import { type Tenant, TenantLimitsSchema } from "#gen/weir/v1/tenant_pb.ts";
 import { api } from "../admin/clients.ts";
-import { TextField } from "../ui/fields.tsx";
-import { FormDialog } from "../ui/form-dialog.tsx";
-import { useEdit } from "../ui/use-edit.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
+import { FormDialog } from "../ui/forms/form-dialog.tsx";
+import { useEdit } from "../ui/forms/use-edit.tsx";
 import { tenantLabel } from "./names.ts";
 
 /** Each limit of a tenant, with its label. */

@@ -7,7 +7,7 @@ import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { useMissingScope } from "../auth/session.ts";
 import { useDebounced } from "../lib/use-debounced.ts";
 import { Button } from "../ui/button.tsx";
-import { TextField } from "../ui/fields.tsx";
+import { TextField } from "../ui/forms/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
 import { isTenantId, tenantLabel } from "./names.ts";
 

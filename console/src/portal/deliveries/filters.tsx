@@ -9,7 +9,7 @@ import { useStore } from "../../lib/store.ts";
 import { useUrlState } from "../../lib/url-state.ts";
 import { type DeliveryFilter } from "../../subscriptions/deliveries.tsx";
 import { Button } from "../../ui/button.tsx";
-import { Select, TextField } from "../../ui/fields.tsx";
+import { Select, TextField } from "../../ui/forms/fields.tsx";
 import { useCatalogue } from "../queries.ts";
 
 /** While a year is being typed, the browser reports dates such as 0002-01-31. */

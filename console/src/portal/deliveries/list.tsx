@@ -8,7 +8,7 @@ import { href, useUrlState } from "../../lib/url-state.ts";
 import { Deliveries, DeliveryBadge, DeliveryFilters, lastResultOf } from "../../subscriptions/deliveries.tsx";
 import { subscriptionOf } from "../../subscriptions/names.ts";
 import { Notice } from "../../ui/feedback.tsx";
-import { Select } from "../../ui/fields.tsx";
+import { Select } from "../../ui/forms/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { type Column } from "../../ui/table.tsx";
 import { Time } from "../../ui/time.tsx";

@@ -10,7 +10,7 @@ import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { RotateDialog } from "../../subscriptions/secret.tsx";
 import { formatBacklog } from "../../subscriptions/status.tsx";
 import { Button } from "../../ui/button.tsx";
-import { ConfirmDialog } from "../../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../../ui/forms/confirm-dialog.tsx";
 import { Details } from "../../ui/details.tsx";
 import { Menu, MenuItem } from "../../ui/menu.tsx";
 import { toast } from "../../ui/toast.tsx";

@@ -7,7 +7,7 @@ import { OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
 import { cancelDeliveries } from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
-import { ConfirmDialog } from "../../ui/confirm-dialog.tsx";
+import { ConfirmDialog } from "../../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { ScopeSummary, useBusyReason, useScope } from "./backlog.tsx";
 

@@ -10,7 +10,7 @@ import { TEST_CALL } from "../../subscriptions/test-button.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice } from "../../ui/feedback.tsx";
-import { Select } from "../../ui/fields.tsx";
+import { Select } from "../../ui/forms/fields.tsx";
 import { useCatalogue } from "../queries.ts";
 import { RequestView, withExamples } from "../request.tsx";
 import { addressOf } from "./labels.tsx";

@@ -18,10 +18,10 @@ import { useOriginal, useSubscriptionForm } from "../../subscriptions/form/use-f
 import { SecretDialog } from "../../subscriptions/secret.tsx";
 import { Button } from "../../ui/button.tsx";
 import { ErrorNotice, Notice } from "../../ui/feedback.tsx";
-import { TextField } from "../../ui/fields.tsx";
+import { TextField } from "../../ui/forms/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
-import { UnsavedGuard } from "../../ui/unsaved-guard.tsx";
+import { UnsavedGuard } from "../../ui/forms/unsaved-guard.tsx";
 import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
 import { RequestView, withExamples } from "../request.tsx";

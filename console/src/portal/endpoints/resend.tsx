@@ -15,7 +15,7 @@ import {
 } from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
-import { FormDialog } from "../../ui/form-dialog.tsx";
+import { FormDialog } from "../../ui/forms/form-dialog.tsx";
 import { Loaded } from "../../ui/panel.tsx";
 import { toast } from "../../ui/toast.tsx";
 import { useReadOnce } from "../../ui/use-read-once.ts";

@@ -2,7 +2,7 @@ import { useState } from "react";
 
 import { type EventType } from "#sdk/event-types.ts";
 import { Badge } from "../../ui/feedback.tsx";
-import { Checkbox, TextField } from "../../ui/fields.tsx";
+import { Checkbox, TextField } from "../../ui/forms/fields.tsx";
 import { covers, labelOf, type Pattern, toggle, treeOf, type TypeNode } from "./selection.ts";
 
 /** A longer list gets a search field. */

@@ -15,7 +15,7 @@ import { and, equals, problemsOf, quote } from "../../filter/conditions.ts";
 import { href, setParams, useParams, useUrlState } from "../../lib/url-state.ts";
 import { Button } from "../../ui/button.tsx";
 import { EmptyState, Notice } from "../../ui/feedback.tsx";
-import { Select } from "../../ui/fields.tsx";
+import { Select } from "../../ui/forms/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";

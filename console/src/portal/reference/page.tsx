@@ -10,7 +10,7 @@ import { DownloadButton } from "../../admin/bytes.tsx";
 import { FieldTable } from "../../event-types/field-table.tsx";
 import { href, useUrlState } from "../../lib/url-state.ts";
 import { Badge, EmptyState } from "../../ui/feedback.tsx";
-import { Select } from "../../ui/fields.tsx";
+import { Select } from "../../ui/forms/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { AccountContext, IfWritable } from "../account.tsx";

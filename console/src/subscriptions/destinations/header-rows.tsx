@@ -3,7 +3,7 @@ import "../subscriptions.css";
 import { Plus, X } from "lucide-react";
 
 import { Button } from "../../ui/button.tsx";
-import { TextField } from "../../ui/fields.tsx";
+import { TextField } from "../../ui/forms/fields.tsx";
 
 interface Header {
   readonly name: string;

@@ -1,6 +1,6 @@
 import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { formatCount } from "../../lib/format.ts";
-import { TextField } from "../../ui/fields.tsx";
+import { TextField } from "../../ui/forms/fields.tsx";
 import type { Draft, FieldsProps } from "./draft.ts";
 import { formatExact, type Parser } from "./values.ts";
 

@@ -1,6 +1,6 @@
 import { type Pull } from "#gen/weir/v1/subscription_pb.ts";
 import { describeLimits } from "#frontend/deliveries/limits.ts";
-import { Checkbox, TextField } from "../../ui/fields.tsx";
+import { Checkbox, TextField } from "../../ui/forms/fields.tsx";
 import type { FieldsProps } from "./draft.ts";
 import { formatExact } from "./values.ts";
 import type { DestinationKind } from "./destination-kind.ts";

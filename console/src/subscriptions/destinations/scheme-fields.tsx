@@ -1,7 +1,7 @@
 import { PROVIDER_NAMES, type ProviderName, PROVIDERS } from "#core/signatures/providers.ts";
 import { type SchemeMessage } from "#core/signatures/scheme.ts";
 import { Provider, SignatureEncoding, SignatureHash } from "#gen/weir/v1/signature_pb.ts";
-import { Select, TextField } from "../../ui/fields.tsx";
+import { Select, TextField } from "../../ui/forms/fields.tsx";
 
 /** A form's scheme before a provider is chosen. */
 export const NO_SCHEME: SchemeMessage = {

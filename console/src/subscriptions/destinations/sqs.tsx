@@ -1,6 +1,6 @@
 import { type SqsQueue } from "#gen/weir/v1/subscription_pb.ts";
 import { Notice } from "../../ui/feedback.tsx";
-import { TextField } from "../../ui/fields.tsx";
+import { TextField } from "../../ui/forms/fields.tsx";
 import type { Draft, FieldsProps } from "./draft.ts";
 import type { DestinationKind } from "./destination-kind.ts";
 import { limitDetails, LimitFields, readLimits } from "./limits.tsx";

@@ -1,6 +1,6 @@
 import { Signature } from "#gen/weir/v1/subscription_pb.ts";
 import { Notice } from "../../ui/feedback.tsx";
-import { Checkbox, TextArea, TextField } from "../../ui/fields.tsx";
+import { Checkbox, TextArea, TextField } from "../../ui/forms/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import type { FieldsProps } from "./draft.ts";
 import { HeaderRows } from "./header-rows.tsx";

@@ -7,7 +7,7 @@ import { SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb
 import { weirErrorOf } from "#sdk/index.ts";
 import { CodeBlock } from "../../ui/details.tsx";
 import { Notice } from "../../ui/feedback.tsx";
-import { Select } from "../../ui/fields.tsx";
+import { Select } from "../../ui/forms/fields.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import type { Draft } from "./draft.ts";
 import { useDebounced } from "../../lib/use-debounced.ts";

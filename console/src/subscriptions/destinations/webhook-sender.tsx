@@ -5,7 +5,7 @@ import { formatOf, readScheme, type Scheme } from "#core/signatures/scheme.ts";
 import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { Signature, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { CodeBlock } from "../../ui/details.tsx";
-import { Checkbox, Select, TextField } from "../../ui/fields.tsx";
+import { Checkbox, Select, TextField } from "../../ui/forms/fields.tsx";
 import { type Draft, type FieldsProps, senderDraft } from "./draft.ts";
 import { HeaderRows, readHeaders } from "./header-rows.tsx";
 import { providerOptions, SchemeFields, schemeToSend } from "./scheme-fields.tsx";

@@ -6,7 +6,7 @@ import { chatTemplate } from "#frontend/deliveries/chat-templates.ts";
 import { labelOf } from "../../admin/values.tsx";
 import { Button, CopyButton } from "../../ui/button.tsx";
 import { CodeBlock } from "../../ui/details.tsx";
-import { Checkbox, Select, TextArea, TextField } from "../../ui/fields.tsx";
+import { Checkbox, Select, TextArea, TextField } from "../../ui/forms/fields.tsx";
 import type { Draft, FieldsProps } from "./draft.ts";
 import { type Parser } from "./values.ts";
 import { readHeaders } from "./header-rows.tsx";

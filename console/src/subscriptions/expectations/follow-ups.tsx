@@ -8,7 +8,7 @@ import { Pager, setListParams, useHrefWith, usePageToken } from "../../admin/nav
 import { EventName, Name } from "../../admin/values.tsx";
 import { useUrlState } from "../../lib/url-state.ts";
 import { EmptyState } from "../../ui/feedback.tsx";
-import { Segmented } from "../../ui/fields.tsx";
+import { Segmented } from "../../ui/forms/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
 import { Time } from "../../ui/time.tsx";

@@ -1,5 +1,5 @@
 import { FilterBox } from "../../filter/filter-box.tsx";
-import { Checkbox, TextField } from "../../ui/fields.tsx";
+import { Checkbox, TextField } from "../../ui/forms/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { type Draft, type FieldsProps } from "../destinations/draft.ts";
 import { type Parser } from "../destinations/values.ts";

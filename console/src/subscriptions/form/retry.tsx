@@ -1,5 +1,5 @@
 import { type RetryPolicy } from "#gen/weir/v1/subscription_pb.ts";
-import { Checkbox, TextField } from "../../ui/fields.tsx";
+import { Checkbox, TextField } from "../../ui/forms/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { KINDS } from "../destinations/kinds.ts";
 import { isFifo } from "../destinations/sqs.tsx";

@@ -19,7 +19,7 @@ import { formatCount, plural } from "../../lib/format.ts";
 import { href, useUrlState } from "../../lib/url-state.ts";
 import { Button } from "../../ui/button.tsx";
 import { EmptyState, ErrorNotice, Notice } from "../../ui/feedback.tsx";
-import { Segmented } from "../../ui/fields.tsx";
+import { Segmented } from "../../ui/forms/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { Time } from "../../ui/time.tsx";
 import { RecoveryPlan } from "../recover-dialog.tsx";

@@ -1,11 +1,11 @@
 import { type ReactNode, useState } from "react";
 
-import { Button } from "./button.tsx";
-import { Dialog } from "./dialog.tsx";
-import { ErrorNotice } from "./feedback.tsx";
+import { Button } from "../button.tsx";
+import { Dialog } from "../dialog.tsx";
+import { ErrorNotice } from "../feedback.tsx";
 import { TextField } from "./fields.tsx";
-import { Loaded } from "./panel.tsx";
-import { useReadOnce } from "./use-read-once.ts";
+import { Loaded } from "../panel.tsx";
+import { useReadOnce } from "../use-read-once.ts";
 import { useSubmit } from "./use-submit.ts";
 
 interface ConfirmDialogProps<Plan, Result> {

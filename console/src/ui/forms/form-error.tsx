@@ -1,6 +1,6 @@
 import { useState } from "react";
 
-import { ErrorNotice } from "./feedback.tsx";
+import { ErrorNotice } from "../feedback.tsx";
 import { isSame } from "./use-edit.tsx";
 
 /**

@@ -1,9 +1,9 @@
 import { replaceEqualDeep } from "@tanstack/react-query";
 import { useState } from "react";
 
-import { fieldLabel } from "../api/errors.ts";
-import { CodeBlock } from "./details.tsx";
-import { Notice } from "./feedback.tsx";
+import { fieldLabel } from "../../api/errors.ts";
+import { CodeBlock } from "../details.tsx";
+import { Notice } from "../feedback.tsx";
 
 interface EditOptions<Stored, Values> {
   /** What the fields hold. At first, that is what `valuesOf` returns for the stored version. */

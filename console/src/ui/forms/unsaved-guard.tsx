@@ -1,8 +1,8 @@
 import { useEffect, useRef, useState } from "react";
 import { navigate } from "wouter/use-browser-location";
 
-import { Button } from "./button.tsx";
-import { Dialog } from "./dialog.tsx";
+import { Button } from "../button.tsx";
+import { Dialog } from "../dialog.tsx";
 
 /** While it is rendered, asks before the user leaves the page. A browser without the Navigation API asks only on unloading. */
 export function UnsavedGuard() {

@@ -3,7 +3,7 @@ import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useRef } from "react";
 
 import { weirErrorOf } from "#sdk/index.ts";
-import { isOutcomeUnknown } from "../api/errors.ts";
+import { isOutcomeUnknown } from "../../api/errors.ts";
 
 interface SubmitOptions<Result, Input> {
   readonly run: (input: Input) => Promise<Result>;

@@ -1,7 +1,7 @@
 import { type ReactNode } from "react";
 
-import { Button } from "./button.tsx";
-import { Dialog } from "./dialog.tsx";
+import { Button } from "../button.tsx";
+import { Dialog } from "../dialog.tsx";
 import { FormError } from "./form-error.tsx";
 import { useSubmit } from "./use-submit.ts";
 
