@@ -39,7 +39,7 @@ test(
     ]);
     expect([...startedProcesses(data).keys()]).not.toContain("Kafka");
 
-    const shop = spawn(process.execPath, ["--import", "./examples/local.ts", "examples/shop/main.ts"], {
+    const shop = spawn(process.execPath, ["--import", `${ROOT}/examples/local.ts`, "examples/shop/main.ts"], {
       cwd: ROOT,
       env: { ...environment(), ...bundleEnvironment(), WEIR_DEV_DATA_DIR: data, PORT: "0" },
     });

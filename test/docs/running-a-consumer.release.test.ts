@@ -49,7 +49,7 @@ let weir: Weir;
 let client: WeirClient;
 let env: Record<string, string>;
 beforeAll(async () => {
-  project = stack.use(await installPackedSdk([...NEST, "reflect-metadata@0.2.2", "rxjs@7.8.2", "zod@4.6.7"]));
+  project = stack.use(await installPackedSdk([...NEST, "reflect-metadata@0.2.2", "rxjs@7.8.2", "zod@4.7.2"]));
   for (const { text } of PAGES.flatMap(blocksOf).filter(({ language }) => language === "ts"))
     project.write(/^\/\/ (\S+)/.exec(text)![1]!, text);
   for (const [name, text] of Object.entries(APPLICATION)) project.write(name, text);
