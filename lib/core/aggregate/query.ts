@@ -1,6 +1,6 @@
 import { isFieldName, takeField } from "../filter/field.ts";
 import { printedField } from "../filter/print.ts";
-import { createScanner } from "../filter/scanner.ts";
+import { createScanner } from "../filter/syntax/scanner.ts";
 import { nearest } from "../filter/suggest.ts";
 import {
   type DataField,

@@ -3,7 +3,7 @@ import { textOf } from "../filter/evaluate.ts";
 import { type ExaminedEvent, type JsonNode } from "../filter/examine.ts";
 import { takeField } from "../filter/field.ts";
 import { someAt } from "../filter/nodes.ts";
-import { createScanner, take } from "../filter/scanner.ts";
+import { createScanner, take } from "../filter/syntax/scanner.ts";
 import {
   type DataField,
   type ExtensionField,

@@ -1,7 +1,7 @@
 import { quote } from "../violations.ts";
 import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
 import { printedSegment } from "./print.ts";
-import { type Scanner, take, takeQuoted } from "./scanner.ts";
+import { type Scanner, take, takeQuoted } from "./syntax/scanner.ts";
 import { nearest } from "./suggest.ts";
 import { type Field, type FieldName, type Segment } from "./tree.ts";
 

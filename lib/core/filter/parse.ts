@@ -1,11 +1,11 @@
 import { quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
 import { utf8Length } from "../encoding/utf8.ts";
-import { type ConditionParts, filterOf, numericFilterOf } from "./condition.ts";
+import { type ConditionParts, filterOf, numericFilterOf } from "./syntax/condition.ts";
 import { joinFilters } from "./conjuncts.ts";
 import { takeField } from "./field.ts";
-import { reportForeignWord } from "./foreign-syntax.ts";
-import { OPERATORS, takeOperator, takeValue } from "./operand.ts";
+import { reportForeignWord } from "./syntax/foreign-syntax.ts";
+import { OPERATORS, takeOperator, takeValue } from "./syntax/operand.ts";
 import { printFilter } from "./print.ts";
 import {
   createScanner,
@@ -16,7 +16,7 @@ import {
   takeQuoted,
   type Literal,
   bareLiteral,
-} from "./scanner.ts";
+} from "./syntax/scanner.ts";
 import { conditionsOf, type Filter } from "./tree.ts";
 
 /** The size limit of a filter in UTF-8 bytes. It applies to the text as written and to its canonical form. */

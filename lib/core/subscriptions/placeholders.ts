@@ -1,5 +1,5 @@
 import { allowedFieldsOf, takeField } from "../filter/field.ts";
-import { createScanner } from "../filter/scanner.ts";
+import { createScanner } from "../filter/syntax/scanner.ts";
 import { type Field } from "../filter/tree.ts";
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { quote } from "../violations.ts";

@@ -1,5 +1,5 @@
-import { quote } from "../violations.ts";
-import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
+import { quote } from "../../violations.ts";
+import { ANY_ELEMENT, MAX_PATH } from "../../search/terms.ts";
 import { reportForeignValue } from "./foreign-syntax.ts";
 import { type Scanner, type Literal } from "./scanner.ts";
 import {
@@ -11,7 +11,7 @@ import {
   type Operator,
   type StringField,
   type TagsField,
-} from "./tree.ts";
+} from "../tree.ts";
 import { isNumeric, suggestNumber, numberValue, plainText, severityValue, timeValue } from "./values.ts";
 
 /** An operator as written in a filter; `:` means "has". */

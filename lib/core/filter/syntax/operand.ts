@@ -1,4 +1,4 @@
-import { quote } from "../violations.ts";
+import { quote } from "../../violations.ts";
 import { type SourceOperator } from "./condition.ts";
 import { reportForeignQuotes } from "./foreign-syntax.ts";
 import { peek, type Scanner, skipSpace, take, takeQuoted, type Literal, bareLiteral } from "./scanner.ts";

@@ -1,11 +1,11 @@
-import { quote } from "../violations.ts";
-import { SEVERITY_NAMES } from "../search/severity.ts";
-import { readTimestamp, toMicros } from "../encoding/timestamp.ts";
-import { decimalOf, MAX_DIGITS, plainLength, toPlain } from "./decimal.ts";
+import { quote } from "../../violations.ts";
+import { SEVERITY_NAMES } from "../../search/severity.ts";
+import { readTimestamp, toMicros } from "../../encoding/timestamp.ts";
+import { decimalOf, MAX_DIGITS, plainLength, toPlain } from "../decimal.ts";
 import { type Scanner, type Literal } from "./scanner.ts";
-import { nearest } from "./suggest.ts";
-import { TIME_UNITS } from "./time-units.ts";
-import { type NumberValue, type SeverityValue, type TimeValue } from "./tree.ts";
+import { nearest } from "../suggest.ts";
+import { TIME_UNITS } from "../time-units.ts";
+import { type NumberValue, type SeverityValue, type TimeValue } from "../tree.ts";
 
 /** How far a relative time may be from now: 100 years of 365 days. */
 const MAX_RELATIVE_MS = 36_500 * 86_400_000;

@@ -1,8 +1,8 @@
-import { quote } from "../violations.ts";
-import { isFieldName } from "./field.ts";
-import { printedField } from "./print.ts";
+import { quote } from "../../violations.ts";
+import { isFieldName } from "../field.ts";
+import { printedField } from "../print.ts";
 import { type Literal, peek, type Scanner, take } from "./scanner.ts";
-import { type Field } from "./tree.ts";
+import { type Field } from "../tree.ts";
 
 // Syntax from other query languages would parse as full-text words or plain strings, and match the wrong events without
 // any error. It is rejected with the Weir form instead. Quoting always gives the literal text.

@@ -1,5 +1,5 @@
-import { createViolationCollector, quote } from "../violations.ts";
-import { type Result } from "../reason.ts";
+import { createViolationCollector, quote } from "../../violations.ts";
+import { type Result } from "../../reason.ts";
 
 /**
  * A filter's text, the current position in it, and the errors so far. Positions are 0-based offsets in UTF-16 units.

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 
-import { parseFilter, parseStoredFilter } from "./parse.ts";
-import { printFilter } from "./print.ts";
+import { parseFilter, parseStoredFilter } from "../parse.ts";
+import { printFilter } from "../print.ts";
 
 it.each([
   ["subject != null", "Did you mean subject:*?"],
