@@ -1,4 +1,4 @@
-import { findLargeNumbers } from "./integers.ts";
+import { findLargeNumbers, parseKeepingDigits } from "./integers.ts";
 import { childPath, classOf } from "./path.ts";
 import type { StandardSchema } from "./schema.ts";
 import { readStandard } from "./standard.ts";
@@ -31,8 +31,8 @@ export function withoutUnknownFields(
   const hasLargeNumbers = findLargeNumbers(text).length > 0;
   const read = (json: string): unknown => readStandard(schema, JSON.parse(json), hasLargeNumbers ? json : "");
   const output = read(text);
-  // The validator may have changed its own copy.
-  const input: unknown = JSON.parse(text);
+  // The validator may have changed its own copy. A rounded integer would change every output, and so hide the unknown keys.
+  const input: unknown = hasLargeNumbers ? parseKeepingDigits(text) : JSON.parse(text);
   const paths = new Set<string>();
   let remaining = text;
 
@@ -92,7 +92,8 @@ function findSuspects(input: unknown, output: unknown, path: string, found: Susp
  * `first`. Such a value is a default like the current time or a random id.
  */
 function isSame(first: unknown, changed: unknown, again: unknown, seen = new Set<unknown>()): boolean {
-  if (Object.is(first, changed) || seen.has(first)) return true;
+  // JSON.stringify writes -0 as 0, which Object.is alone would take for a change.
+  if (first === changed || Object.is(first, changed) || seen.has(first)) return true;
   if (!isObject(first) || !isObject(changed)) return !Object.is(first, again);
   seen.add(first);
   const [a, b, c] = [membersOf(first), membersOf(changed), membersOf(Object(again) as Container)];

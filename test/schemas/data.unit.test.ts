@@ -293,4 +293,25 @@ describe("keys that the schema lacks", () => {
       message: expect.stringContaining("data.passwordHash"),
     });
   });
+
+  test.each<[string, z.ZodType]>([
+    ["1234567890123456789", z.string()],
+    ["1152921504606846976", z.coerce.bigint()],
+    ["-0.0", z.number()],
+  ])(
+    "are found in a message beside the number %s, which JavaScript would write differently",
+    async (n, id) => {
+      const weir = createTestClient({ schemas: { t: z.object({ id }) } });
+      const send = (data: string) =>
+        weir
+          .publisher()
+          .publish(cloudEvent({ ...BASE, type: "t", data, datacontenttype: "application/json" }));
+      await expect(send(`{"id":${n},"passwordHash":"x"}`)).rejects.toMatchObject({
+        reason: "SCHEMA_MISMATCH",
+        message: expect.stringContaining("data.passwordHash"),
+      });
+      await send(`{"id":${n}}`);
+      expect(weir.published.map(({ dataJson }) => dataJson)).toEqual([`{"id":${n}}`]);
+    },
+  );
 });
