@@ -105,7 +105,8 @@ export async function queryInTransaction(tx: Transaction, statement: Statement):
   );
 }
 
-function valueOf(result: unknown): string {
+/** The value in the result of a statement with one row and one column. */
+export function valueOf(result: unknown): string {
   // Some libraries return the rows themselves, and some can rename columns.
   const rows = Array.isArray(result) ? (result as Row[]) : (result as { rows: Row[] }).rows;
   return Object.values(rows[0]!)[0]!;

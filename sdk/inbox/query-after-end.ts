@@ -1,4 +1,10 @@
-import { type PgTransaction, queryText, type Statement, type Transaction } from "../outbox-transaction.ts";
+import {
+  type PgTransaction,
+  queryText,
+  type Statement,
+  type Transaction,
+  valueOf,
+} from "../outbox-transaction.ts";
 
 /** The members by which a library's transaction leads back to its database. */
 interface Members {
@@ -46,7 +52,7 @@ async function queryElsewhere(tx: Members, statement: Statement, limitMs: number
   const runner = (tx.manager ?? tx).queryRunner;
   const rows = await (tx._originalClient?.$queryRawUnsafe(text, ...values) ??
     (runner?.dataSource ?? runner?.connection)?.query(text, values));
-  if (rows) return Object.values((rows as Record<string, string>[])[0]!)[0];
+  if (rows) return valueOf(rows);
 
   const own = tx.session?.client ?? tx;
   const settings = own.connectionParameters ?? tx.client?.connectionSettings;
@@ -59,8 +65,7 @@ async function queryElsewhere(tx: Members, statement: Statement, limitMs: number
   client.on("error", () => {});
   try {
     await client.connect();
-    const { rows: found } = (await client.query(text, values)) as { rows: Record<string, string>[] };
-    return Object.values(found[0]!)[0];
+    return valueOf(await client.query(text, values));
   } finally {
     client.end().catch(() => {});
   }

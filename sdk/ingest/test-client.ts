@@ -88,8 +88,7 @@ export function createTestClient(options: TestClientOptions & SchemaOptions = {}
     ...client,
     published,
     publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions, options),
-    async publish(event, publishOptions = {}) {
-      checkKeys(publishOptions, ["signal"]);
+    async publish(event, publishOptions) {
       return await createImmediatePublisher(accept).publish(
         fromPublishedEvent(event, options),
         publishOptions,

@@ -2,7 +2,6 @@ import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../../lib/core/clou
 import { encodedSize } from "../../lib/core/cloudevents/encoded-size.ts";
 import type { CloudEvent } from "../../lib/core/event.ts";
 import { checkKeys } from "../checks.ts";
-import { EVENT_KEYS } from "../cloudevents/cloud-event.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { fromNewEvent, type NewEvent, withDerivedKey } from "../cloudevents/plain-event.ts";
 import { activeTraceContext } from "../ingest/trace-context.ts";
@@ -40,7 +39,6 @@ export function createChecker(options: OutboxOptions): Checker {
   const limits = readLimits(options);
 
   function check(event: NewEvent): CloudEvent {
-    checkKeys(event, EVENT_KEYS);
     const keyed = withDerivedKey(event);
     const { id = crypto.randomUUID(), extensions: own } = keyed;
     const extensions = own?.["traceparent"] === undefined ? { ...own, ...activeTraceContext() } : own;
