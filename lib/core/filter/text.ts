@@ -7,6 +7,7 @@ export function and(...filters: readonly string[]): string {
   return parts.map((part) => (parts.length > 1 && isBareOr(part) ? `(${part})` : part)).join(" AND ");
 }
 
+/** False for an invalid filter, such as `a) OR (b`, which parentheses could make valid and let escape the other conditions. */
 function isBareOr(filter: string): boolean {
   return parseFilter(filter).ok && !parseFilter(`${filter} AND id:*`).ok;
 }

@@ -1,5 +1,5 @@
 import { parseStoredFilter } from "../filter/parse.ts";
-import { conditionsOf } from "../filter/tree.ts";
+import { conditionsOf, type Filter } from "../filter/tree.ts";
 import { type WebhookDestination } from "../subscriptions/subscription.ts";
 import { type OutgoingEvent } from "../subscriptions/template-fields.ts";
 import { isFromSource, SOURCE_PREFIX, sourceIdIn } from "./name.ts";
@@ -28,13 +28,14 @@ export function createForgeryTest(
 
 function namesPrincipal(filter: string, principal: string | undefined): boolean {
   const parsed = parseStoredFilter(filter);
-  return (parsed.ok && parsed.value ? conditionsOf(parsed.value, { skipNegated: true }) : []).some(
-    (each) =>
-      each.kind === "compare" &&
-      each.op === "=" &&
-      each.field.kind === "string" &&
-      each.field.name === "principal" &&
-      each.value.kind === "string" &&
-      each.value.text === principal,
-  );
+  const conditions = parsed.ok && parsed.value ? conditionsOf(parsed.value, { skipNegated: true }) : [];
+  return principal !== undefined && conditions.map(principalRequiredBy).includes(principal);
+}
+
+/** The principal that a filter names, if the filter is the one condition `principal = "TEXT"`. */
+export function principalRequiredBy(filter: Filter): string | undefined {
+  if (filter.kind !== "compare" || filter.op !== "=") return undefined;
+  const { field, value } = filter;
+  const isPrincipal = field.kind === "string" && field.name === "principal";
+  return isPrincipal && value.kind === "string" ? value.text : undefined;
 }

@@ -1,10 +1,11 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
-import { type Filter } from "#core/filter/tree.ts";
+import { and } from "#core/filter/text.ts";
 import { PROVIDER_NAMES, PROVIDERS } from "#core/signatures/providers.ts";
 import { isSigningToken } from "#core/signatures/scheme.ts";
 import { inboundOf } from "#core/sources/locations.ts";
+import { principalRequiredBy } from "#core/sources/forgery.ts";
 import { SOURCE_PREFIX } from "#core/sources/name.ts";
 import { type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
@@ -74,27 +75,13 @@ export function forwardingOf(source: Source, handlerSecret: string): Forwarding 
 export function restrictToSource(filter: string, sourceName: string): string {
   if (sourceRequiredBy(filter) === sourceName) return filter;
   const condition = `principal = ${printFilter({ kind: "text", text: sourceName })}`;
-  if (filter.trim() === "") return condition;
-  // Parentheses around an invalid filter, such as `a) OR (b`, could make it valid and let it escape the condition.
-  return `${condition} AND ${treeOf(filter)?.kind === "or" ? `(${filter})` : filter}`;
+  return and(condition, filter);
 }
 
 /** The name of the source whose events are the only ones that a filter can match, if it has such a condition. */
 export function sourceRequiredBy(filter: string): string | undefined {
-  const tree = treeOf(filter);
-  return (tree === undefined ? [] : conjunctsOf(tree))
+  const parsed = parseStoredFilter(filter);
+  return (parsed.ok && parsed.value ? conjunctsOf(parsed.value) : [])
     .map(principalRequiredBy)
     .find((principal) => principal?.startsWith(SOURCE_PREFIX));
-}
-
-function principalRequiredBy(filter: Filter): string | undefined {
-  if (filter.kind !== "compare" || filter.op !== "=") return undefined;
-  const { field, value } = filter;
-  const isPrincipal = field.kind === "string" && field.name === "principal";
-  return isPrincipal && value.kind === "string" ? value.text : undefined;
-}
-
-function treeOf(filter: string): Filter | undefined {
-  const parsed = parseStoredFilter(filter);
-  return parsed.ok ? parsed.value : undefined;
 }
