@@ -8,7 +8,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { fromMillis, shownTo } from "../rpc/mappers.ts";
 import { type WorkMeter } from "../tenants/work.ts";
 import { type CursorOf } from "./cursors.ts";
-import { watchLateEvents } from "./late-events.ts";
+import { watchMissedEvents } from "./missed-events.ts";
 import { distance, furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorExpired } from "./errors.ts";
@@ -87,7 +87,7 @@ function createTail(
 
   // What the client was last told.
   let storingBehind = false;
-  const findLateEvents = watchLateEvents(reader.version?.skipped ?? []);
+  const findMissedEvents = watchMissedEvents(reader.version?.skipped ?? []);
 
   const cursor = (): string => cursorOf({ offsets, since });
 
@@ -175,14 +175,14 @@ function createTail(
   /** The message about a change that the client must know of, if there is any. Throws if it cannot be sent as a gap. */
   function fromChanges(): TailMessage | undefined {
     if (since !== reader.logs.since) return onLogReset();
-    const missedFrom = reader.version && findLateEvents(reader.version.skipped, offsets);
+    const missedFrom = reader.version && findMissedEvents(reader.version.skipped, offsets);
     if (missedFrom !== undefined) {
       const fromCursor = cursorOf({ offsets: missedFrom, since });
       if (!skips) throw cursorExpired(fromCursor, "RESET");
       telemetry.count("weir.tail.gaps", { reason: "RESET" });
       return { message: { case: "gap", value: { cursor: cursor(), reason: "RESET", fromCursor } } };
     }
-    return reader.isStoringBehind === !storingBehind ? heartbeatAt(cursor()) : undefined;
+    return (reader.isStoringBehind ?? false) === storingBehind ? undefined : heartbeatAt(cursor());
   }
 
   /** The next batch from the ring, or undefined if there is nothing new or the tail is too far behind. */

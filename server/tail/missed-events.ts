@@ -7,7 +7,7 @@ import { type SkippedRange } from "#postgres/consumers/skips.ts";
  *
  * @param known the skipped ranges when the tail opens.
  */
-export function watchLateEvents(
+export function watchMissedEvents(
   known: readonly SkippedRange[],
 ): (skipped: readonly SkippedRange[], offsets: LogOffsets) => LogOffsets | undefined {
   const missedFrom = new Map<number, bigint>();
