@@ -1,2 +1,2 @@
-// The CLI and the console may not import lib/core themselves.
+// The CLI and the console may not import this part of lib/core themselves.
 export { isFifoQueue, urlHasToken } from "#core/subscriptions/urls.ts";

@@ -4,6 +4,7 @@ import { isFieldName } from "#core/filter/field.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type PlainEvent, type Stats, type StatsQuery } from "#sdk/index.ts";
 import { type StatsTotals } from "#sdk/stats/types.ts";
+import { plural } from "../amounts.ts";
 
 export { createCalendar, isTimeZone, TIME_UNITS, type TimeUnit } from "#core/aggregate/calendar.ts";
 export { MEASURES };
@@ -71,7 +72,7 @@ export function describeGaps(stats: Stats, query: StatsQuery): string[] {
   const fields = [...new Set(measuresOf(query).map((measure) => query[measure]))].join(" or ");
   const lost = query.latest ? stats.groups.filter(({ latest }) => latest === undefined).length : 0;
   const some = (count: number, one: string, many: string, rest: string): string[] =>
-    count === 0 ? [] : [`${count.toLocaleString("en")} ${count === 1 ? one : many} ${rest}`];
+    count === 0 ? [] : [`${plural(count, one, many)} ${rest}`];
   return [
     ...(stats.storingBehind ? [STORING_BEHIND] : []),
     ...some(missing, "event has", "events have", `no ${fields}.`),

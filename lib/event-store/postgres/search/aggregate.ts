@@ -3,6 +3,7 @@ import { type StoredEvent } from "#core/event.ts";
 import {
   type AggregateQuery,
   type AggregateStep,
+  type Cursor,
   type CursorsQuery,
   EXPORT_BATCH,
 } from "#core/store/search.ts";
@@ -50,27 +51,10 @@ export async function* eventsAt(
     const batch = cursors.slice(done, done + EXPORT_BATCH.events);
     const parameters = createParameters();
     const { bind } = parameters;
-    const times = bind(
-      encodeArray(
-        "timestamptz",
-        batch.map(({ occurredAt }) => occurredAt),
-      ),
-      "timestamptz[]",
-    );
-    const partitions = bind(
-      encodeArray(
-        "int4",
-        batch.map(({ partition }) => partition),
-      ),
-      "int4[]",
-    );
-    const offsets = bind(
-      encodeArray(
-        "int8",
-        batch.map(({ offset }) => offset),
-      ),
-      "int8[]",
-    );
+    const column = <K extends keyof Cursor>(key: K): Cursor[K][] => batch.map((cursor) => cursor[key]);
+    const times = bind(encodeArray("timestamptz", column("occurredAt")), "timestamptz[]");
+    const partitions = bind(encodeArray("int4", column("partition")), "int4[]");
+    const offsets = bind(encodeArray("int8", column("offset")), "int8[]");
     const text = `
 select ${EVENT_COLUMNS}, n, total from (
   select *, sum(data_size::int8) over (order by n) as total,
