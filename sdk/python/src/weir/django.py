@@ -20,8 +20,8 @@ def create_inbox(
     """Creates the option `inbox` of a `Client`, like `weir.create_inbox`, for the database with the alias `using`.
 
     The handler runs inside `transaction.atomic(using)`, and uses its models as usual. Another alias or another thread
-    is outside that transaction. `on_commit` callbacks run after the commit. If one raises, the error is logged, and the
-    delivery is still acknowledged.
+    is outside that transaction. `on_commit` callbacks run after the commit. If one raises, the work stays committed and
+    the delivery fails permanently. With `robust=True`, the error is only logged.
     """
     return Inbox(name, DjangoLender(using), replaces)
 
