@@ -23,7 +23,7 @@ class BaseTransaction(ABC):
     """What a call of a handler needs of a transaction."""
 
     def __init__(self, name: str) -> None:
-        self.name, self.gate = name, Gate(name)
+        self.name, self.gate = name, Gate()
         self.phase: Phase = "connecting"
         self.id: str | None = None
         """It is set once the events are marked."""

@@ -34,8 +34,8 @@ class Watched(Protocol):
 class Gate:
     """Watches the uses of one transaction."""
 
-    def __init__(self, name: str) -> None:
-        self.name, self.is_open = name, True
+    def __init__(self) -> None:
+        self.is_open = True
         self.failure: BaseException | None = None
         """Why the transaction must not commit."""
         self.unfinished: list[str] = []
