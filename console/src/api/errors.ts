@@ -55,7 +55,8 @@ export function messageOf(error: unknown): string {
 
 /** Whether a call failed because what it names does not exist. */
 export function isNotFound(error: unknown): boolean {
-  return weirErrorOf(error)?.code === Code.NotFound && weirErrorOf(error)?.reason !== undefined;
+  const { code, reason } = weirErrorOf(error) ?? {};
+  return code === Code.NotFound && reason !== undefined;
 }
 
 /** The response of a call, or undefined if what it names does not exist. */

@@ -3,7 +3,7 @@ import { useState } from "react";
 import { type ResolveDeadLettersResponse } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { api } from "../admin/clients.ts";
 import { PlanTable } from "../admin/plan.tsx";
-import { Dash, Name, Text } from "../admin/values.tsx";
+import { Name, Text } from "../admin/values.tsx";
 import { humanize, plural } from "../lib/format.ts";
 import { ConfirmDialog } from "../ui/forms/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
@@ -79,11 +79,7 @@ function Plan({ plan: { resolved, sample, nextPageToken } }: { readonly plan: Re
         rowKey={({ name }) => name}
         columns={[
           { header: "Reason", width: 150, cell: ({ reason }) => humanize(reason) },
-          {
-            header: "Source",
-            width: 150,
-            cell: ({ source }) => (source === "" ? <Dash /> : <Name>{source}</Name>),
-          },
+          { header: "Source", width: 150, cell: ({ source }) => <Name>{source}</Name> },
           { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
         ]}
       />

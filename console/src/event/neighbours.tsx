@@ -2,6 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "wouter";
 
 import { attributeOf, type Event, Summary } from "#sdk/index.ts";
+import { Name } from "../admin/values.tsx";
 import { search } from "../events/queries.ts";
 import { eventHref, timeOf } from "../events/rows.ts";
 import { and, equals, quote } from "../filter/conditions.ts";
@@ -50,9 +51,7 @@ export function Neighbours({ event, subject }: { readonly event: Event; readonly
               <li key={link}>
                 <Link href={link} aria-current={link === own ? "page" : undefined}>
                   <SeverityLabel severity={each.severity} />
-                  <span className="name">
-                    <bdi>{each.cloudEvent?.type}</bdi>
-                  </span>
+                  <Name>{each.cloudEvent?.type ?? ""}</Name>
                   <span className="muted">
                     {link === own
                       ? "This event"
