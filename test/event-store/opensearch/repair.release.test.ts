@@ -37,6 +37,8 @@ import { checkLosses } from "./fixture.ts";
 
 const SLOW = 180_000;
 const PATIENT = { timeout: 45_000, interval: 250 };
+/** Beside other tests that start their own, a node can take over a minute. */
+const NODE_START_MS = 120_000;
 
 const stack = new AsyncDisposableStack();
 let folder: string;
@@ -225,7 +227,7 @@ test(
     // It resolves only when no primary shard is missing.
     const starting = node.start();
     await expect
-      .poll(() => send("GET", "/_cluster/health").catch(() => ({})), PATIENT)
+      .poll(() => send("GET", "/_cluster/health").catch(() => ({})), { ...PATIENT, timeout: NODE_START_MS })
       .toMatchObject({ status: "red", unassigned_shards: 1, initializing_shards: 0 });
 
     const missing = `A primary shard of OpenSearch is missing from these indices: ${index}.`;
