@@ -2,6 +2,7 @@ import { setImmediate as turn, setTimeout as sleep } from "node:timers/promises"
 
 import { batchDelayMs } from "#runtime/batching.ts";
 import { type Logger } from "#runtime/log.ts";
+import { takePriority } from "#runtime/priority.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { errorText, publicErrorText } from "../errors.ts";
@@ -120,13 +121,18 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       }
       const delayMs = pacer?.delayAt(performance.now()) ?? 0;
       if (delayMs > 0) await sleep(Math.ceil(delayMs));
-      // Yield so that records added in this event loop turn, often by callers just acknowledged, share the request.
-      await turn();
-      const batch = retryBatch ?? takeBatch();
-      retryBatch = undefined;
-      if (batch.size > 0) await send(batch);
+      await sendNext();
       if (failure !== undefined) await pause(backoff(failure.failures, 100, 1_000), stop.signal);
     }
+  }
+
+  async function sendNext(): Promise<void> {
+    using _ = takePriority();
+    // Yield so that records added in this event loop turn, often by callers just acknowledged, share the request.
+    await turn();
+    const batch = retryBatch ?? takeBatch();
+    retryBatch = undefined;
+    if (batch.size > 0) await send(batch);
   }
 
   function takeBatch(): Batch {
