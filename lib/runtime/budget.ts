@@ -1,4 +1,4 @@
-import { type TimeBounds } from "#core/filter/time-bounds.ts";
+import { type TimeBounds, timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Covered, type EventOrder, type SearchQuery } from "#core/store/search.ts";
 import { StoreTimeoutError } from "#core/store/store.ts";
@@ -90,12 +90,7 @@ export async function summarizeWithin<T>(
 
 /** Adds one time bound. The filter's top-level conditions stay at the top level, where facets look for them. */
 function restrict(filter: Filter | undefined, { from, before }: TimeBounds): Filter {
-  const bound: Filter = {
-    kind: "compare",
-    field: { kind: "time", name: "time" },
-    op: from === undefined ? "<" : ">=",
-    value: { kind: "time", micros: from ?? before! },
-  };
+  const bound = from === undefined ? timeIs("<", before!) : timeIs(">=", from);
   if (filter === undefined) return bound;
   return { kind: "and", of: [...(filter.kind === "and" ? filter.of : [filter]), bound] };
 }

@@ -2,6 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { formatEventName } from "#core/event-name.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
+import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import {
   type Continuation,
@@ -128,10 +129,6 @@ function isType(text: string): Filter {
     op: "=",
     value: { kind: "string", text },
   };
-}
-
-function timeIs(op: ">=" | "<", micros: bigint): Filter {
-  return { kind: "compare", field: { kind: "time", name: "time" }, op, value: { kind: "time", micros } };
 }
 
 function allOf(filters: readonly Filter[]): Filter {

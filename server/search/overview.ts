@@ -1,4 +1,5 @@
 import { type ServiceImpl } from "@connectrpc/connect";
+import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type EventSearch, MAX_BUCKETS, type TopValues } from "#core/store/search.ts";
@@ -106,14 +107,12 @@ function floorHour(micros: bigint): number {
 }
 
 function alertsOf({ firstHour, endHour }: HourRange): Filter {
-  const time = { kind: "time", name: "time" } as const;
-  const at = (hour: number) => ({ kind: "time", micros: BigInt(hour) * HOUR }) as const;
   return {
     kind: "and",
     of: [
       { kind: "compare", field: { kind: "severity" }, op: ">=", value: ERROR },
-      { kind: "compare", field: time, op: ">=", value: at(firstHour) },
-      { kind: "compare", field: time, op: "<", value: at(endHour) },
+      timeIs(">=", BigInt(firstHour) * HOUR),
+      timeIs("<", BigInt(endHour) * HOUR),
     ],
   };
 }

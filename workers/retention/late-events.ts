@@ -1,3 +1,4 @@
+import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type EventReader } from "#core/store/store.ts";
@@ -28,11 +29,5 @@ export async function mustWait(
 }
 
 function within(name: "time" | "receive_time", { from, before }: TimeSpan): Filter[] {
-  const compare = (op: ">=" | "<", ms: number): Filter => ({
-    kind: "compare",
-    field: { kind: "time", name },
-    op,
-    value: { kind: "time", micros: BigInt(ms) * 1_000n },
-  });
-  return [compare(">=", from), compare("<", before)];
+  return [timeIs(">=", BigInt(from) * 1_000n, name), timeIs("<", BigInt(before) * 1_000n, name)];
 }

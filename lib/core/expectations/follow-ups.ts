@@ -2,6 +2,7 @@ import { type StoredEvent } from "../event.ts";
 import { joinFilters } from "../filter/conjuncts.ts";
 import { createEvaluator, type Evaluator } from "../filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "../filter/examine.ts";
+import { timeIs } from "../filter/time-bounds.ts";
 import { type Filter } from "../filter/tree.ts";
 import { CAUSATION_SOURCE } from "../journey/causes.ts";
 import { namesOwnEvents, NOT_OWN_EVENTS } from "../own-events.ts";
@@ -100,13 +101,7 @@ function candidatesOf(
     [...open.keys()].flatMap((value) => hasValue(followUp, value)),
   );
   const firsts = [...open.values()].flat();
-  const micros = firsts.map((first) => earliestFollowUp(first)).reduce(min);
-  const isRecent: Filter = {
-    kind: "compare",
-    field: { kind: "time", name: "time" },
-    op: ">=",
-    value: { kind: "time", micros },
-  };
+  const isRecent = timeIs(">=", firsts.map((first) => earliestFollowUp(first)).reduce(min));
   // A failure event names the failed event as its cause, and would otherwise pass for its follow-up.
   const notOwn = namesOwnEvents(filter) ? undefined : NOT_OWN_EVENTS;
   return joinFilters(

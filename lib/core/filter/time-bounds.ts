@@ -13,6 +13,11 @@ export function microsOf(value: TimeValue, now: number): bigint {
   return value.kind === "time" ? value.micros : BigInt(now + value.plusMs) * 1_000n;
 }
 
+/** The condition that an event's `time` (or `receive_time`) is at or after a moment, or before it. */
+export function timeIs(op: ">=" | "<", micros: bigint, name: TimeField["name"] = "time"): Filter {
+  return { kind: "compare", field: { kind: "time", name }, op, value: { kind: "time", micros } };
+}
+
 /**
  * A range that contains the `time` (or `receive_time`) of every matching event. Unbounded if the filter does not
  * restrict it.

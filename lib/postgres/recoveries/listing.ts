@@ -1,3 +1,4 @@
+import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { cursorOf, cutAt } from "#core/store/search.ts";
 import { withinStep } from "#core/store/steps.ts";
@@ -81,8 +82,4 @@ export async function listTenantEvents(
       : { occurredAt, source: event.source, eventId: event.id, storedAt, dataSize };
   });
   return { keys, next: last && [last.occurredAt, last.partition, last.offset].map(String) };
-}
-
-function timeIs(op: ">=" | "<", micros: bigint): Filter {
-  return { kind: "compare", field: { kind: "time", name: "time" }, op, value: { kind: "time", micros } };
 }
