@@ -16,7 +16,7 @@ export async function waitForStoring(context: ServerContext, signal: AbortSignal
   const limit = AbortSignal.any([signal, timeout]);
 
   async function poll(): Promise<true> {
-    const committed = await admin.committedOffsets(group, topic);
+    let committed: ReadonlyMap<number, bigint> | undefined;
     for (let targets, pauseMs = FIRST_POLL_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_POLL_MS)) {
       // The checkpoints are read first, because a checkpoint past the log's end would seem to belong to another log.
       const checkpoints = await listCheckpoints(context.adminDatabase, group);
@@ -24,10 +24,12 @@ export async function waitForStoring(context: ServerContext, signal: AbortSignal
       targets ??= ranges;
       const isStored = [...targets].every(([partition, target]) => {
         const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
-        const next = resumeOffset(checkpoint, ranges.get(partition) ?? target, committed.get(partition));
+        const next = resumeOffset(checkpoint, ranges.get(partition) ?? target, committed?.get(partition));
         return next !== undefined && next >= target.end;
       });
       if (isStored) return true;
+      // They count only for a partition without a checkpoint, so most calls can do without them.
+      committed ??= await admin.committedOffsets(group, topic);
       await sleep(pauseMs, undefined, { signal: limit });
     }
   }
