@@ -58,7 +58,7 @@ type Row = readonly (string | null)[];
 const COLUMNS = `(extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity,
   ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")}, ${TERMS_TEXT},
   partition, "offset", erased_at, case when ${IS_JSON} then convert_from(coalesce(readable_data, data), 'UTF8') end,
-  case when data is not null and data_type_url is null and (${IS_JSON}) is not true then coalesce(datacontenttype, 'application/json') end`;
+  case when data is not null and data_type_url is null and data_form is distinct from 'j' then coalesce(datacontenttype, 'application/json') end`;
 
 // `offset 0` makes PostgreSQL look up each range's rows instead of joining against all events.
 const PENDING_ROWS = `from (
@@ -189,14 +189,29 @@ async function groupQuery(
 
 function toPayloadRow(row: Row): PayloadRow {
   const datacontenttype = row[OTHER_MEDIA_TYPE]!;
-  // An early release may have stored a payload as unreadable that has paths for today's reader.
   const kind = datacontenttype === null ? undefined : declaredKind({ data: SOME_DATA, datacontenttype });
+  const json = row[JSON_TEXT] ?? null;
+  // An earlier release may have stored a payload as unreadable that has paths for today's reader, or a form without its JSON.
+  const isOutdated =
+    json === null ? kind === "json" || kind === "form" : kind === "form" && lacksInnerJson(json);
   return {
     partition: Number(row[PARTITION]),
     offset: Number(row[OFFSET]),
     isErased: row[ERASED_AT] !== null,
-    json: kind === "json" || kind === "form" ? undefined : row[JSON_TEXT],
+    json: isOutdated ? undefined : json,
   };
+}
+
+/** Whether a stored form has a JSON object in its field `payload`, but not that object's members. */
+function lacksInnerJson(json: string): boolean {
+  const form = JSON.parse(json) as { readonly payload?: unknown };
+  if (typeof form.payload !== "string") return false;
+  try {
+    return Object.keys(JSON.parse(form.payload) as object).some((name) => !Object.hasOwn(form, name));
+  } catch {
+    // A scan finds no paths in it either.
+    return false;
+  }
 }
 
 const SOME_DATA = { bytes: new Uint8Array(), protoType: undefined };
