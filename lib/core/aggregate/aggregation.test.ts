@@ -165,7 +165,9 @@ test("columns give the same groups and latest events as whole events", () => {
       Int32Array.from(rows, (row) => hours!.idOfTime(day + times[row]!)),
       Int32Array.from(rows, (row) => types!.idOfValue(events[row]!.event.type)),
     ],
-    values: [{ units: [125, -300, NaN, Infinity, NaN, 700, 200], places: 2, valueAt: (row) => values[row] }],
+    values: [
+      { units: [125, -300, Infinity, Infinity, NaN, 700, 200], places: 2, valueAt: (row) => values[row] },
+    ],
     erased: [0, 0, 0, 0, 0, 1, 0],
     positions: {
       day: BigInt(day) * 1_000n,

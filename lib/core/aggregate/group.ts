@@ -1,5 +1,8 @@
 import { Numbers } from "./numbers.ts";
 
+/** Bits that say why an event's values are left out. */
+export const GAP = { missing: 1, notNumber: 2, erased: 4 } as const;
+
 /** The accumulators of one group, or of all groups together. */
 export class Group {
   /** The id of its key in each grouping. */
@@ -22,6 +25,14 @@ export class Group {
   constructor(keyIds: readonly number[], fields: number) {
     this.keyIds = keyIds;
     this.numbers = Array.from({ length: fields }, () => new Numbers());
+  }
+
+  /** Counts events that have the same {@link GAP} bits. An erased event counts as nothing else. */
+  countEvents(events: number, gaps: number): void {
+    this.count += events;
+    if ((gaps & GAP.erased) !== 0) return void (this.erased += events);
+    if ((gaps & GAP.missing) !== 0) this.missing += events;
+    if ((gaps & GAP.notNumber) !== 0) this.notNumbers += events;
   }
 
   /**

@@ -28,6 +28,11 @@ export class Keys {
     this.#calendar = grouping.kind === "period" ? createCalendar(grouping.unit, timeZone) : undefined;
   }
 
+  /** The number of keys so far. */
+  get size(): number {
+    return this.#texts.length;
+  }
+
   /** The id of a field's value; undefined stands for a missing one. For a severity, pass its `severityKey`. */
   idOfValue(value: JsonNode | undefined): number {
     const text = keyOf(value);

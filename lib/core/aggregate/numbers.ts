@@ -22,6 +22,9 @@ export function placesOf(number: number, from: number): number {
   return -1;
 }
 
+/** The totals of one or more scaled integers. Each is below {@link MAX_UNITS}, whatever its sign. */
+export type Subtotal = Readonly<Record<"count" | "sum" | "min" | "max", number>>;
+
 /** Accumulates the numbers of one field exactly. Short numbers are added as doubles, and the others as big integers. */
 export class Numbers {
   #count = 0;
@@ -40,7 +43,8 @@ export class Numbers {
     const value = typeof node === "string" && SHORT_NUMBER.test(node) ? Number(node) : node;
     const places = typeof value === "number" ? placesOf(value, this.#places) : -1;
     if (places >= 0) {
-      this.addScaled(Math.round((value as number) * POWERS[places]!), places);
+      const sum = Math.round((value as number) * POWERS[places]!);
+      this.addScaled({ count: 1, sum, min: sum, max: sum }, places);
       return true;
     }
     // Both readers limit the exponent.
@@ -53,14 +57,13 @@ export class Numbers {
     return true;
   }
 
-  /** Adds `units` × 10^-`places`, where `units` is an integer below {@link MAX_UNITS} and `places` an index of {@link POWERS}. */
-  addScaled(units: number, places: number): void {
+  /** Adds some numbers that were multiplied by `POWERS[places]`. */
+  addScaled({ count, sum, min, max }: Subtotal, places: number): void {
     if (places !== this.#places || Math.abs(this.#units) > MAX_PARTIAL_SUM) this.#carry(places);
-    this.#count += 1;
-    this.#units += units;
-    const number = units / POWERS[places]!;
-    if (number < this.#min) this.#min = number;
-    if (number > this.#max) this.#max = number;
+    this.#count += count;
+    this.#units += sum;
+    this.#min = Math.min(this.#min, min / POWERS[places]!);
+    this.#max = Math.max(this.#max, max / POWERS[places]!);
   }
 
   /** Adds all the numbers of another accumulator. */

@@ -12,7 +12,7 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { createRollUp } from "#event-store/postgres/maintenance/roll-up.ts";
 import { aggregateGroups } from "#event-store/postgres/search/row-groups/aggregate/aggregate.ts";
 import { groupRows, STEP_BYTES } from "#event-store/postgres/search/row-groups/build.ts";
-import { cacheOf } from "#event-store/postgres/search/row-groups/cache.ts";
+import { cacheOf, MAX_CACHE_BYTES } from "#event-store/postgres/search/row-groups/cache.ts";
 import { backfillPayloads } from "#event-store/postgres/search/row-groups/payloads/backfill.ts";
 import { findInGroups } from "#event-store/postgres/search/row-groups/search.ts";
 import { countMatches } from "#event-store/postgres/search/row-groups/tally.ts";
@@ -126,6 +126,8 @@ const NUMBERS = {
   wide: (n: number) => String(n % 2 === 0 ? -999_999_999_999_000 - n : 999_999_999_999_000 + n),
   tiny: (n: number) => (n % 9 === 0 ? "null" : n % 7 === 0 ? "1e-9" : String(n * 1_001)),
   same: () => "5",
+  // A 32-bit float holds only some of these.
+  odd: (n: number) => String(2 ** 24 - 900 + n),
 };
 
 function awkwardEvents(seed: number, day?: number): (index: number) => Partial<EventSketch> {
@@ -190,6 +192,7 @@ const QUESTIONS: readonly Parameters<typeof queryOf>[] = [
     { groupBy: ["data.a", "ext.n"], sum: "data.__proto__.v", min: 'data."a.b"' },
   ],
   ["", { groupBy: ["data.k", "day"], sum: "data.rare", max: "data.none", latest: true }, ACME],
+  ["", { groupBy: ["data.cents"], sum: "data.odd", max: "data.odd" }],
   ["", { groupBy: ["source"], sum: "data.wide" }, { within: ACME, only: filterOf("NOT data.k = c2")! }],
 ];
 const SQL_QUESTIONS = [
@@ -380,6 +383,25 @@ test("a payload that an early release stored as unreadable counts as it does in 
   expect(await scannedFor(db, "", SUM)).toBe(1);
 });
 
+test("the JSON in a form that Weir 0.12 stored counts as it does in a scan", async () => {
+  const { db } = await openRollupDatabase();
+  const payload = JSON.stringify({ action: "opened" });
+  const datacontenttype = "application/x-www-form-urlencoded";
+  await append(db, 10, () => ({
+    datacontenttype,
+    data: Buffer.from(`payload=${encodeURIComponent(payload)}`),
+  }));
+  await append(db, 10, (index) => ({
+    datacontenttype,
+    time: at(index - 1_000),
+    data: Buffer.from("action=closed"),
+  }));
+  const fields = Buffer.from(JSON.stringify({ payload }));
+  await db.pool.query(`update events.event set readable_data = $1 where "offset" < 5`, [fields]);
+  await groupAll(db);
+  expect(await scannedFor(db, "", { groupBy: ["data.action"] })).toBe(5);
+});
+
 test("a step reads a limited amount of payloads, both for new events and for groups without columns", async () => {
   const { db } = await openRollupDatabase();
   const [count, bytes] = [20, 1_000_000];
@@ -425,6 +447,21 @@ test("many days are read in steps, and an erasure between them neither loses nor
     cacheOf(db).bytes = Infinity;
   };
   expect(await run((step) => (step === 0 ? eraseAndEvict() : undefined))).toBeUndefined();
+});
+
+test("a full cache keeps some of its groups, and the answers stay the same", async () => {
+  const { db } = await openRollupDatabase();
+  await append(db, 300, (index) => ({
+    time: at(-(index + 1) * DAY_MS),
+    type: `t${index % 7}`,
+    ...plain(index),
+  }));
+  await groupAll(db);
+  const question = ["NOT type = t3", { ...SUM, groupBy: ["type"] }] as const;
+  expect(await scannedFor(db, ...question)).toBe(0);
+  cacheOf(db).bytes = 2 * MAX_CACHE_BYTES;
+  expect(cacheOf(db).groups.size).toSatisfy((size: number) => size > 0 && size < 300);
+  expect(await scannedFor(db, ...question)).toBe(0);
 });
 
 test("a tenant's progress says nothing about where groups end", async () => {

@@ -31,28 +31,48 @@ export interface GroupCache {
 
 interface CachedGroup extends RowGroup {
   times: Float64Array;
+  /** Its part of the cache's size. */
+  bytes: number;
   readonly columns: Map<ColumnName, Column | undefined>;
   readonly terms: Map<number, RowIndexes | undefined>;
   readonly payloads: Map<PayloadName, PayloadColumn | undefined>;
 }
 
-/**
- * Above this size the whole cache is dropped, because values cannot be evicted from a dictionary. A million events with
- * seven facets take about 40 MiB, and up to 40 more if each has its own subject.
- */
-const MAX_CACHE_BYTES = 128 * 1024 * 1024;
+/** A million events with seven facets take about 40 MiB, and up to 40 more if each has its own subject. */
+export const MAX_CACHE_BYTES: number = 128 * 1024 * 1024;
+/** About the size of a full cache after groups have been evicted. */
+const KEPT_BYTES = 0.9 * MAX_CACHE_BYTES;
 /** The memory overhead of a group or part. */
 const PART_BYTES = 300;
 
 const caches = new WeakMap<Database, GroupCache>();
 
-/** A database's cache. A query must keep using the instance it first got, because codes differ between instances. */
+/** A database's cache. A query must keep using the instance it first got, because groups and codes differ between instances. */
 export function cacheOf(db: Database): GroupCache {
-  const cache = caches.get(db);
-  if (cache !== undefined && cache.bytes <= MAX_CACHE_BYTES) return cache;
-  const fresh: GroupCache = { groups: new Map(), dictionaries: new Map(), bytes: 0, isLoading: false };
-  caches.set(db, fresh);
-  return fresh;
+  let cache = caches.get(db);
+  if (cache === undefined || cache.bytes > MAX_CACHE_BYTES) caches.set(db, (cache = afterEviction(cache)));
+  return cache;
+}
+
+/**
+ * A new instance with some of a full cache's groups. They are picked at random, because a query that does not quite fit reads
+ * its groups in the same order each time, and would find none of them if the least recently used went first. Values cannot
+ * be evicted from a dictionary, so nothing is kept once the dictionaries take half of the cache.
+ */
+function afterEviction(full: GroupCache | undefined): GroupCache {
+  const empty: GroupCache = { groups: new Map(), dictionaries: new Map(), bytes: 0, isLoading: false };
+  if (full === undefined) return empty;
+  const { dictionaries } = full;
+  const fixed = [...dictionaries.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+  if (fixed > MAX_CACHE_BYTES / 2) return empty;
+  const share = (KEPT_BYTES - fixed) / (full.bytes - fixed);
+  const groups = new Map([...full.groups].filter(() => Math.random() < share));
+  return {
+    ...empty,
+    groups,
+    dictionaries,
+    bytes: [...groups.values()].reduce((sum, { bytes }) => sum + bytes, fixed),
+  };
 }
 
 /** The number of groups read per statement, which limits the memory of a response. */
@@ -125,14 +145,21 @@ function addPart(cache: GroupCache, id: string, part: Part, bytes: Buffer | unde
   if (isPayloadName(part)) {
     const column = bytes && new PayloadColumn(bytes, group.events);
     group.payloads.set(part, column);
-    cache.bytes += 2 * PART_BYTES + (column?.bytes ?? 0);
-    return;
+    return grow(cache, group, 2 * PART_BYTES + (column?.bytes ?? 0));
   }
   if (typeof part === "number") group.terms.set(part, bytes && toUint16s(bytes));
   else if (part === "severity") group.columns.set(part, severityColumn(bytes!));
   else group.columns.set(part, bytes && shareValues(cache, part, bytes, group.events));
-  cache.bytes +=
-    typeof part === "number" ? PART_BYTES + (bytes?.length ?? 0) : sizeOf(group.columns.get(part));
+  grow(
+    cache,
+    group,
+    typeof part === "number" ? PART_BYTES + (bytes?.length ?? 0) : sizeOf(group.columns.get(part)),
+  );
+}
+
+function grow(cache: GroupCache, group: CachedGroup, bytes: number): void {
+  group.bytes += bytes;
+  cache.bytes += bytes;
 }
 
 function sizeOf(column: Column | undefined): number {
@@ -143,13 +170,13 @@ function sizeOf(column: Column | undefined): number {
 function addGroup(cache: GroupCache, { id, day, events, first, last, times }: StoredGroup): void {
   if (!cache.groups.has(id)) {
     const parts = { times: new Float64Array(0), columns: new Map(), terms: new Map(), payloads: new Map() };
-    cache.groups.set(id, { events, day: BigInt(day), first, last, ...parts });
-    cache.bytes += 4 * PART_BYTES;
+    cache.groups.set(id, { events, day: BigInt(day), first, last, bytes: 0, ...parts });
+    grow(cache, cache.groups.get(id)!, 4 * PART_BYTES);
   }
   const group = cache.groups.get(id)!;
   if (times === null || hasTimes(group)) return;
   group.times = toFloat64s(times);
-  cache.bytes += times.length;
+  grow(cache, group, times.length);
 }
 
 const SEVERITIES = new Dictionary();

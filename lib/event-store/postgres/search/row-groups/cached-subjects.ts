@@ -4,7 +4,7 @@ import { forEachInTurns } from "#runtime/in-turns.ts";
 
 import { codeRanges } from "./dictionary.ts";
 import { cacheOf, loadInBackground } from "./cache.ts";
-import { hasPart, hasTimes } from "./filter.ts";
+import { hasPart, hasTimes, millisIn } from "./filter.ts";
 import { MAX_BYTES, MAX_GROUPED } from "./read.ts";
 
 /** A row group, with the stored size of its subjects. */
@@ -51,13 +51,9 @@ export async function findInCache(
   let total = 0;
   await forEachInTurns(cached, signal, ({ id }) => {
     if (total > limit) return;
-    const { day, times, columns } = cache.groups.get(id)!;
-    const rows = rowsWith(results, columns.get("subject")!.codes);
-    const start = Number(day / 1_000n);
-    found.set(
-      id,
-      rows.map((row) => start + Math.floor(times[row]! / 1_000)),
-    );
+    const group = cache.groups.get(id)!;
+    const rows = rowsWith(results, group.columns.get("subject")!.codes);
+    found.set(id, rows.map(millisIn(group)));
     total += rows.length;
   });
   return found;

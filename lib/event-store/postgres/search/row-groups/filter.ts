@@ -63,6 +63,12 @@ export function hasPart(group: RowGroup, part: Part): boolean {
   return partsOf(group, part).get(part) !== undefined;
 }
 
+/** Returns a function that gives the time of a group's row, in whole milliseconds since 1970. */
+export function millisIn({ day, times }: RowGroup): (row: number) => number {
+  const start = Number(day / 1_000n);
+  return (row) => start + Math.floor(times[row]! / 1_000);
+}
+
 /** A filter compiled for the row groups of one query. */
 export interface GroupFilter {
   /** The parts that it reads. A group must have all of them. */
@@ -223,7 +229,7 @@ function timeFilter(op: Operator, micros: bigint): GroupFilter {
       const max = op === ">" || op === ">=" ? Infinity : op === "<" ? moment - 1 : moment;
       if (first >= min && last <= max) return among;
       if (last < min || first > max) return allRows(0);
-      return among.filter((row) => times[row]! >= min && times[row]! <= max);
+      return filterRows(among, (row) => times[row]! >= min && times[row]! <= max);
     },
   };
 }

@@ -1,11 +1,12 @@
-import { type Aggregation, type ValueColumn } from "#core/aggregate/aggregation.ts";
+import { type Aggregation } from "#core/aggregate/aggregation.ts";
+import { type ValueColumn } from "#core/aggregate/columns.ts";
 import { keyOf, severityKey } from "#core/aggregate/fields.ts";
 import { type Keys } from "#core/aggregate/keys.ts";
 import { type AggregatePlan, type KeyField } from "#core/aggregate/query.ts";
 import { type JsonNode } from "#core/filter/examine.ts";
 
 import { MAX_EVENTS } from "../columns.ts";
-import { type ColumnName, type Part, type RowGroup } from "../filter.ts";
+import { type ColumnName, millisIn, type Part, type RowGroup } from "../filter.ts";
 import { type PayloadColumn } from "../payloads/column.ts";
 import { ERASED, isPayloadName, nameOfPath, OFFSET, PARTITION, type PayloadName } from "../payloads/names.ts";
 import { type RowIndexes } from "../row-indexes.ts";
@@ -60,7 +61,7 @@ export function createRowAdder(aggregation: Aggregation): (group: RowGroup, rows
 }
 
 /** The values of a column of integers, which are scaled unless one is very large. */
-function numbersOf(column: PayloadColumn, length: number): Float64Array {
+function numbersOf(column: PayloadColumn, length: number): ArrayLike<number> {
   return column.units ?? Float64Array.from({ length }, (_, row) => Number(keyOf(column.valueAt(row))));
 }
 
@@ -76,10 +77,9 @@ type KeyReader = (group: RowGroup, rows: RowIndexes, ids: Int32Array) => void;
 function createKeyReader(keys: Keys): KeyReader {
   const { grouping } = keys;
   if (grouping.kind === "period")
-    return ({ day, times }, rows, ids) => {
-      const start = Number(day / 1_000n);
-      for (let at = 0; at < rows.length; at += 1)
-        ids[at] = keys.idOfTime(start + Math.floor(times[rows[at]!]! / 1_000));
+    return (group, rows, ids) => {
+      const millisOf = millisIn(group);
+      for (let at = 0; at < rows.length; at += 1) ids[at] = keys.idOfTime(millisOf(rows[at]!));
     };
   const name = nameOf(grouping)!;
   if (isPayloadName(name)) return createPayloadKeyReader(keys, name);
@@ -118,9 +118,17 @@ interface Coded {
   readonly known: Int32Array;
 }
 
-function readCodes(keys: Keys, { codes, valueOf, known }: Coded, rows: RowIndexes, ids: Int32Array): void {
-  for (let at = 0; at < rows.length; at += 1) {
+function readCodes(keys: Keys, coded: Coded, rows: RowIndexes, ids: Int32Array): void {
+  const { codes, valueOf, known } = coded;
+  for (let at = 0; (at = readKnown(coded, rows, ids, at)) < rows.length;) {
     const code = codes[rows[at]!]!;
-    ids[at] = (known[code] ||= keys.idOfValue(valueOf(code)) + 1) - 1;
+    known[code] = keys.idOfValue(valueOf(code)) + 1;
   }
+}
+
+/** Writes ids from `start` up to the first row whose code is not known, and returns its place. A loop without calls is faster. */
+function readKnown({ codes, known }: Coded, rows: RowIndexes, ids: Int32Array, start: number): number {
+  const { length } = rows;
+  for (let at = start; at < length; at += 1) if ((ids[at] = known[codes[rows[at]!]!]! - 1) < 0) return at;
+  return length;
 }

@@ -1,9 +1,10 @@
 import { conjunctsOf, joinFilters } from "#core/filter/conjuncts.ts";
+import { timeIs } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
 import { withCandidateTimes } from "../../planner/candidate-times.ts";
 import { merge, overlaps, spanOf, type TimeRange } from "../../planner/time-range.ts";
-import { type RowGroup } from "../filter.ts";
+import { millisIn, type RowGroup } from "../filter.ts";
 import { allRows, filterRows, type RowIndexes } from "../row-indexes.ts";
 import { dayNumberOf, type Days, type ListedGroup } from "./list.ts";
 
@@ -120,18 +121,9 @@ export class ScannedTimes {
   }
 }
 
-/** Returns a function that gives the time of a group's row, in whole milliseconds since 1970. */
-function millisIn({ day, times }: RowGroup): (row: number) => number {
-  const start = Number(day / 1_000n);
-  return (row) => start + Math.floor(times[row]! / 1_000);
-}
-
 /** A filter that starts with conditions for the ends of a range. */
 export function withinRange(filter: Filter | undefined, { from, before }: TimeRange): Filter | undefined {
-  const bound = (op: ">=" | "<", millis: number): Filter[] => {
-    if (!Number.isFinite(millis)) return [];
-    const value = { kind: "time", micros: BigInt(millis) * 1_000n } as const;
-    return [{ kind: "compare", field: { kind: "time", name: "time" }, op, value }];
-  };
+  const bound = (op: ">=" | "<", millis: number): Filter[] =>
+    Number.isFinite(millis) ? [timeIs(op, BigInt(millis) * 1_000n)] : [];
   return joinFilters("and", [...bound(">=", from), ...bound("<", before), ...(filter ? [filter] : [])]);
 }

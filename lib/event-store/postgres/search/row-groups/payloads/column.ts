@@ -1,4 +1,4 @@
-import { type ValueColumn } from "#core/aggregate/aggregation.ts";
+import { type ValueColumn } from "#core/aggregate/columns.ts";
 import { MAX_UNITS, placesOf, POWERS } from "#core/aggregate/numbers.ts";
 import { isDecimal } from "#core/filter/decimal.ts";
 import { exactRoot, type JsonNode } from "#core/filter/examine.ts";
@@ -79,7 +79,10 @@ function toScaled(cells: readonly Cell[]): Integers | undefined {
   for (const cell of cells) {
     if (cell === null) kind = NULLABLE_NUMBERS;
     else if (typeof cell !== "number" || (places = placesOf(cell, places)) < 0) return undefined;
-    else [min, max] = [Math.min(min, cell), Math.max(max, cell)];
+    else {
+      min = Math.min(min, cell);
+      max = Math.max(max, cell);
+    }
   }
   const power = POWERS[places]!;
   if (min > max || Math.round(Math.max(-min, max) * power) >= MAX_UNITS) return undefined;
@@ -116,6 +119,8 @@ interface Parsed {
   readonly places: number;
   /** By code, with undefined for 0. Undefined for scaled numbers. */
   readonly values: readonly (JsonNode | undefined)[] | undefined;
+  /** The stored size of `values`. */
+  readonly textBytes?: number;
 }
 
 function parse(bytes: Buffer, events: number): Parsed {
@@ -133,13 +138,16 @@ function parse(bytes: Buffer, events: number): Parsed {
   if (kind !== CODES) return { rows, integers, places, values: undefined };
   const json = bytes.toString("utf8", end);
   const values = exactRoot({ json, root: JSON.parse(json) }) as readonly JsonNode[];
-  return { rows, integers, places, values: [undefined, ...values] };
+  return { rows, integers, places, values: [undefined, ...values], textBytes: bytes.length - end };
 }
 
 function parseRows(bytes: Buffer, count: number): RowIndexes {
   if (bytes.length === 2 * count) return toUint16s(bytes);
   const rows = new Uint16Array(count);
-  for (let row = 0, at = 0; at < count; row += 1) if (bytes[row >> 3]! & (1 << (row & 7))) rows[at++] = row;
+  for (let row = 0, at = 0; at < count; row += 1) {
+    rows[at] = row;
+    at += (bytes[row >> 3]! >> (row & 7)) & 1;
+  }
   return rows;
 }
 
@@ -169,18 +177,23 @@ function unscaled(units: number, places: number): number | null {
   return units === Infinity ? null : units / POWERS[places]!;
 }
 
-const NO_CODES = new Uint16Array(MAX_EVENTS);
+function fitFloat32(numbers: Float64Array): boolean {
+  for (let at = 0; at < numbers.length; at += 1) if (Math.fround(numbers[at]!) !== numbers[at]) return false;
+  return true;
+}
+
+const NO_CODES = new Uint8Array(MAX_EVENTS);
 const NO_ROWS = allRows(0);
 /** The memory of a decoded value, besides its characters. */
 const VALUE_BYTES = 48;
 
-/** One payload path of a group's events, by row. It has either `units` or `codes`. */
+/** One payload path of a group's events, by row. It has either `units` or `codes`, in the smaller type if that holds them exactly. */
 export class PayloadColumn implements ValueColumn {
   /** The scaled numbers. NaN is a missing value, and Infinity is null. */
-  readonly units: Float64Array | undefined;
+  readonly units: Float32Array | Float64Array | undefined;
   readonly places: number;
   /** The index of each row's value in `values`. */
-  readonly codes: Uint16Array | undefined;
+  readonly codes: Uint8Array | Uint16Array | undefined;
   readonly values: readonly (JsonNode | undefined)[];
   /** The rows whose value is not kept. They read as missing, so they must not be used. */
   readonly unknown: RowIndexes;
@@ -189,22 +202,22 @@ export class PayloadColumn implements ValueColumn {
 
   /** Decodes a column of a group with `events` rows. */
   constructor(bytes: Buffer, events: number) {
-    const { rows, integers, places, values } = parse(bytes, events);
+    const { rows, integers, places, values, textBytes = 0 } = parse(bytes, events);
     const unknown: number[] = [];
     if (values === undefined) {
-      this.units = rows.length === events ? integers : new Float64Array(events).fill(NaN);
-      if (rows.length < events)
-        for (let at = 0; at < rows.length; at += 1) this.units[rows[at]!] = integers[at]!;
+      this.units = new (fitFloat32(integers) ? Float32Array : Float64Array)(events).fill(NaN);
+      for (let at = 0; at < rows.length; at += 1) this.units[rows[at]!] = integers[at]!;
     } else {
-      this.codes = rows.length === 0 ? NO_CODES : new Uint16Array(events);
+      this.codes =
+        rows.length === 0 ? NO_CODES : new (values.length <= 256 ? Uint8Array : Uint16Array)(events);
       for (let at = 0; at < rows.length; at += 1)
         if ((this.codes[rows[at]!] = integers[at]!) === 0) unknown.push(rows[at]!);
     }
     this.places = places;
     this.values = values ?? [];
     this.unknown = unknown.length === 0 ? NO_ROWS : new Uint16Array(unknown);
-    const ofCodes = 2 * (events + unknown.length) + bytes.length + VALUE_BYTES * this.values.length;
-    this.bytes = rows.length === 0 ? 0 : (this.units?.byteLength ?? ofCodes);
+    const ofValues = this.unknown.byteLength + textBytes + VALUE_BYTES * this.values.length;
+    this.bytes = rows.length === 0 ? 0 : (this.units ?? this.codes!).byteLength + ofValues;
   }
 
   valueAt(row: number): JsonNode | undefined {
