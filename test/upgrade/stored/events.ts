@@ -117,10 +117,17 @@ export const deadLetters: Kind = {
     };
   },
   read: async (api) => [
-    await Promise.all((await lettersOf(api)).map(({ name }) => api.deadLetters.getDeadLetter({ name }))),
+    await Promise.all((await lettersOf(api)).map(({ name }) => readLetter(api, name))),
     await api.deadLetters.listRedrives({}),
   ],
 };
+
+/** Leaves out `expire_time`, which releases up to 0.12.0 computed and never stored. */
+async function readLetter({ deadLetters }: Api, name: string): Promise<object> {
+  const response = await deadLetters.getDeadLetter({ name });
+  Reflect.deleteProperty(response.deadLetter!, "expireTime");
+  return response;
+}
 
 /** The ids of the events that the release acknowledges and does not store, batch by batch. */
 const BATCHES = [1, 3, 100].map((size) => Array.from({ length: size }, (_, at) => `backlog-${size}-${at}`));
