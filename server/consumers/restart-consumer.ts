@@ -1,6 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 
+import { confirmedRanges } from "#event-log/confirmed-ranges.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
 import {
@@ -103,15 +104,6 @@ async function resolve(
   const offsetState = { topic, log, committed, checkpoints, seen: await listSeenPartitions(database, topic) };
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
   return { kind: typeof at === "object" ? at.kind : at, seeks: valueOf(planned) };
-}
-
-/** A stale broker's end would put the group at the wrong offset. */
-async function confirmedRanges(admin: Admin, topic: string): ReturnType<Admin["logRanges"]> {
-  const confirmed = Array.from(await admin.logRanges(topic), async ([partition, range]) => {
-    const { end } = await admin.confirmEnd({ topic, partition });
-    return [partition, { ...range, end }] as const;
-  });
-  return new Map(await Promise.all(confirmed));
 }
 
 /** A validated target, before it is resolved to offsets. */

@@ -4,6 +4,7 @@ import { conditionsOf } from "#core/filter/tree.ts";
 import { type ErasedItem, type ErasureCounts, MAX_UNCONFIRMED } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
+import { confirmedRanges } from "#event-log/confirmed-ranges.ts";
 import { expiryOf } from "#event-log/expiry.ts";
 import { type Admin } from "#event-log/log.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
@@ -81,7 +82,7 @@ export function createErasureService(
     const { reason, dryRun: isDryRun = true, expectedCount } = request;
     return withPermit(context, async (signal) => {
       const now = Date.now();
-      const ranges = await admin.logRanges(topic);
+      const ranges = await confirmedRanges(admin, topic);
       const counted = isDryRun ? await countUnreachable(ranges, signal) : {};
       const expected = expectedCount !== undefined && { expectedCount: Number(expectedCount) };
       const erasure = {
@@ -115,7 +116,7 @@ export function createErasureService(
       const filter = readStart(request);
       return withPermit(context, async (signal) => {
         const now = Date.now();
-        const ranges = await admin.logRanges(topic);
+        const ranges = await confirmedRanges(admin, topic);
         const query = { filter, now, topic, ends: endsOf(ranges) };
         const { events, examples } = await countEvents(server, query, signal);
         if (request.dryRun === false) {

@@ -3,6 +3,7 @@ import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect
 import { describeStall } from "#core/stalled-job.ts";
 import { formatChildName, formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { type EventStore } from "#core/store/store.ts";
+import { confirmedRanges } from "#event-log/confirmed-ranges.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import {
   type DeliveryService,
@@ -74,7 +75,7 @@ export function createRecoveryMethods(
   /** A cancellation is urgent, so without these it goes ahead for what is stored, and says so. */
   async function readLogEnds(): Promise<LogEnds | null> {
     try {
-      const ranges = [...(await server.eventLog.admin.logRanges(persist.topic))];
+      const ranges = [...(await confirmedRanges(server.eventLog.admin, persist.topic))];
       const offsets = ranges.flatMap(([partition, log]) =>
         log.start < log.end ? [[partition, String(log.end)] as const] : [],
       );

@@ -1,3 +1,4 @@
+import { confirmedRanges } from "#event-log/confirmed-ranges.ts";
 import { expiryOf } from "#event-log/expiry.ts";
 import { describeUnerasedCopy } from "#event-store/index.ts";
 import {
@@ -71,7 +72,7 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
   const { db, admin, topic } = options;
   // The end offsets must cover every record that a worker may store without having seen the list.
   if (erasure.endOffsets === null && !erasure.isNoticed) return wait(options, erasure);
-  const ranges = await admin.logRanges(topic);
+  const ranges = await confirmedRanges(admin, topic);
   if (erasure.endOffsets === null)
     return advance(options, erasure, {
       endOffsets: toEndOffsets(ranges),

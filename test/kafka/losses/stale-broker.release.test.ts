@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { type KafkaClientName } from "#event-log/kafka/client.ts";
+import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { listSeenPartitions, noteLogRanges } from "#postgres/consumers/log-partitions.ts";
 
@@ -19,6 +20,7 @@ import {
 } from "../../support/kafka/own-broker.ts";
 import { INTACT, startTraffic } from "../../support/kafka/traffic.ts";
 import { openDatabase } from "../../support/postgres/fixture.ts";
+import { createClients } from "../../support/server/clients.ts";
 import { sql } from "../../support/server/poison.ts";
 import { logOf, startWeir, type Weir } from "../../support/weir.ts";
 import { covers, operate, patiently, slowly } from "./fixture.ts";
@@ -168,6 +170,54 @@ test("a server that is given only a stale broker's address publishes to the new 
     expect(await traffic.finish()).toMatchObject(INTACT);
     expect(await alarmsOf(weir)).toEqual([]);
   }
+}, 180_000);
+
+test("an erasure and a cancellation do not take a stale leader's end for the end of the log", async () => {
+  const [stale, ...others] = kafka.nodes as [OwnBroker, ...OwnBroker[]];
+  await using weir = await startOn([1, 2, 3], "platformatic", true, addressesOf(kafka.nodes));
+  const { group, publish, untilStored } = operate(weir);
+  const { erasures, deliveries, subscriptions } = createClients(weir.baseUrl, await weir.token());
+  const filter = 'source = "/test/server"';
+  await subscriptions.createSubscription({
+    subscriptionId: "orders",
+    subscription: { filter, destination: { case: "pull", value: {} } },
+  });
+  const plan = async () => ({
+    unstored: await erasures.startErasure({ filter }).then(
+      ({ erasure }) => erasure!.counts!.unstoredRecords,
+      () => "refused",
+    ),
+    incomplete: (await deliveries.cancelDeliveries({ subscription: "subscriptions/orders", all: true }))
+      .recovery!.incomplete,
+  });
+  await untilStored(await publish(2));
+  await group("pause");
+  using cut = kafka.cutOff(stale);
+  await cluster.untilReplaced(stale, weir.topic);
+  await publish(3);
+  await expect.poll(plan, slowly).toEqual({ unstored: 3n, incomplete: false });
+  const { name } = (await erasures.startErasure({ filter, dryRun: false })).erasure!;
+  const progress = async () => (await erasures.getErasure({ name })).erasure!;
+  {
+    // The stale leader's log ends after the first two events.
+    using _hidden = hide(...others);
+    const hasAskedStale = async () => {
+      const { state, error } = await progress();
+      return state === ErasureState.COMPLETED || error.includes("calls itself the leader");
+    };
+    await vi.waitUntil(hasAskedStale, patiently);
+    expect({ state: (await progress()).state, ...(await plan()) }).toEqual({
+      state: ErasureState.RUNNING,
+      unstored: "refused",
+      incomplete: true,
+    });
+  }
+  cut[Symbol.dispose]();
+  await cluster.untilInSync(weir.topic);
+  await vi.waitFor(() => group("resume"), slowly);
+  await expect
+    .poll(progress, slowly)
+    .toMatchObject({ state: ErasureState.COMPLETED, counts: { events: 5n } });
 }, 180_000);
 
 test("a leader that thaws while the controller is frozen fails no partition of a worker that starts with it", async () => {
